@@ -8,9 +8,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// DockerAttached reports whether a container with one endpoint, on a bridge of Docker, needs no Attach: its link has
-// the lease and Docker's address, and the default route of its process leads to the bridge. It costs a fraction of an
-// Attach. A container with another default route needs extra routes, which only Attach checks.
+// DockerAttached reports whether a container whose only endpoint is on a Docker bridge is still attached correctly, so
+// that the much more expensive Attach can be skipped. It checks the endpoint's lease, the Docker-assigned address, and
+// that the container's default route leads to the bridge. With any other default route it returns false, because the
+// container then needs extra routes that only Attach checks.
 func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 	s := n.docker.state.Load()
 	p, found := s.port(o)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestDockerAttached: the cheap check fails after each change that Attach would repair.
+// TestDockerAttached checks that DockerAttached returns false after each kind of change that Attach must repair.
 func TestDockerAttached(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, routedMode).ensure()

@@ -11,7 +11,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncDocker is the part of sync that follows the ports of Docker's bridges. It inspects only new ports.
+// syncDocker updates the fast path to match the current ports of Docker's bridges. Unlike a full sync, it inspects only
+// new ports.
 func (f *fastPath) syncDocker() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -33,7 +34,9 @@ func (f *fastPath) syncDocker() {
 	f.note(errors.Join(err, f.path.SetDockerPorts(f.dockerPorts())))
 }
 
-// attachDockerPorts attaches the program to each port that is not among known, and replaces f.dockerMACs.
+// attachDockerPorts attaches the fast path's BPF program to the ports of Docker's bridges, and rebuilds f.dockerMACs.
+// It skips the ports in known, which maps the interface index of each port already attached to the container's MAC
+// address.
 func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr) (err error) {
 	f.dockerMACs = map[int]net.HardwareAddr{}
 	for _, p := range f.docker.state.Load().ports {
@@ -47,14 +50,16 @@ func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr
 		switch {
 		case refused == nil:
 			f.dockerMACs[p.HostIndex] = mac
-		case ignoreErrno(refused, unix.ENODEV, unix.EINVAL) != nil: // the link or the namespace of a stopped container is gone
+		case ignoreErrno(refused, unix.ENODEV, unix.EINVAL) != nil:
+			// ENODEV and EINVAL are ignored: they mean that the container has stopped, and its link or namespace is
+			// gone.
 			err = fmt.Errorf("%s: %w", p.HostIfname, refused)
 		}
 	}
 	return err
 }
 
-// attachDockerPort attaches the program to a port, and returns the container's MAC address.
+// attachDockerPort attaches the fast path's BPF program to a bridge port, and returns the container's MAC address.
 func (f *fastPath) attachDockerPort(c *nlx.Conn, p dockerPort) (net.HardwareAddr, error) {
 	guest, err := c.LinkIn(p.guest.nsid, p.guest.index)
 	if err != nil {
@@ -63,7 +68,8 @@ func (f *fastPath) attachDockerPort(c *nlx.Conn, p dockerPort) (net.HardwareAddr
 	return guest.HardwareAddr, f.path.AttachDockerPort(c, p.HostIndex)
 }
 
-// dockerPorts returns the entries of the ports that have the program, and whose packets the table stellar-docker translates.
+// dockerPorts returns the Docker bridge ports that may use the fast path. A port qualifies only if the BPF program is
+// attached to it and the nftables table stellar-docker translates its packets.
 func (f *fastPath) dockerPorts() (all []fastpath.DockerPort) {
 	if f.docker.failed.Load() {
 		return nil
@@ -74,7 +80,9 @@ func (f *fastPath) dockerPorts() (all []fastpath.DockerPort) {
 		mac := f.dockerMACs[p.HostIndex]
 		inNetwork := ok && p.bridge != 0 && wanted.of(p.Addr).Subnet.Contains(p.Addr)
 		isolated := f.filters.isolationFault(p.Addr) == nil
-		if !inNetwork || !isolated || mac == nil || f.foreign.ofDockerPort(p) != "" {
+		hasProgram := mac != nil
+		eligible := inNetwork && isolated && hasProgram
+		if !eligible || f.foreign.ofDockerPort(p) != "" {
 			continue
 		}
 		all = append(all, fastpath.DockerPort{

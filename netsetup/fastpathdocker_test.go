@@ -20,12 +20,16 @@ import (
 
 var meshOnB = NetworkSpec{Name: mesh.Name, Prefix: mesh.Prefix, Subnet: netip.MustParsePrefix("172.31.193.0/24")}
 
-// dockerPair is a fastPair whose nodes have a bridge of Docker in mesh, and a firewall that drops invalid packets.
+// dockerPair is a test setup of two nodes, a and b. Each node has a Docker bridge in the network "mesh", and a firewall
+// that drops packets whose conntrack state is invalid.
 type dockerPair struct {
 	*fastPair
-	client, near *container // on a, with the leases 172.31.192.2 and .3, and Docker's addresses .130 and .131
-	far          *container // on b: 172.31.193.2 and .130
-	listeners    map[*container]*net.TCPListener
+	// client and near run on node a. Their leases are 172.31.192.2 and .3, and their Docker-assigned addresses are .130
+	// and .131.
+	client, near *container
+	// far runs on node b. Its lease is 172.31.193.2, and its Docker-assigned address is 172.31.193.130.
+	far       *container
+	listeners map[*container]*net.TCPListener
 }
 
 func newDockerPair(t *testing.T, onA, onB bool) *dockerPair {
@@ -43,13 +47,14 @@ func newDockerPair(t *testing.T, onA, onB bool) *dockerPair {
 	return p
 }
 
-// setUpA tells the process of node a its networks and routes.
+// setUpA configures node a with its networks and with the routes to the subnets of node b.
 func (p *dockerPair) setUpA() {
 	p.a.setNetworks([]NetworkSpec{staging, mesh})
 	p.a.routeTo([]PlainSubnet{{Prefix: meshOnB.Subnet}, {Prefix: stagingOnB.Subnet}}, "192.0.2.2")
 }
 
-// dockerServer attaches a container on Docker's bridge that answers at port 80. Docker's address is the lease plus 128.
+// dockerServer attaches a new container on the Docker bridge, and starts a server on its port 80. The container's
+// Docker-assigned address is the lease with 128 added to the last octet.
 func (b *bed) dockerServer(lease string) *container {
 	b.t.Helper()
 	own := netip.MustParseAddr(lease).As4()
@@ -66,7 +71,8 @@ func (b *bed) dockerServer(lease string) *container {
 	return c
 }
 
-// computeChecksums switches a container's checksum offload off. Only then does the receiver verify its packets.
+// computeChecksums disables the container's transmit checksum offload. With offload enabled, the receiver would not
+// verify the checksums of the container's packets.
 func (c *container) computeChecksums() {
 	c.t.Helper()
 	err := c.in(func() error {
@@ -90,7 +96,8 @@ func (c *container) computeChecksums() {
 	}
 }
 
-// expectAnswer checks the answer to a call by TCP and UDP, and whether the bed's fast path has carried any of it.
+// expectAnswer sends a request over UDP and over TCP, and checks that each answer equals want. fast says whether the
+// node's fast path must carry some of the packets or none of them.
 func (b *bed) expectAnswer(fast bool, from *container, to, want string) {
 	b.t.Helper()
 	for _, network := range []string{"udp", "tcp"} {
@@ -103,7 +110,8 @@ func (b *bed) expectAnswer(fast bool, from *container, to, want string) {
 	}
 }
 
-// TestFastPathDocker: whichever of two nodes has the fast path, every server sees the same client address.
+// TestFastPathDocker checks that servers see the same client addresses whether the fast path is enabled on neither
+// node, on one node or on both nodes.
 func TestFastPathDocker(t *testing.T) {
 	t.Parallel()
 	for _, on := range [][2]bool{{false, false}, {true, false}, {true, true}} {
@@ -132,7 +140,7 @@ func TestFastPathDocker(t *testing.T) {
 				t.Errorf("OnFastPath = %t", got)
 			}
 
-			p.near.run("ip", "address", "add", "172.31.192.130/32", "dev", "eth0") // its neighbour's
+			p.near.run("ip", "address", "add", "172.31.192.130/32", "dev", "eth0") // Spoof the address of p.client.
 			before := a.settledPackets()
 			_, _ = callClosed(p.near.in, "tcp", "172.31.192.130", "172.31.193.3:81") // only the counter matters
 			if carried := a.settledPackets() - before; carried > 0 {
@@ -142,8 +150,9 @@ func TestFastPathDocker(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerPublishedPorts: the replies of a connection that Docker has translated pass conntrack, although the
-// container's own addresses and ports are those of a connection that the fast path would carry.
+// TestFastPathDockerPublishedPorts checks that replies on a connection to a Docker-published port go through conntrack,
+// which must reverse the DNAT. By their addresses and ports alone, these replies look like packets that the fast path
+// would carry.
 func TestFastPathDockerPublishedPorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	setBridgeNetfilter(t, p.a.host, "1")
@@ -155,7 +164,8 @@ func TestFastPathDockerPublishedPorts(t *testing.T) {
 	p.a.expectAnswer(true, p.far, "172.31.192.3:80", "172.31.192.3 172.31.193.2")
 
 	for port, to := range map[int]string{4000: "172.31.192.127", 4001: "172.31.192.131"} {
-		// An earlier connection with the same ports leaves its entry, because its last packets take the ordinary path.
+		// Leave a stale fast path entry for the same ports: open a connection, and reset it while its packets bypass
+		// the fast path.
 		earlier := p.connect(p.far, p.near, "172.31.192.3", port)
 		p.a.n.SetPlainSubnets(nil)
 		earlier.reset()
@@ -209,7 +219,8 @@ func (p *dockerPair) connect(from, to *container, addr string, fromPort int) con
 	return c
 }
 
-// exchange sends a megabyte in each direction. The server begins, so that conntrack would take it for the client.
+// exchange sends a megabyte in each direction. The server sends first, so that conntrack would mistake the server for
+// the client if it had not seen the connection before.
 func (c connection) exchange() {
 	c.t.Helper()
 	for _, way := range [][2]*net.TCPConn{{c.server, c.client}, {c.client, c.server}} {
@@ -230,7 +241,8 @@ func (c connection) reset() {
 	}
 }
 
-// TestFastPathDockerSwitch: connections to a lease and to Docker's address survive a restart, a change of the route, and both switches.
+// TestFastPathDockerSwitch checks that open connections survive an agent restart, a route change, and turning the fast
+// path off and on. It covers connections to a container's lease and to its Docker-assigned address.
 func TestFastPathDockerSwitch(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	var open []connection
@@ -271,7 +283,8 @@ func TestFastPathDockerSwitch(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerLostFIN: a repeated FIN arrives, although both ends had sent theirs and the data is acknowledged.
+// TestFastPathDockerLostFIN drops the server's last data and FIN. It checks that their retransmission reaches the
+// client, although the fast path has already seen a FIN from both ends.
 func TestFastPathDockerLostFIN(t *testing.T) {
 	p := newDockerPair(t, true, true)
 	c := p.connect(p.client, p.far, "172.31.193.2", 0)
@@ -290,7 +303,8 @@ func TestFastPathDockerLostFIN(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerSamePorts: a client uses one source port for both addresses of a server, and the first connection survives.
+// TestFastPathDockerSamePorts connects from the same source port to a server's lease and to its Docker-assigned
+// address, in both orders. The second attempt must not break the first connection.
 func TestFastPathDockerSamePorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	direct := p.connect(p.far, p.near, "172.31.192.131", 4000)
@@ -298,7 +312,7 @@ func TestFastPathDockerSamePorts(t *testing.T) {
 	direct.exchange()
 
 	byLease := p.connect(p.far, p.near, "172.31.192.3", 4001)
-	_ = p.far.in(func() error { // docs/fast-path.md lists that this connection does not open
+	_ = p.far.in(func() error { // This connection fails to open, which is a limitation documented in docs/fast-path.md.
 		_, err := dialerFrom(4001, 300*time.Millisecond).Dial("tcp4", "172.31.192.131:7")
 		return err
 	})
@@ -311,7 +325,8 @@ func TestFastPathDockerErrors(t *testing.T) {
 	p.far.run("nft", "table ip closed { chain input { type filter hook input priority 0; tcp dport 81 reject with icmp type host-unreachable; }; }")
 	p.b.host.Run(t, "ip", "route", "add", "unreachable", "172.31.193.9")
 	for _, to := range []string{"172.31.193.2:81", "172.31.193.9:80"} {
-		// The timeout is below the second after which a repeated SYN would take the ordinary path.
+		// Time out before the SYN is retransmitted after one second, because the retransmission would bypass the fast
+		// path.
 		wait.Until(t, "the error of "+to+" arrives", func() error {
 			if _, err := callWithin(900*time.Millisecond, p.client.in, "tcp", "", to); !errors.Is(err, syscall.EHOSTUNREACH) {
 				return fmt.Errorf("got %w", err)
@@ -321,14 +336,16 @@ func TestFastPathDockerErrors(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerAsymmetricRoutes: connections work if the replies arrive by a link that has no program.
+// TestFastPathDockerAsymmetricRoutes checks that connections work if the replies arrive on an interface without the
+// fast path's BPF program.
 func TestFastPathDockerAsymmetricRoutes(t *testing.T) {
 	t.Parallel()
 	t.Run("on the client's node", func(t *testing.T) { p := newDockerPair(t, true, false); p.testAsymmetricRoutes(p.a) })
 	t.Run("on the server's node", func(t *testing.T) { p := newDockerPair(t, false, true); p.testAsymmetricRoutes(p.b) })
 }
 
-// testAsymmetricRoutes routes the packets of b by a second link. fast is the node that has the fast path.
+// testAsymmetricRoutes tests connections while node b sends its replies to node a over a second link. fast is the node
+// on which the fast path is enabled.
 func (p *dockerPair) testAsymmetricRoutes(fast *bed) {
 	t := p.t
 	p.a.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add eth1 up type veth peer name eth1 netns %s; ip address add 198.51.100.1/24 dev eth1
@@ -347,7 +364,8 @@ func (p *dockerPair) testAsymmetricRoutes(fast *bed) {
 	}
 }
 
-// TestFastPathDockerPorts: the entries follow Docker's links, and do no harm while no process follows them.
+// TestFastPathDockerPorts checks that the fast path's entries are updated when Docker's bridge ports change, and that a
+// stale entry does not misdirect traffic before it is updated.
 func TestFastPathDockerPorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	a := p.a
@@ -367,7 +385,8 @@ func TestFastPathDockerPorts(t *testing.T) {
 		t.Errorf("with a port that was shaped before its attach: %+v: %v", a.n.FastPath(), err)
 	}
 
-	// Docker 26 gives a container's successor its address and its MAC address.
+	// Replace a container. Docker 26 gives the new container the IP address and the MAC address of the removed
+	// container.
 	a.onLink(p.near.ep.HostIfname, func(c *nlx.Conn, index int) error { return c.LinkDel(nlx.ByIndex(index)) })
 	successor := a.onBridge("172.31.192.5", "172.31.192.131")
 	successor.run("ip", "link", "set", "eth0", "address", p.near.ep.MAC.String())

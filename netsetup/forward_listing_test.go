@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestForwardListsOnlyAfterChange: each link that Docker creates leads to a sync, which must start no program
-// unless the kernel's rules or the wanted ones have changed.
+// TestForwardListsOnlyAfterChange checks that a sync runs iptables only if the kernel's rules or the desired rules have
+// changed. This matters because every link that Docker creates triggers a sync.
 func TestForwardListsOnlyAfterChange(t *testing.T) {
 	need.Programs(t, "iptables-nft")
 	program, err := lookPath("iptables-nft")
@@ -27,7 +27,7 @@ func TestForwardListsOnlyAfterChange(t *testing.T) {
 	b.ensure()
 	lists := func() bool {
 		t.Helper()
-		_ = os.Remove(marker) // It may be absent.
+		_ = os.Remove(marker) // The marker file may not exist.
 		if err := b.n.iptables.sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func TestForwardListsOnlyAfterChange(t *testing.T) {
 		{"the kernel's rules", func() { b.host.Run(t, program, "-F", "STELLAR") }},
 		{"the wanted rules", func() { b.n.forwarding.observed.Store(nil) }},
 	} {
-		lists() // This listing confirms the last write.
+		lists() // The first sync after a write may run iptables to verify the written rules.
 		if lists() {
 			t.Errorf("before a change of %s, iptables has run", tc.name)
 		}

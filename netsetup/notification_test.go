@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestNewLinkAndUplinks: a container's veth must not cause a reading of all the host's links, and a possible uplink must.
+// TestNewLinkAndUplinks checks which netlink notifications make the watcher reread all links of the host. A new
+// container veth must not trigger the reread, but a change to a possible uplink must.
 func TestNewLinkAndUplinks(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, func(c *Config) { c.Uplinks = []string{"named"} }).ensure()
@@ -35,7 +36,7 @@ func TestNewLinkAndUplinks(t *testing.T) {
 	defer reader.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	reader.Go(func() { _ = sub.Run(ctx, classify, func() {}) }) // It ends with ctx.
+	reader.Go(func() { _ = sub.Run(ctx, classify, func() {}) }) // Run returns when ctx is canceled.
 	for _, tc := range []struct {
 		command string
 		want    bool
@@ -48,7 +49,9 @@ func TestNewLinkAndUplinks(t *testing.T) {
 	} {
 		words := strings.Fields(tc.command)
 		b.host.Run(t, words[0], words[1:]...)
-		b.host.Run(t, "ip", "link", "set", "lo", "alias", tc.command) // This notification follows the command's.
+		// Use an alias change as a marker: once its notification arrives, the command's notifications have been
+		// processed.
+		b.host.Run(t, "ip", "link", "set", "lo", "alias", tc.command)
 		for alias := ""; alias != tc.command; {
 			select {
 			case alias = <-marked:

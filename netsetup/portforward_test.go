@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/portforward"
 )
 
-// TestFailedReplyRoute: a reply route that the kernel refuses leaves the other ports and their connections alone.
+// TestFailedReplyRoute checks that, if the kernel rejects the reply route of one forwarded port, the other forwarded
+// ports keep their connections.
 func TestFailedReplyRoute(t *testing.T) {
 	t.Parallel()
 	b := newBed(t).ensure()

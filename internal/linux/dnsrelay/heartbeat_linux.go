@@ -9,12 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The heartbeats of a holder without and with the sockets of OpenTCP.
+// A heartbeat's source address selects which DNS queries are redirected to the relay: sendUDPHeartbeat keeps only UDP
+// redirected, and sendTCPHeartbeat keeps TCP redirected too.
 var sendUDPHeartbeat, sendTCPHeartbeat = heartbeatFrom(address), heartbeatFrom(TCPSource)
 
-// SendHeartbeat sends an empty datagram to Port on a socket of Open. withTCP says that the holder has the sockets of
-// OpenTCP too. It makes one raw system call, for use with quiet.Every, and never blocks. If that fails, the
-// container's queries go to Docker after Timeout.
+// SendHeartbeat keeps a container's DNS queries redirected to the relay, by sending an empty datagram to Port. socket
+// must come from Open. Set withTCP if the caller also serves the sockets from OpenTCP. SendHeartbeat makes a single
+// non-blocking raw system call, so it is suitable for quiet.Every. Errors are ignored: after Timeout without a
+// heartbeat, the queries go to Docker's DNS server again.
 func SendHeartbeat(socket syscall.RawConn, withTCP bool) {
 	send := sendUDPHeartbeat
 	if withTCP {

@@ -13,14 +13,16 @@ import (
 	"stellar.io/stellar/internal/linux/nsx"
 )
 
-// Dialers is how many of one container's TCP queries can wait for Docker's server at a time.
+// Dialers is the number of Dialer sockets per container. It limits the container's concurrent TCP queries to Docker's
+// DNS server.
 const Dialers = 8
 
-// TCPSource is the source address of the relay's connections to Docker's server. The rules do not redirect them.
+// TCPSource is the source address of the relay's own connections to Docker's DNS server. The nftables rules do not
+// redirect connections from this address.
 var TCPSource = netip.AddrFrom4([4]byte{127, 0, 12, 1})
 
-// OpenTCP returns the descriptors of a listener, followed by those of the Dialers. The caller closes them, also
-// after an error.
+// OpenTCP opens the relay's TCP sockets in a container's network namespace. fds[0] is the listener, and each further
+// descriptor is a socket for a Dialer. The caller must close the descriptors, even if OpenTCP returns an error.
 func OpenTCP(namespace *os.File) (fds []int, err error) {
 	bind := func(level, option int, at *unix.SockaddrInet4) error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
@@ -32,7 +34,8 @@ func OpenTCP(namespace *os.File) (fds []int, err error) {
 		return errors.Join(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1), unix.SetsockoptInt(fd, level, option, 1), unix.Bind(fd, at))
 	}
 	err = nsx.Do(netns.NsHandle(namespace.Fd()), func() error {
-		// The previous holder may still have its listener or its connections.
+		// SO_REUSEPORT is needed because the previous relay process may still have a listener or connections on this
+		// port.
 		if err := bind(unix.SOL_SOCKET, unix.SO_REUSEPORT, &unix.SockaddrInet4{Addr: address.As4(), Port: Port}); err != nil {
 			return err
 		}
@@ -49,8 +52,8 @@ func OpenTCP(namespace *os.File) (fds []int, err error) {
 	return fds, nil
 }
 
-// Dialer is a TCP socket in a container's network namespace. Its holder lacks the privilege to create sockets
-// there, so it reuses the socket for one connection after another.
+// Dialer is a reusable TCP client socket in a container's network namespace. The relay process lacks the privilege to
+// create sockets in that namespace, so it uses the same socket for one connection after another.
 type Dialer struct{ *os.File }
 
 // Connect starts a connection to Docker's server. The next Write waits for the result.

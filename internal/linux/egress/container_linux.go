@@ -22,16 +22,16 @@ var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
 
 // Link is the veth pair that has a container's default route.
 type Link struct {
-	HostIfname string // the host's end
-	// Bridge and Addr are set if the host's end is the port of a bridge, and the host is the container's gateway there.
-	// Addr is the container's address.
+	HostIfname string // the name of the pair's host-side interface
+	// Bridge is the bridge to which the host-side interface is attached, and Addr is the container's address on that
+	// bridge. Both are set only if the host is the container's gateway on the bridge.
 	Bridge string
 	Addr   netip.Addr
 }
 
-// ContainerLink returns the link with the default route of a container, whose network namespace is open as namespace. The
-// caller runs in the host's namespace. The Link is zero if the container has no default route, or if that route does not
-// lead to the host, as with macvlan or a VPN inside the container.
+// ContainerLink returns the veth pair that carries a container's default route. namespace is a file descriptor of the
+// container's network namespace, and the caller must run in the host's namespace. The Link is zero if the container has
+// no default route, or if that route does not lead to the host, as with macvlan or a VPN inside the container.
 func ContainerLink(namespace int) (Link, error) {
 	guest, err := nlx.Dial(netns.NsHandle(namespace), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -72,8 +72,8 @@ func ContainerLink(namespace int) (Link, error) {
 	return link, nil
 }
 
-// hostEndOf returns the host's end of the container's interface with an index. found is false if that interface is
-// no veth, or if its peer is in another namespace.
+// hostEndOf returns the host-side veth peer of the container interface with the given index. found is false if the
+// interface is not a veth, or if its peer is not in the host's namespace.
 func hostEndOf(host, guest *nlx.Conn, namespace, index int) (hostEnd nlx.Link, found bool, err error) {
 	guestEnd, err := guest.LinkByIndex(index)
 	if err != nil || guestEnd.Kind != "veth" {
@@ -91,8 +91,8 @@ func hostEndOf(host, guest *nlx.Conn, namespace, index int) (hostEnd nlx.Link, f
 	return hostEnd, isPeer && hostEnd.NetNsID == id, nil
 }
 
-// DockerUsesNftables reports whether dockerd filters its bridges with a table of its own, as with
-// --firewall-backend=nftables. No exception in iptables overrides a drop in that table.
+// DockerUsesNftables reports whether dockerd filters its bridges in its own nftables table, as it does with
+// --firewall-backend=nftables. An ACCEPT rule in iptables cannot override a drop in that table.
 func DockerUsesNftables() (bool, error) {
 	keeper := rules.New(-1)
 	defer keeper.Close()

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestAttrs: padding is skipped, flags are masked, and a truncated message yields its whole attributes.
+// TestAttrs checks that attrs skips padding, masks the flag bits of the type, and yields only the complete attributes
+// of a truncated message.
 func TestAttrs(t *testing.T) {
 	t.Parallel()
 	const header = 4

@@ -11,13 +11,14 @@ import (
 
 const chainPin = "pin"
 
-// Delivery is how this node hands a port's packets to one of its own containers.
+// Delivery describes how this node delivers the packets of a forwarded port to a local container.
 type Delivery struct {
 	Addr  netip.Addr `json:"addr"`  // the container's address to which the packets are translated
-	Lease netip.Addr `json:"lease"` // identifies the container in later rounds
-	// Bridge and BridgePort are set if another program, such as Docker, has assigned Addr. That program may give
-	// Addr to another container at any time, so the packets leave by this port or not at all. Each start of a container
-	// creates a port with a new name.
+	Lease netip.Addr `json:"lease"` // the container's Stellar address, by which later syncs identify the container
+	// Bridge and BridgePort name the container's bridge and its host-side interface on that bridge. They are set if
+	// another program, such as Docker, has assigned Addr. That program may reassign Addr at any time, so packets that
+	// would leave through a different bridge port are dropped. Each container start creates a bridge port with a new
+	// name.
 	Bridge     string `json:"bridge,omitempty"`
 	BridgePort string `json:"bridgePort,omitempty"`
 	// Masquerade replaces each client's address by an address of the host. The container needs that if its default
@@ -36,7 +37,8 @@ func (s Spec) destinations() (all []Destination) {
 	return all
 }
 
-// DeliveryTo returns the delivery by a protocol to the container with a lease. ok is false if no port leads there.
+// DeliveryTo returns the Delivery for the given protocol to the container that holds the lease. ok is false if no
+// forwarded port of that protocol leads to the container.
 func (s Spec) DeliveryTo(lease netip.Addr, protocol uint8) (delivery Delivery, ok bool) {
 	for _, d := range s.destinations() {
 		if d.Delivery.Lease == lease && d.Ports.Protocol == protocol {
@@ -46,7 +48,8 @@ func (s Spec) DeliveryTo(lease netip.Addr, protocol uint8) (delivery Delivery, o
 	return Delivery{}, false
 }
 
-// OtherBridges returns the bridges to which ports lead and whose names lack a prefix, sorted.
+// OtherBridges returns the sorted names of the bridges to which forwarded ports deliver packets. It omits names that
+// start with prefix.
 func (s Spec) OtherBridges(prefix string) (names []string) {
 	for _, d := range s.pinned() {
 		if !strings.HasPrefix(d.Bridge, prefix) {
@@ -57,7 +60,7 @@ func (s Spec) OtherBridges(prefix string) (names []string) {
 	return slices.Compact(names)
 }
 
-// pinned returns the deliveries that have a bridge port, each once.
+// pinned returns the distinct deliveries that are restricted to one bridge port.
 func (s Spec) pinned() (all []Delivery) {
 	for _, d := range s.destinations() {
 		if d.Delivery.BridgePort != "" && !slices.Contains(all, d.Delivery) {
@@ -70,8 +73,8 @@ func (s Spec) pinned() (all []Delivery) {
 // pinChains adds the chains that drop a request to a Docker-assigned address unless it leaves by the expected bridge. It
 // returns a bridge-family table that does the same for the bridge port. Both work while the agent is stopped.
 //
-// Only the bridge family sees the port, and that family has no connection tracking, so DockerMark identifies the
-// packets there. The kernel clears the mark when a packet enters the container.
+// Only rules in the bridge family can match the bridge port, but they cannot use connection tracking. The IP chains
+// therefore mark the requests with DockerMark. The kernel clears the mark when a packet enters the container.
 func (b *builder) pinChains() []rules.Table {
 	var toBridge, toPort []rules.Rule
 	for _, d := range b.pinned() {
@@ -97,7 +100,8 @@ func (b *builder) pinChains() []rules.Table {
 	}}}
 }
 
-// masqueradeChain implements Delivery.Masquerade. It precedes the chains that keep the clients' addresses.
+// masqueradeChain adds the NAT chain that implements Delivery.Masquerade. The chain runs before the chains that
+// preserve the clients' source addresses.
 func (b *builder) masqueradeChain() {
 	var list []rules.Rule
 	for _, d := range b.destinations() {

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// HasDefaultRoute reports whether the main table of a process's network namespace has a default route via an IPv4 gateway.
+// HasDefaultRoute reports whether the main routing table in the process's network namespace has a default route via the
+// given IPv4 gateway.
 func HasDefaultRoute(pid int, gateway netip.Addr) (bool, error) {
 	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/route", pid))
 	if err != nil {

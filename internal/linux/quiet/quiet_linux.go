@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Every calls fn at once and then at the multiples of interval, like chans.NextTick. It returns nil when fn
-// is done, and ctx's error when ctx ends.
+// Every calls fn immediately, and then whenever the wall clock reaches a multiple of interval, in step with
+// chans.NextTick. It returns nil once fn returns true, or the context's error when ctx ends.
 func Every(ctx context.Context, interval time.Duration, fn func() (done bool)) error {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
@@ -36,7 +36,7 @@ func Every(ctx context.Context, interval time.Duration, fn func() (done bool)) e
 	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
 	var expirations [8]byte
 	err = timer.Read(func(fd uintptr) (done bool) {
-		Read(fd, expirations[:]) // the timer pauses until it is read
+		Read(fd, expirations[:]) // The timerfd does not fire again until it has been read.
 		return fn()
 	})
 	return cmp.Or(ctx.Err(), err)
