@@ -9,7 +9,7 @@ const settingDiscovery = "discovery/"
 // Discovery reports whether the nodes share the network's containers and their labels, for proxies to read.
 func (s *State) Discovery(network string) bool { return s.Setting(settingDiscovery+network) != "" }
 
-// setDiscovery reports whether it has changed the state.
+// setDiscovery turns discovery on or off for the network, and reports whether the setting has changed.
 func (t *tx) setDiscovery(network string, on bool) bool {
 	was, value := t.Discovery(network), ""
 	if on {
@@ -19,8 +19,9 @@ func (t *tx) setDiscovery(network string, on bool) bool {
 	return was != on
 }
 
-// discovery keeps the newer version of a network's discovery setting. Discovery discloses labels, so a restore neither
-// reverts a later --discovery=false nor applies the setting to a different network of the same name.
+// discovery merges a network's discovery setting during a restore, and keeps the newer of the backup's value and the
+// live value. Discovery discloses container labels, so a restore must not undo a later --discovery=false, or enable
+// discovery for a different network with the same name.
 func (m *merger) discovery(network string) {
 	key := settingDiscovery + network
 	o := object{kindSetting, key}

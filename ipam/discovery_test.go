@@ -24,7 +24,8 @@ func TestDiscoverySwitch(t *testing.T) {
 			t.Errorf("after step %d, discovery is %v", i, got)
 		}
 	}
-	refused(t, s, ErrInvalid, Set{settingDiscovery + "late", "true"}) // Set would bypass the level.
+	// The generic Set command must be refused, because it would bypass the check of DiscoveryLevel.
+	refused(t, s, ErrInvalid, Set{settingDiscovery + "late", "true"})
 }
 
 func TestDiscoveryAfterRestore(t *testing.T) {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestDiscoveryUnderSystemd: no listing fails while the agent restarts, is upgraded or crashes. caddy-docker-proxy would drop all its routes.
+// TestDiscoveryUnderSystemd checks that no request to the discovery socket fails while the agent restarts, is upgraded
+// or crashes. A failed request would make caddy-docker-proxy drop all its routes.
 func TestDiscoveryUnderSystemd(t *testing.T) {
 	b := boot(t)
 	b.run("apt-get", "install", "-y", "-q", b.put(debs(t)[0]))

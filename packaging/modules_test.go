@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// fakeKernel runs modules.sh with programs that only record their calls in the file calls.
-// Modules are built in, except for those in LOADABLE and those in ABSENT, which apt can install.
+// fakeKernel is a shell script that runs modules.sh twice with stubs for modprobe, apt-get and other programs. The
+// stubs log their actions to a file named "calls". Kernel modules count as built in, unless they are listed in
+// $LOADABLE (modprobe can load them) or in $ABSENT (apt must install them first).
 const fakeKernel = `
 mkdir -p bin modules/1.0-azure
 [ -n "$MONOLITHIC" ] || touch modules/1.0-azure/modules.dep
@@ -29,7 +30,8 @@ if [ "$1" = --dry-run ]; then echo "insmod $module.ko"; else echo "load $module"
 touch calls
 for run in first second; do PATH=$PWD/bin:$PATH bash modules.sh; done`
 
-// TestModulesAreLoaded: the script loads what is missing once, and leaves the host's bridges unfiltered.
+// TestModulesAreLoaded checks that modules.sh loads each missing kernel module once, and that it turns off iptables
+// filtering on bridges after loading br_netfilter.
 func TestModulesAreLoaded(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "bash", "sed")

@@ -10,14 +10,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// These are the ids of the containers in the store of 690196b6.
+// These are the IDs of the containers in the test store that release 690196b6 wrote.
 const (
 	level4Web = "81ff0134696c73ed325d5b4fa1014e55c8e7597d7904a26155e50b425d2d86ce"
 	level4DB  = "ded0b9893db964bafe44eddf8d331e3c3bbb90c05757997f79b4f869e4019101"
 	level4App = "8e0fba3c6506628638b4604d9eeda922f29eef69bcebc02e6a9a0e229cdbab9c"
 )
 
-// TestReleasedLevel4 checks that the store of 690196b6 holds what that program listed before it stopped.
+// TestReleasedLevel4 opens a Raft store that release 690196b6 wrote. It checks that the current code reads the same
+// state that the release listed before it stopped.
 func TestReleasedLevel4(t *testing.T) { simulate(t, testReleasedLevel4) }
 
 func testReleasedLevel4(t *testing.T) {
@@ -41,12 +42,13 @@ func testReleasedLevel4(t *testing.T) {
 		`project shop: services "db,web", named "web", volumes "db", uses ""`,
 		`port 8000 of a, count 3, protocol 6, private false, to web:80 in shop-default`,
 		`port 5432 of a, count 1, protocol 6, private true, to db:5432 in shop-default`,
-		// The log entries after it add these records, and remove port 2222.
+		// The log entries after the snapshot add the following records, and remove the forwarded port 2222.
 		`network mesh 172.31.64.0/18 in /24, internal false, namespaces "default moby"`,
 		`network mesh is in Docker`,
 		`project wiki: services "pages", named "", volumes "", uses ""`,
 		`project blog: services "app", named "", volumes "", uses "shop"`,
-		// Without its former subnet, this network would get 172.31.184.0/22, which wiki has freed.
+		// This network reclaims its former subnet. A fresh allocation would give it 172.31.184.0/22, which the project
+		// wiki has freed.
 		`network blog-default 172.31.180.0/22 in /24, internal false, namespaces "default"`,
 		`lease 172.31.180.2 in 172.31.180.0/24 of ` + level4App,
 		`lease 172.31.188.4 in 172.31.188.0/24 of ` + level4App,
@@ -65,7 +67,7 @@ func testReleasedLevel4(t *testing.T) {
 	})
 }
 
-// listLevel4 returns one line for each fact that came with level 4.
+// listLevel4 returns text lines for the state that level 4 introduced: Docker networks, placements and forwarded ports.
 func listLevel4(st *ipam.State) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	c, _ := st.Cluster()

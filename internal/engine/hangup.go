@@ -7,15 +7,17 @@ import (
 	"syscall"
 )
 
-// SurviveHangup lets this process and the children of RunChild finish their work when the user's connection drops.
-// With a terminal they would get SIGHUP, and without one SIGPIPE at their next output.
+// SurviveHangup lets this process, and the children that RunChild starts, finish their work when the user's connection
+// drops. Otherwise they would be killed by SIGHUP if they have a terminal, or by SIGPIPE at their next write if they do
+// not.
 func (e *Env) SurviveHangup() {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	e.Stdout, e.Stderr = shieldPipe(e.Stdout), shieldPipe(e.Stderr)
 }
 
-// shieldPipe makes a child's output to a pipe or socket pass through this process. A Go program such as compose
-// exits on a broken pipe even if it has inherited an ignored SIGPIPE.
+// shieldPipe wraps w in a lossyWriter if w is a pipe or a socket. A child's output is then copied through this process,
+// so the child never sees a broken pipe. Ignoring SIGPIPE is not enough, because a Go program such as compose still
+// exits on a broken pipe.
 func shieldPipe(w io.Writer) io.Writer {
 	if file, ok := w.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {

@@ -17,7 +17,8 @@ func (n *Node) newCatalog() *catalog.Keeper {
 	})
 }
 
-// connectCatalog lets discovery follow the cluster. Until then its sockets answer from the saved reports.
+// connectCatalog connects the discovery catalog to the cluster, so that it receives live container reports. Before this
+// call, the discovery sockets answer from the reports saved on disk.
 func (n *Node) connectCatalog(ctx context.Context, p *parts) error {
 	n.catalog.Connect(ctx, catalog.Sources{
 		Cluster: p.Member, Follow: n.inventoryBackend.Follow,

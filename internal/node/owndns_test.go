@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestAwaitDNSPoll: the DNS server is asked within a second of the first internal network, and rarely before.
+// TestAwaitDNSPoll checks that the agent polls the DNS server within a second once an internal network exists, and
+// otherwise only after dnsIdleInterval.
 func TestAwaitDNSPoll(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ internalAfter, want time.Duration }{

@@ -14,7 +14,8 @@ type walker struct {
 	lines   []string
 }
 
-// list returns the sorted facts about the internal types that the public packages expose.
+// list returns sorted lines that describe the internal types that the public packages expose. Each line states one
+// fact, such as a field or a method.
 func list(public []*types.Package) []string {
 	w := walker{public: public, visited: map[*types.Named]bool{}}
 	for _, pkg := range public {
@@ -75,7 +76,8 @@ func (w *walker) formatTuple(tuple *types.Tuple) string {
 	return strings.Join(texts, ", ")
 }
 
-// visit follows the exported members of one of the module's types, and records them if the type is internal.
+// visit walks the exported fields and methods of t, and records them if t is declared in an internal package. It skips
+// types of other modules.
 func (w *walker) visit(t *types.Named) {
 	pkg := t.Obj().Pkg()
 	if pkg == nil || w.visited[t] {
@@ -123,7 +125,7 @@ func (w *walker) fields(s *types.Struct) (texts []string) {
 	structs := []*types.Struct{s}
 	for i := 0; i < len(structs); i++ {
 		for field := range structs[i].Fields() {
-			// The selector finds another object, or none, if the field is shadowed or ambiguous.
+			// Skip a field that is shadowed or ambiguous. Looking up its name then yields a different object or nil.
 			selected, _, _ := types.LookupFieldOrMethod(s, true, field.Pkg(), field.Name())
 			if field.Exported() && selected == field {
 				texts = append(texts, field.Name()+" "+w.format(field.Type()))

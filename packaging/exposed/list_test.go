@@ -9,12 +9,13 @@ import (
 	"testing"
 )
 
-// onlyImport resolves each import to one package.
+// onlyImport is a types.Importer that returns the same package for every import path.
 type onlyImport struct{ pkg *types.Package }
 
 func (i onlyImport) Import(string) (*types.Package, error) { return i.pkg, nil }
 
-// mustList lists a module of two packages. The public package imports the internal one as x.
+// mustList type-checks the sources of a public and an internal package, and returns the output of list for them. The
+// public package imports the internal package as x.
 func mustList(t *testing.T, public, internal string) []string {
 	t.Helper()
 	check := func(path, source string, imported *types.Package) *types.Package {
@@ -56,7 +57,8 @@ func TestReachability(t *testing.T) {
 	}
 }
 
-// TestChanges checks that a change removes a line only if it can break a program.
+// TestChanges checks that a change to an exposed type removes a line from the output of list exactly if the change is
+// incompatible.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -2,8 +2,8 @@
 // directory exposes, with their fields and methods. Other modules can use those members, but
 // apidiff compares a type of an internal package only by its name.
 //
-// Each line states one fact that a program may rely on, so an incompatible change removes a line.
-// packaging/apidiff.sh compares the lines with those of the releases.
+// Each output line states one fact that a program may rely on, so an incompatible change removes a line.
+// packaging/apidiff.sh compares the current output with the output for the released versions.
 package main
 
 import (

@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// CheckConfigChange returns an error with a hint if the node of old's data directory cannot continue
-// with next. It judges only the keys that differ, and changes nothing. A data directory that the
-// caller cannot read restricts no change.
+// CheckConfigChange returns an error with a hint if the node stored in old.DataDir could not run with the configuration
+// next. It checks only the keys that differ between old and next, and modifies nothing. If the data directory is
+// unreadable, every change is accepted.
 func CheckConfigChange(old, next config.Config) error {
 	id, member := memberOf(old.DataDir)
 	namesAnother := next.NodeName != "" && next.NodeName != id.Name
@@ -30,7 +30,8 @@ func CheckConfigChange(old, next config.Config) error {
 	return nil
 }
 
-// memberOf returns the identity in dir, and whether a cluster has admitted that node and not removed it.
+// memberOf returns the node identity stored in the data directory dir. member reports whether the node has been
+// admitted to a cluster and has not been removed since.
 func memberOf(dir string) (id Identity, member bool) {
 	id, known, err := readIdentity(dir)
 	if err != nil || !known {
@@ -39,7 +40,7 @@ func memberOf(dir string) (id Identity, member bool) {
 	return id, !id.neverAdmitted(dir) && !wasRemoved(dir)
 }
 
-// wasRemoved reports whether the node of dir knows that it has left its cluster or was removed.
+// wasRemoved reports whether the data directory records that its node has left the cluster or was removed.
 func wasRemoved(dir string) bool {
 	var fence fenceState
 	return fence.load(dir) == nil && errors.Is(fence.err, ErrRemoved)
@@ -55,7 +56,8 @@ func renameHint(dir, name, newName string) string {
 		newName, leave, config.SetCommand("node-name", newName))
 }
 
-// checkMoved refuses a new data directory that lacks the member: the agent would start as a node without a cluster.
+// checkMoved returns an error unless the new data directory contains the member's identity. Without that identity, the
+// agent would start as a new node outside the cluster.
 func checkMoved(id Identity, from, to string) error {
 	if moved, err := parseIdentity(to); err == nil && moved.ID == id.ID {
 		return nil
@@ -64,7 +66,8 @@ func checkMoved(id Identity, from, to string) error {
 		WithHint(fmt.Sprintf("copy the data first: `systemctl stop stellar && cp -aT %s %s`, then repeat the command", from, to))
 }
 
-// checkNoStore refuses the role of router while dir has a node's store, as loadRouter does.
+// checkNoStore returns an error if dir contains a Raft store. Such a node cannot switch to the router role, because
+// loadRouter would reject the directory.
 func checkNoStore(dir string, member bool) error {
 	if has, _ := raftstore.Initialized(filepath.Join(dir, "raft")); !has {
 		return nil

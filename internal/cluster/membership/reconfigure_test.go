@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/testx/lone"
 )
 
-// memberWithStore returns the only member of a cluster, whose name is "a".
+// memberWithStore creates a single-node cluster and returns its member. The member is named "a".
 func memberWithStore(t *testing.T) *Self {
 	t.Helper()
 	cfg := lone.Config(t)
@@ -32,7 +32,7 @@ func TestCheckConfigChange(t *testing.T) {
 		name   string
 		fence  error
 		change func(*config.Config)
-		hint   string // a part of it; "": the change is accepted
+		hint   string // a substring of the expected hint, or "" if the change must be accepted
 	}{
 		{"member, new name", nil, rename("b"), "`stellar cluster leave`, then `stellar agent config set node-name b && "},
 		{"member, no name", nil, rename(""), ""},
@@ -67,7 +67,8 @@ func TestCheckConfigChange(t *testing.T) {
 	}
 }
 
-// TestCheckConfigChangeRepairs: the change back from a wrong name, and the change to a copy of the data, are accepted.
+// TestCheckConfigChangeRepairs checks that a member may correct a wrong node name back to its real name, and may switch
+// to a copy of its data directory.
 func TestCheckConfigChangeRepairs(t *testing.T) {
 	t.Parallel()
 	right := *memberWithStore(t).Config()

@@ -9,11 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FDStore keeps listeners open while the agent restarts. systemd's file descriptor store holds them between two
-// processes, and FDStore holds a copy of each for a restart within this process. It is not safe for concurrent use.
+// FDStore keeps listening sockets open while the agent restarts. For a restart of the process, it passes the sockets to
+// systemd's file descriptor store. For a restart within the same process, it keeps a duplicate of each descriptor.
+// FDStore is not safe for concurrent use.
 type FDStore struct{ files map[string]*os.File }
 
-// NewFDStore takes the listeners that systemd has passed to this process. A process calls it once, before it starts a program.
+// NewFDStore returns a store with the listeners that systemd has passed to this process. Call it only once, and before
+// starting any child process.
 func NewFDStore() *FDStore {
 	s := &FDStore{files: map[string]*os.File{}}
 	for _, file := range activation.Files(true) {
@@ -26,7 +28,7 @@ func NewFDStore() *FDStore {
 func (s *FDStore) Inherited() map[string]*net.UnixListener {
 	listeners := map[string]*net.UnixListener{}
 	for name, file := range s.files {
-		l, _ := net.FileListener(file) // After an error, the caller creates a new listener.
+		l, _ := net.FileListener(file) // On an error the name is left out, and the caller creates a new listener.
 		if listener, ok := l.(*net.UnixListener); ok {
 			listeners[name] = listener
 		}
@@ -34,7 +36,7 @@ func (s *FDStore) Inherited() map[string]*net.UnixListener {
 	return listeners
 }
 
-// Store replaces the named listener.
+// Store saves the listener under the given name, and replaces any listener that was stored under that name.
 func (s *FDStore) Store(name string, l *net.UnixListener) error {
 	raw, err := l.SyscallConn()
 	if err := errors.Join(err, s.Remove(name)); err != nil {
@@ -56,7 +58,8 @@ func (s *FDStore) Remove(name string) error {
 	return notifyWithRights("FDSTOREREMOVE=1\nFDNAME="+name, nil)
 }
 
-// notifyWithRights is sd_notify with file descriptors, which go-systemd lacks.
+// notifyWithRights sends an sd_notify message with file descriptors attached (SCM_RIGHTS). The go-systemd library
+// cannot attach descriptors.
 func notifyWithRights(message string, rights []byte) error {
 	address := os.Getenv("NOTIFY_SOCKET")
 	if address == "" {

@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/testx/chrome"
 )
 
-// TestPageServices: the view groups services by project, follows their state, and asks only while it is open.
+// TestPageServices checks that the Services view groups services by project, updates when their state changes, and
+// requests data only while it is open.
 func TestPageServices(t *testing.T) {
 	f := cluster(3, 10)
 	base, _ := serve(t, f, "127.0.0.1:0")

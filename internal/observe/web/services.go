@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// servicePage is a part of the table of services. Its rows are grouped by project.
+// servicePage is one page of the paginated services table. Its rows are grouped by project.
 type servicePage struct {
 	page[api.ServiceInstance]
 	coverage
@@ -18,18 +18,19 @@ type servicePage struct {
 	ProblemCount int                `json:"problemCount"`
 }
 
-// maxProblemsListed bounds the problems above the table of services.
+// maxProblemsListed is the maximum number of problems shown above the services table.
 const maxProblemsListed = 10
 
-// listServices outlasts the request that has started it. A page aborts its request at each refresh, and a
-// canceled call would fill the cache with nodes that only seem silent.
+// listServices fetches the services of all nodes, and ignores the cancellation of ctx. The browser aborts its pending
+// request at each refresh. If that canceled the fetch, healthy nodes would be cached as unreachable.
 func listServices(ctx context.Context, src Source) (api.ServiceList, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
 	defer cancel()
 	return src.Services(ctx, "")
 }
 
-// services is the only reader of views.services, so the other nodes are asked only while a page shows this view.
+// services returns the requested page of the services table. No other handler reads views.services, so the other nodes
+// are queried only while a browser shows the Services view.
 func (s *Server) services(ctx context.Context, query url.Values) (servicePage, error) {
 	list, err := s.views.services.get(ctx)
 	if err != nil {

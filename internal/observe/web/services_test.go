@@ -79,7 +79,8 @@ func TestManyServiceProblems(t *testing.T) {
 	wantEqual(t, "listed and counted problems", []int{len(got.Problems), got.ProblemCount}, []int{10, 40})
 }
 
-// slowNodes take five seconds to report. Like the agent, it lists a node as silent if the caller gives up earlier.
+// slowNodes is a fake source whose Services call takes five seconds. If the caller cancels earlier, it reports a node
+// as unreachable, as the real agent does.
 type slowNodes struct{ *fake }
 
 func (slowNodes) Services(ctx context.Context, _ string) (api.ServiceList, error) {
@@ -102,7 +103,8 @@ func TestAbortedRequestSilencesNoNode(t *testing.T) {
 	})
 }
 
-// TestServicesOnDemand: only the view of services makes the nodes report, and several pages share one report.
+// TestServicesOnDemand checks that only the Services view queries the nodes for their services, and that consecutive
+// requests share one cached result.
 func TestServicesOnDemand(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,9 +1,9 @@
 package bench
 
-// The versions of Docker that section Docker measures.
+// The Docker versions that are measured in the "Docker" section of the benchmark results.
 const docker26, docker28 = "Docker 26", "Docker 28"
 
-// Measures and sides of section Docker.
+// Fragments of the row names in the "Docker" section: first the measured quantities, then the compared network setups.
 const (
 	dockerPackets     = "small packets"
 	dockerStream      = "TCP throughput"
@@ -17,10 +17,10 @@ const (
 	bridgeSide   = "a plain bridge"
 )
 
-// inDocker returns the name of a row of section Docker.
+// inDocker returns the full name of a result row in the "Docker" section.
 func inDocker(version, what string) string { return "Docker: " + version + ", " + what }
 
-// inBothDockers returns the names of rows that are measured with each version.
+// inBothDockers returns the full names of the given result rows for both Docker versions.
 func inBothDockers(rows ...string) (names []string) {
 	for _, what := range rows {
 		names = append(names, inDocker(docker26, what), inDocker(docker28, what))
@@ -28,12 +28,14 @@ func inBothDockers(rows ...string) (names []string) {
 	return names
 }
 
-// toSwarm returns the names of the ratios of a side to Swarm's overlay, with both versions.
+// toSwarm returns the names of the result rows that compare a Stellar setup (side) with Swarm's overlay, for each
+// measure and both Docker versions.
 func toSwarm(side string, measures ...string) []string {
 	return dockerRatios(twoNodes+side+" / "+swarmSide, measures)
 }
 
-// toPlainBridge returns the names of the ratios of a side to a plain bridge, with both versions.
+// toPlainBridge returns the names of the result rows that compare a Stellar setup (side) with a plain Docker bridge,
+// for each measure and both Docker versions.
 func toPlainBridge(side string, measures ...string) []string {
 	return dockerRatios(oneNode+side+" / "+bridgeSide, measures)
 }
@@ -58,7 +60,8 @@ func dockerHeadline(label, what, peer, against string) headlineRatio {
 	return headlineRatio{label, docker28, source + ordinarySide + " / " + peer, source + fastSide + " / " + peer, against}
 }
 
-// dockerFigures returns the page's table for one version. chart is the title of its first figure's panel.
+// dockerFigures returns the rows of the performance page's table for one Docker version. chart is the title of the
+// chart panel that plots the first row.
 func dockerFigures(version, chart string) (figures []figure) {
 	for _, m := range []struct{ label, measure string }{
 		{"small packets", dockerPackets}, {"TCP throughput", dockerStream}, {"time of a request and its reply", dockerRequests}, {"new connections", dockerConnections},

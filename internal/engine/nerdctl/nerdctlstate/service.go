@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// OneOffSuffix follows the service in the service label of a container of `stellar compose run`.
+// OneOffSuffix marks a container that `stellar compose run` has created. It is appended to the service name in the
+// container's compose service label.
 const OneOffSuffix = ":run"
 
 var oneOffName = regexp.MustCompile(`-run-[0-9a-f]{12}$`)
 
-// IsOneOff reports whether `compose run` has created a container. Plain nerdctl and earlier releases of Stellar
-// show that only in the container's name.
+// IsOneOff reports whether a container was created by `compose run`. Plain nerdctl and earlier Stellar releases do not
+// add OneOffSuffix to the label, so their one-off containers are recognized by name.
 func IsOneOff(serviceLabel, name string) bool {
 	return strings.HasSuffix(serviceLabel, OneOffSuffix) || oneOffName.MatchString(name)
 }

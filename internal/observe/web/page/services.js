@@ -1,4 +1,4 @@
-// The services of all compose projects, and their problems.
+// This module renders the Services view: a table of the services of all compose projects, and a list of their problems.
 import { h, text, number, tag, chip, age, href, command, card, coverage, note } from './dom.js';
 import { Table } from './table.js';
 import { mapping, hostPort } from './ports.js';
@@ -23,7 +23,8 @@ function state(s) {
   ];
 }
 
-// fix shows one way to solve a problem. Its command follows the first colon.
+// fix renders one suggested fix. The text after the first colon, or the whole text if there is no colon, is shown as a
+// command.
 function fix(way) {
   const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
   return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
