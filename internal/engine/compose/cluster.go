@@ -16,35 +16,39 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Cluster is one compose project in the cluster, for either engine: its networks on this node, and its services here.
+// Cluster manages one compose project through the agent. It joins and leaves the project's networks, and records which
+// services belong to this machine. The Docker and nerdctl engines both use Cluster.
 type Cluster struct {
 	Env       *engine.Env
 	Plan      *Plan
-	Namespace string // of the project's containers in containerd
+	Namespace string // the containerd namespace of the project's containers
 	Line      *Line
 	// Containers lists the ids of the project's containers that may have addresses.
 	Containers func(context.Context) ([]string, error)
-	// Services lists the services that have containers here, other than one-off ones.
+	// Services lists the services that have containers on this machine. It ignores the containers of `compose run`.
 	Services func(context.Context) ([]string, error)
-	// Remove stops and removes the containers of services that have left the file. Their volumes stay.
+	// Remove stops and removes the containers of services that were deleted from the compose file. It keeps their
+	// volumes.
 	Remove func(ctx context.Context, services []string) error
-	// ReadWhole plans the services of all profiles, and lists the services that the enabled profiles select.
+	// ReadWhole returns a Plan that includes the services of all profiles, and the names of the services that the
+	// enabled profiles select.
 	ReadWhole func(context.Context) (whole *Plan, enabled []string, err error)
 
-	Keep  []string // networks that Down does not leave
-	Share *Share   // set by Locate
+	Keep  []string // the networks in which this node remains after Down
+	Share *Share   // which services belong to which machine; set by Locate
 
-	change          api.PlacementChange // what Record saves
-	dockerAllowFrom ipam.AllowFrom      // as the agent has reported it to Leave
+	change api.PlacementChange // the placement change that Select computes and Record saves
+	// dockerAllowFrom is the agent's default for the sources that a Docker project's network accepts. Leave sets it.
+	dockerAllowFrom ipam.AllowFrom
 }
 
-// Create makes this node ready for the networks. It returns those that it has added to
-// this node, by the project that owns them, also with an error.
+// Create creates or joins the given networks on this node. It returns the names of the newly added networks, keyed by
+// the project that owns them. After an error, the result lists the networks that were added so far.
 func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Network) (map[string][]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	// A signal must not hide which networks were added.
+	// Ignore cancellation from here on, so that the caller learns which networks were added even after a signal.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.WaitTimeout)
 	defer cancel()
 	existing, _, err := cl.Networks(ctx)
@@ -71,19 +75,21 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 	return added, nil
 }
 
-// projectSpecs returns the request for the project's own networks, then one for each network that
-// it shares with another project: only the nodes that take part in that have a subnet of it.
+// projectSpecs returns the UpProject requests for the networks: one request for the project's own networks, then one
+// request for each network that another project owns. A node gets a subnet of such a network only by joining the owning
+// project.
 func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
 	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Share.Split()}
 	if c.Namespace == dockerstate.Namespace {
-		own.Namespace = nerdctlNamespace // so that machines with nerdctl can take part
+		own.Namespace = nerdctlNamespace // This lets machines that run nerdctl join the project.
 		own.Docker = true
 	}
 	var shared []api.ProjectSpec
 	for _, n := range networks {
 		have, exists := NetworkNamed(existing, n.Name)
 		switch {
-		case n.Owner != "" && !exists: // The owner's own `up` would fail if this project owned the network.
+		case n.Owner != "" && !exists:
+			// Create the network on behalf of its owner, whose `up` would fail if this project owned the network.
 			c.change.Uses = append(c.change.Uses, n.Owner)
 			shared = append(shared, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
 			continue
@@ -104,8 +110,9 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.Namespace, n.Name).
 				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace " + strings.Join(append(have.Namespaces, c.Namespace), ",") + "`")
 		}
-		// A network with an ipam subnet is wholly on one node. One that the file names by chance
-		// must not connect two machines unasked.
+		// Join the project that owns the network, unless the network has an ipam subnet, which lies entirely on one
+		// node. Join is set only if the user asked for it, so that an accidental name match does not connect two
+		// machines.
 		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
 			if have.Project != own.Name {
 				c.change.Uses = append(c.change.Uses, have.Project)
@@ -122,7 +129,7 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 	return append([]api.ProjectSpec{own}, shared...), nil
 }
 
-// NetworkNamed finds a network in a list of the agent.
+// NetworkNamed returns the network with the given name, and reports whether it was found.
 func NetworkNamed(networks []api.Network, name string) (api.Network, bool) {
 	if i := slices.IndexFunc(networks, func(n api.Network) bool { return n.Name == name }); i >= 0 {
 		return networks[i], true
@@ -132,16 +139,16 @@ func NetworkNamed(networks []api.Network, name string) (api.Network, bool) {
 
 const nerdctlNamespace = "default"
 
-// admits reports whether containers of a containerd namespace may use the network. A project of
-// nerdctl's default namespace may run on Docker, too.
+// admits reports whether containers of a containerd namespace may use the network. A project network that allows
+// nerdctl's default namespace also allows Docker's namespace.
 func admits(n api.Network, namespace string) bool {
 	return slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*") ||
 		namespace == dockerstate.Namespace && n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
 }
 
-// Down follows the engine's removal of the containers of some services, or of all for none. It takes those services
-// off this machine, and leaves the networks that no container of this node uses. Without an agent or a leader the
-// networks stay, with a warning. It returns those that it has left.
+// Down cleans up after the engine's `down` has removed containers. It removes the named services, if any, from this
+// machine's placement record. It then takes this node out of the networks that no local container uses, and returns
+// their names. If the agent or the leader is unavailable, Down keeps the networks and prints a warning.
 func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) (left []string) {
 	c.forget(ctx, cl, services)
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
@@ -158,7 +165,8 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
 	}
-	if remaining, _, err := cl.Networks(ctx); err == nil { // the networks are left, whatever this says
+	// This listing is needed only for the warnings, so an error is ignored.
+	if remaining, _, err := cl.Networks(ctx); err == nil {
 		for _, warning := range c.endedSettings(existing, remaining, grants) {
 			c.Env.Warn("%s", warning)
 		}
@@ -166,7 +174,8 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	return left
 }
 
-// endedSettings describes the grants, allowed sources and discovery that have ended with their networks, each with the command that restores it.
+// endedSettings returns a warning for each grant, allow-from setting and discovery setting that was deleted together
+// with its network. Each warning includes the command that restores the setting.
 func (c *Cluster) endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list []string) {
 	gone := func(name string) bool { _, exists := NetworkNamed(after, name); return !exists }
 	for _, g := range grants {
@@ -197,10 +206,11 @@ func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
 	return ipam.DefaultAllowFrom(n.Internal)
 }
 
-// leaveAll leaves the project's networks, and those of other projects that the file uses. It returns
-// those that it has left, and the project's that stay. Those that are closed to the namespace are a namesake's.
+// leaveAll takes this node out of the project's networks, and out of other projects' networks that the compose file
+// uses. left lists the networks that the node is no longer in, and kept lists the project's networks that are still in
+// use. A network that does not allow c.Namespace is skipped: it belongs to an unrelated project of the same name.
 func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
-	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // a file with errors can be taken down
+	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // `down` must work even if the compose file has errors.
 	byProject := map[string][]string{}
 	for _, have := range existing {
 		shared := slices.ContainsFunc(need.Networks, func(n Network) bool { return n.Name == have.Name && (n.External || n.Named) })
@@ -221,8 +231,8 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 	return left, kept, nil
 }
 
-// Leave takes this node out of networks of a project. It returns those
-// that containers still use, after the agent has caught up with containers that were removed.
+// Leave takes this node out of the given networks of a project, and returns the networks that containers still use. It
+// retries for up to engine.CallTimeout while the agent still lists endpoints of removed containers.
 func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
 	var remaining []string
 	listed := false

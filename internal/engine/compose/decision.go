@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// verdict says what a container of a service would be on this machine. The agent applies the same table to the
-// containers that other tools start.
+// verdict classifies a service that is about to start on this machine, according to the table below. The agent applies
+// the same table to the containers that other tools start.
 //
 //	the service is recorded                verdict  `up` starts it, and records it for this machine,
 //	for this machine                       Placed   always
@@ -24,7 +24,7 @@ import (
 // A renamed service counts as recorded elsewhere if only other machines have its former name. The first --join without
 // service names starts all services, unless the profiles place the services.
 func (s *Share) verdict(service string) workload.Verdict {
-	// The record of another machine may know of a volume that only the image declares.
+	// Another machine's placement record may list a volume that the image declares and the compose file does not.
 	hasVolumeElsewhere := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
 	return projectfile.Classify(projectfile.Start{
 		RecordedHere:      s.has(service),
@@ -33,7 +33,8 @@ func (s *Share) verdict(service string) workload.Verdict {
 	})
 }
 
-// homeOf names the other machines that have a service under its present or its former name, "" for none.
+// homeOf returns the names of the other machines for which a service is recorded, under its current or its former name.
+// It returns "" if there is no such machine.
 func (s *Share) homeOf(service string) string {
 	if former := s.formerName(service); s.OnlyElsewhere(former) {
 		return cmp.Or(s.machinesOf(service), s.machinesOf(former))
@@ -41,13 +42,14 @@ func (s *Share) homeOf(service string) string {
 	return s.machinesOf(service)
 }
 
-// decision lists the services that a command starts on this machine, the change of the record, and the messages.
+// decision holds the services that a command starts on this machine, the resulting change to this machine's placement
+// record, and the messages for the user.
 type decision struct {
-	services []string // to start, sorted
+	services []string // the services to start, sorted
 	change   api.PlacementChange
 	notes    []string
 	warnings []string
-	copies   []string // new copies of services that have a volume on another machine
+	copies   []string // the services that are new here although their volume is on another machine
 }
 
 func (d *decision) note(format string, args ...any) {
@@ -58,7 +60,7 @@ func (d *decision) warn(format string, args ...any) {
 	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
 }
 
-// decide selects the services of the command, and the change of this machine's record.
+// decide selects the services that the command starts, and computes the change to this machine's placement record.
 func (s *Share) decide() (d decision, err error) {
 	if err := s.requireJoin(); err != nil {
 		return d, err
@@ -83,7 +85,8 @@ func (s *Share) decide() (d decision, err error) {
 	return d, nil
 }
 
-// requireJoin refuses to start a project whose name belongs to a split project of other machines.
+// requireJoin returns an error that asks for --join if other machines share a project of the same name, and this
+// machine has not joined that project.
 func (s *Share) requireJoin() error {
 	i := slices.IndexFunc(s.namesakes, func(p api.Placement) bool { return p.Joined })
 	if i < 0 || s.Split() || !s.hasOwnNetworks() {
@@ -101,7 +104,8 @@ func (s *Share) recordPredatesSplit() bool {
 	return joinsNow && s.own.Recorded && isDown
 }
 
-// choose returns the services to start, and the services that the same command might start on a single host.
+// choose returns the services to start on this machine. candidates are services that the command might have started if
+// the project were not split; the caller explains why any of them is skipped.
 func (s *Share) choose(named []string) (services, candidates []string, err error) {
 	joinsNow := !s.own.Joined && (s.line.Switch("join") || !s.hasOwnNetworks())
 	switch {
@@ -130,7 +134,8 @@ func (s *Share) succeedsLocal(service string) bool {
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
 }
 
-// chooseNamed returns the named services with the dependencies that belong here, and the other dependencies.
+// chooseNamed returns the named services plus their dependencies that belong on this machine. skipped lists the
+// remaining dependencies.
 func (s *Share) chooseNamed(named []string) (services, skipped []string, err error) {
 	services = slices.Clone(named)
 	for i := 0; i < len(services); i++ {
@@ -155,8 +160,8 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 
 // mayAdoptUnasked reports whether a dependency that is recorded for no machine may start here.
 func (s *Share) mayAdoptUnasked(service string) bool {
-	// If a peer has a service with a volume that is no longer in the compose file, this service may be its new name.
-	// formerName misses that rename if this machine has never read a file with the old name.
+	// This service may be the new name of a service that was deleted from the compose file and still keeps data on a
+	// peer. formerName cannot detect that rename if this machine has never read a compose file with the old name.
 	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false
@@ -164,7 +169,8 @@ func (s *Share) mayAdoptUnasked(service string) bool {
 	return !s.peersUnknown() && !slices.Contains(s.own.Removed, service)
 }
 
-// explainSkipped says how to start the skipped services that no machine would start.
+// explainSkipped adds notes to d that tell the user what to do about each skipped service. A service that is recorded
+// only for other machines needs no note.
 func (s *Share) explainSkipped(d *decision, skipped []string) {
 	var unplaced []string
 	for _, name := range filter(skipped, s.whole.Has) {
@@ -189,8 +195,8 @@ func (s *Share) explainSkipped(d *decision, skipped []string) {
 	}
 }
 
-// place sets d.change, which records the selected services for this machine. It adds the notes and warnings about
-// services that another machine has too.
+// place sets d.change, which records the selected services for this machine. It also adds notes and warnings about the
+// services that are already recorded for another machine.
 func (s *Share) place(d *decision, named []string) {
 	placed := d.services
 	if run := s.line.OneOff(); run != nil {

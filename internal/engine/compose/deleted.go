@@ -14,7 +14,8 @@ import (
 
 func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 
-// findLeftovers sets Share.leftovers.
+// findLeftovers sets Share.leftovers to the services that were deleted from the compose file, but whose containers will
+// still exist after this command.
 func (c *Cluster) findLeftovers(ctx context.Context) error {
 	if len(c.Share.deleted()) == 0 || c.Line.Switch("remove-orphans") {
 		return nil
@@ -53,7 +54,8 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	c.Env.Say("This machine no longer has %s, which left the file.", strings.Join(gone, ", "))
 }
 
-// UpWithoutServices replaces the engine's `up` on a machine that has no service of the file.
+// UpWithoutServices runs instead of the engine's `up` when there is no service to start on this machine. It only cleans
+// up the services that were deleted from the compose file.
 func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) error {
 	if c.Line.Switch("remove-orphans") && !c.Line.Switch("dry-run") {
 		if err := c.Remove(ctx, c.Share.deleted()); err != nil {
@@ -67,8 +69,9 @@ func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) erro
 	return nil
 }
 
-// RemoveDeleted replaces the engine's `down SERVICE…` if all named services have left the file, and are recorded here or
-// have containers here. It reports whether it has done so.
+// RemoveDeleted handles `down SERVICE…` for services that were deleted from the compose file, whose names the engine
+// would reject. It acts only if every named service is deleted, and is still recorded or has a container on this
+// machine. It reports whether it handled the command.
 func (c *Cluster) RemoveDeleted(ctx context.Context) (bool, error) {
 	named := c.Line.Args
 	if len(named) == 0 || slices.ContainsFunc(named, c.Plan.Has) {

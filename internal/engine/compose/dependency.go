@@ -15,7 +15,8 @@ type remoteDependency struct {
 	dependent string
 }
 
-// remoteDependencies returns the dependencies that the engine cannot wait for.
+// remoteDependencies returns the dependencies of the given services that do not run on this machine. The local engine
+// cannot wait for these dependencies.
 func (s *Share) remoteDependencies(services []string) (list []remoteDependency) {
 	notHere := without(s.whole.Services(nil, false), union(services, s.inFile(s.Here())))
 	for _, name := range filter(services, s.whole.Has) {
@@ -30,7 +31,8 @@ func (s *Share) remoteDependencies(services []string) (list []remoteDependency) 
 	return list
 }
 
-// outcome says whether a dependency meets its condition. Among replicas, the highest outcome counts.
+// outcome says whether a dependency meets its depends_on condition. The values are ordered from best to worst, and a
+// service with several replicas gets the worst outcome among them.
 type outcome int
 
 const (
@@ -40,7 +42,7 @@ const (
 	failed
 )
 
-// How long `up` waits in a state that is normal for a moment, and may also last for ever.
+// These grace periods limit how long `up` waits for a dependency whose state is usually transient but may be permanent.
 const (
 	creationGrace = 10 * time.Second // for a container that does not exist
 	startGrace    = 30 * time.Second // for a container that has not started, or is restarting
@@ -49,9 +51,9 @@ const (
 // assessment is the outcome of a dependency, with the reason for it.
 type assessment struct {
 	outcome  outcome
-	grace    time.Duration // the dependency counts as pending for this long
+	grace    time.Duration // how long to treat the dependency as pending before outcome applies
 	instance api.ServiceInstance
-	state    string // completes a sentence about the instance
+	state    string // the text that follows the service's name in a message, such as "is unhealthy"
 }
 
 func (a assessment) String() string {
@@ -86,11 +88,12 @@ func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessme
 	return a
 }
 
-// blockerOf returns the assessment of the dependency that keeps a service from starting on its machine.
-// It returns the argument unstarted if nothing blocks the service.
+// blockerOf takes the assessment of a service that has not started. If a required dependency of that service is pending
+// or has failed, blockerOf returns the dependency's assessment. Otherwise it returns unstarted.
 func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
-	others := filter(instances, func(i api.ServiceInstance) bool { return i.Service != service }) // This ends a cycle.
+	// Omit this service's instances, so that a dependency cycle cannot cause endless recursion.
+	others := filter(instances, func(i api.ServiceInstance) bool { return i.Service != service })
 	for _, dep := range s.whole.Dependencies(service, s.whole.Services(nil, false)) {
 		if a := s.assess(dep, others); a.outcome >= pending && s.isRequired(service, dep) {
 			return a

@@ -13,22 +13,24 @@ import (
 type Engine interface {
 	// Line returns the command line as this engine reads it.
 	Line() *Line
-	// HasProject reports whether the engine has containers or volumes of a project; for "", of any.
+	// HasProject reports whether the engine has containers or volumes of the named project. An empty name matches any
+	// project.
 	HasProject(ctx context.Context, name string) (bool, error)
-	// Run runs the command, and may replace this process. If the engine's program fails and has said
-	// why, the error is an engine.ExitStatus.
+	// Run runs the command, and may replace this process with the engine's program. If that program fails and has
+	// already printed its error message, Run returns an engine.ExitStatus.
 	Run(ctx context.Context) error
 }
 
-// ProjectLabel has the name of a container's or a volume's project.
+// ProjectLabel is the label in which compose stores the project name on containers and volumes.
 const ProjectLabel = "com.docker.compose.project"
 
-// ProjectFilter returns the filter of `ps` for the containers of a project; for "", of any.
+// ProjectFilter returns the `ps --filter` value that selects a project's containers. An empty name selects all
+// projects.
 func ProjectFilter(project string) string {
 	return strings.TrimSuffix("label="+ProjectLabel+"="+project, "=")
 }
 
-// HasProject implements Engine.HasProject with commands that both engines have.
+// HasProject implements Engine.HasProject with commands that both Docker and nerdctl support.
 func HasProject(ctx context.Context, cli engine.Client, name string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
@@ -44,12 +46,14 @@ func HasProject(ctx context.Context, cli engine.Client, name string) (bool, erro
 type Choice struct {
 	Env       *engine.Env
 	Installed engine.Installed
-	Engines   map[engine.Name]Engine // both, also one that is not installed
-	// ProjectName returns "" if the files cannot be read. It is called only if Docker may be the engine.
+	Engines   map[engine.Name]Engine // contains both Docker and nerdctl, whether or not they are installed
+	// ProjectName returns the project's name, or "" if the compose files cannot be read. It is called only if Docker
+	// may be the engine.
 	ProjectName func(context.Context) string
 }
 
-// Line returns the command line as Docker reads it, unless only nerdctl can.
+// Line returns the command line as parsed for Docker. If the line uses a nerdctl-only flag and nerdctl is installed,
+// Line returns the line as parsed for nerdctl.
 func (c Choice) Line() *Line {
 	if line := c.Engines[engine.Nerdctl].Line(); line.Exclusive && c.Installed[engine.Nerdctl] != "" {
 		return line
@@ -57,8 +61,8 @@ func (c Choice) Line() *Line {
 	return c.Engines[engine.Docker].Line()
 }
 
-// Choose returns the engine. Only --engine starts a project on one engine while the other has its
-// containers or volumes.
+// Choose returns the engine that runs the command. A project stays with the engine that holds its containers or
+// volumes, unless the user selects the other engine with --engine.
 func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
 	line := c.Line()
 	flag, flagErr := c.Installed.Parse("--engine", line.Value("engine"))
@@ -87,7 +91,8 @@ func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
 	case len(homes) == 2 && wanted == "" && creates:
 		c.Env.Warn("project %s has containers or volumes with both Docker and nerdctl; using nerdctl, unless you pass --engine docker", project)
 	case len(homes) != 1:
-	case wanted == "" && homes[0] == engine.Docker && creates: // although nerdctl is installed
+	case wanted == "" && homes[0] == engine.Docker && creates:
+		// nerdctl is installed too and would be the default, so explain the choice.
 		c.Env.Say("Using Docker, which has the project %s.", project)
 		return engine.Docker, nil
 	case wanted == "" || wanted == homes[0]:
@@ -106,8 +111,8 @@ func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
 	return cmp.Or(wanted, c.Installed.Preferred()), nil
 }
 
-// locate returns the project's name and the engines that have containers or volumes of it. It leaves
-// nerdctl unasked where the answer would change nothing. An engine that does not answer has none.
+// locate returns the project's name and the engines that hold containers or volumes of the project. It queries nerdctl
+// only if the answer can affect the choice. An engine whose query fails is omitted.
 func (c Choice) locate(ctx context.Context, wanted engine.Name) (project string, homes []engine.Name) {
 	inUse, err := c.Engines[engine.Docker].HasProject(ctx, "")
 	if err != nil && wanted == "" && c.Line().Creates() {

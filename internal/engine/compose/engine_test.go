@@ -11,7 +11,8 @@ import (
 	"stellar.io/stellar/internal/engine"
 )
 
-// fakeEngine has containers of some projects. Integration tests choose between the real engines.
+// fakeEngine is an Engine that claims to hold containers of the listed projects. Integration tests cover the choice
+// between the real engines.
 type fakeEngine struct {
 	line     *Line
 	projects []string
@@ -28,7 +29,7 @@ func TestChoose(t *testing.T) {
 	const both = "docker nerdctl"
 	for _, tt := range []struct {
 		line, variable, installed string
-		docker, nerdctl           string // the projects of each; the line is about shop
+		docker, nerdctl           string // each engine's existing projects; the command's project is "shop"
 		want                      engine.Name
 		code                      api.Code
 		warns                     bool

@@ -12,13 +12,15 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// A hazard is something that works on one host, and that the split breaks. Its text names the services and the remedy.
+// A hazard is a warning about a configuration that works on one host, but breaks when the project is split across
+// machines. The warning names the affected services and suggests a fix.
 
-// fileHazards returns the sorted hazards that the compose file causes between the local services and the services that
-// only other machines have.
+// fileHazards returns sorted warnings about the compose settings that cannot work between the local services and the
+// services on other machines: shared data, volumes_from and fixed addresses.
 func (s *Share) fileHazards(local []string) []string {
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
-	remote = without(remote, local) // The service of a one-off container is not recorded here.
+	// The service of `compose run` is local even if it is recorded only for another machine.
+	remote = without(remote, local)
 	var hazards []string
 	for _, here := range local {
 		for _, there := range remote {
@@ -32,7 +34,7 @@ func (s *Share) fileHazards(local []string) []string {
 	return union(hazards)
 }
 
-// located names a service with its machine.
+// located returns "SERVICE on MACHINE" for use in a message.
 func (s *Share) located(service string) string {
 	if s.OnlyElsewhere(service) && !slices.Contains(s.line.Services(), service) {
 		return service + " on " + s.machinesOf(service)
@@ -72,13 +74,16 @@ func (s *Share) borrowedVolumes(borrower, lender string) []string {
 	return nil
 }
 
-// fixedAddresses describes a service's fixed addresses in the networks that it shares with clients on the other side of the split.
+// fixedAddresses returns a warning for each fixed address of service in a network that any of clients also uses.
+// clients are services on a different machine, which cannot reach such an address.
 func (s *Share) fixedAddresses(service string, clients []string) (hazards []string) {
 	planned := s.whole.services[service]
 	for _, n := range planned.Networks {
 		options := planned.Config.Networks[n.Key]
 		address := cmp.Or(options.IPv4Address, options.IPv6Address)
-		isRouted := n.External && planned.Labels[labels.IP+"."+n.Name] != "" // With nerdctl it is an address of Stellar.
+		// With nerdctl, Stellar assigns the fixed address in an external network, so other machines can reach the
+		// address.
+		isRouted := n.External && planned.Labels[labels.IP+"."+n.Name] != ""
 		var affected []string
 		for _, name := range clients {
 			if slices.Contains(s.whole.services[name].Networks, n) {
@@ -93,23 +98,26 @@ func (s *Share) fixedAddresses(service string, clients []string) (hazards []stri
 	return hazards
 }
 
-// plainHazards describes the parts of the project that other machines run without Stellar's networks.
+// plainHazards returns warnings about the project's services that other machines run outside Stellar's networks, or
+// about a --join that found no project to join.
 func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards []string) {
 	s := c.Share
 	if c.Line.Switch("join") && !s.Split() && !s.offline {
 		return s.nothingToJoin(c.networks(ctx, cl))
 	}
-	// A container on plain Docker has no address of Stellar, so a machine whose services all have addresses needs no query.
+	// Running lists the services that have a Stellar address. If it covers all services of every peer, no service runs
+	// on plain Docker, and the query below is unnecessary.
 	if !slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(without(p.Services, p.Running)) > 0 }) {
 		return nil
 	}
-	instances, _ := c.instances(ctx, cl) // Without reports nothing is known.
+	instances, _ := c.instances(ctx, cl) // After an error the list is empty, and no warning is produced.
 	for _, peer := range s.peers {
 		var plain []string
 		for _, i := range instances {
 			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
 			isPlain := i.PlainEngine && i.State == api.ServiceRunning
-			isRecordedThere := i.Node == peer.Node && i.Copy == "" // The hint must not accept a stray copy.
+			// Skip stray copies of a service, because the command suggested below would record them permanently.
+			isRecordedThere := i.Node == peer.Node && i.Copy == ""
 			if isPlain && needsNetwork && isRecordedThere {
 				plain = append(plain, i.Service)
 			}
@@ -122,7 +130,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 	return hazards
 }
 
-// nothingToJoin describes a --join that has found no project, unless the flag serves to join another project's network.
+// nothingToJoin returns the warning for a --join that found the project on no other machine. It returns nil if the user
+// may have passed --join to join another project's network.
 func (s *Share) nothingToJoin(existing []api.Network) []string {
 	need, _ := s.plan.Select(s.plan.Services(nil, false)) // The engine reports the errors of the selected services.
 	for _, n := range need.Networks {

@@ -15,39 +15,39 @@ const OverrideVerb = "override"
 const OwnFlagsHelp = "      --join      up, create, run: join a project of another machine; needed once\n" +
 	"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n"
 
-// Line is what follows `stellar compose`, as one engine reads it.
+// Line holds the arguments of `stellar compose`, parsed with the flag table of one engine.
 type Line struct {
 	Verb  string
 	Args  []string // services, or for `run` and `exec` a service and its command
 	Flags []Flag
-	// Rest is all that follows the verb, as it was typed, but for Stellar's own flags.
+	// Rest holds the arguments after the verb exactly as typed, without Stellar's own flags.
 	Rest   []string
-	Dashes bool // -- stood before Args
-	// Exclusive is set by an engine if the other engine lacks one of the flags.
+	Dashes bool // the command line contains the separator "--"
+	// Exclusive is set by an engine if the line uses a flag that the other engine does not support.
 	Exclusive bool
 }
 
 // Flag is one flag of a Line.
 type Flag struct {
-	Name      string // the long one, if it is known
-	Value     string // "true" for a bare switch
-	Known     bool   // the table lists it
-	Switch    bool   // the table gives it no value
-	Bare      bool   // it was typed without a value
-	Short     bool   // it was typed as a letter
+	Name      string // the long name, or the name as typed if the flag is unknown
+	Value     string // "true" for a boolean flag that was typed without a value
+	Known     bool   // the engine's FlagTable lists the flag
+	Switch    bool   // the flag is boolean: according to the FlagTable, it takes no value
+	Bare      bool   // the flag was typed without a value
+	Short     bool   // the flag was typed in its one-letter form
 	AfterVerb bool
-	Typed     []string // the arguments; of a group of letters, only the last flag has them
+	Typed     []string // the original arguments; in a group such as -dt, set only on the last flag
 }
 
-// Own reports whether the flag is Stellar's, with either engine.
+// Own reports whether Stellar handles the flag itself, instead of passing it to the engine.
 func (f Flag) Own() bool { return f.Name == "engine" || f.Name == "join" }
 
-// FlagTable returns an engine's flags after a verb, which is "" before it. long says that the flag at hand is
-// no letter. Each entry is NAME, then /LETTER if there is a short form, then = if a value follows. A flag
-// that is not listed is a switch.
+// FlagTable returns the flags that an engine accepts after verb, or the global flags if verb is "". long is true if the
+// flag being parsed begins with "--". The result is a space-separated list such as "detach/d timeout/t= pull=": "/"
+// introduces the short form, and "=" marks a flag that takes a value. An unlisted flag is treated as boolean.
 type FlagTable func(verb string, long bool) string
 
-// ParseLine returns an error only for a flag that lacks its value.
+// ParseLine parses the arguments of `stellar compose`. It fails only if a flag lacks its value.
 func ParseLine(args []string, table FlagTable) (*Line, error) {
 	l := &Line{}
 	for len(args) > 0 {
@@ -76,7 +76,7 @@ func ParseLine(args []string, table FlagTable) (*Line, error) {
 	return l, nil
 }
 
-// parseFlag adds the long flag or the group of letters in args[0].
+// parseFlag parses args[0], which is a long flag or a group of short flags, and appends the result to l.Flags.
 func (l *Line) parseFlag(args []string, table string) error {
 	for text, long := strings.CutPrefix(args[0][1:], "-"); ; {
 		name, value, given := strings.Cut(text, "=")
@@ -88,7 +88,7 @@ func (l *Line) parseFlag(args []string, table string) error {
 		switch text = ""; {
 		case given || valued && value != "":
 		case !valued:
-			text, f.Value, f.Bare = value, "true", true // more letters may follow
+			text, f.Value, f.Bare = value, "true", true // More short flags may follow in the same argument.
 		case len(args) == 1:
 			return fmt.Errorf("%s needs a value", args[0])
 		default:
@@ -103,7 +103,8 @@ func (l *Line) parseFlag(args []string, table string) error {
 	}
 }
 
-// Lookup finds a flag in a FlagTable's result by its name or letter. long is "" if it is not listed.
+// Lookup finds a flag in table, the result of a FlagTable. name is the flag's short form if letter is true. Lookup
+// returns the flag's long name, or "" if the flag is not listed, and whether the flag takes a value.
 func Lookup(table, name string, letter bool) (long string, valued bool) {
 	for entry := range strings.FieldsSeq(table) {
 		entry, valued := strings.CutSuffix(entry, "=")
@@ -124,7 +125,7 @@ func (l *Line) Values(name string) (values []string) {
 	return values
 }
 
-// Value returns the last value of a flag, "" without one.
+// Value returns the last value of a flag, or "" if the flag is absent.
 func (l *Line) Value(name string) string {
 	if values := l.Values(name); len(values) > 0 {
 		return values[len(values)-1]
@@ -132,7 +133,7 @@ func (l *Line) Value(name string) string {
 	return ""
 }
 
-// Switch reports whether a switch is on.
+// Switch reports whether the named boolean flag is true.
 func (l *Line) Switch(name string) bool {
 	on, _ := strconv.ParseBool(l.Value(name)) // false for a bad value, which the engine reports
 	return on
@@ -160,15 +161,15 @@ func (l *Line) Services() (names []string) {
 	return l.Args
 }
 
-// OneOff is what `compose run` changes in a plan.
+// OneOff describes the one-off container that `compose run` creates.
 type OneOff struct {
 	Service      string
-	Name         string // of its container; with Docker it may be empty
-	ServicePorts bool   // publish the file's ports
-	UseAliases   bool   // it has the service's names
+	Name         string // the container's name; may be empty with Docker
+	ServicePorts bool   // publish the service's ports from the compose file
+	UseAliases   bool   // give the container the service's DNS names
 }
 
-// OneOff returns what `run` asks for, nil for other verbs.
+// OneOff returns the options of `compose run`, or nil if the verb is not `run` or no service is named.
 func (l *Line) OneOff() *OneOff {
 	if l.Verb != "run" || len(l.Args) == 0 {
 		return nil

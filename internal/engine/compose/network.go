@@ -13,25 +13,26 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// cniNetwork is the name under which `stellar cni install` gives nerdctl the default network.
+// cniNetwork is nerdctl's name for Stellar's default network, as configured by `stellar cni install`.
 const cniNetwork = "stellar"
 
-// Network is a network of the compose file, under its name in Stellar.
+// Network is a network of the compose file. Its field Name is the name of the corresponding Stellar network.
 type Network struct {
 	api.ProjectNetwork
-	Key      string // in the file
-	Source   string // the engine's name for it; "": only Stellar's label names it
-	External bool   // the project does not create it
-	Named    bool   // the file chose its name, so other projects may declare it too
+	Key      string // the network's key under `networks` in the compose file
+	Source   string // the engine's name for the network; "" if only a stellar.io/network label refers to it
+	External bool   // the project uses the network but does not create it
+	Named    bool   // the compose file sets an explicit name, so other projects may declare the same network
 	IPv6     bool   // enable_ipv6: its services get AAAA records
-	// Owner is the project whose generated network this project uses as an external one; "" if that is not known.
+	// Owner is set for an external network whose name compose generated for another project. It is that project's name,
+	// or "" if unknown.
 	Owner string
 
-	mode string // host, none or bridge if it is one of the engine's own
+	mode string // "host", "none" or "bridge" for a built-in network of the engine; otherwise ""
 	findings
 }
 
-// findings are what the user is told about a service or a network when it starts.
+// findings collects the warnings and errors about a service or network. They are reported when a command starts it.
 type findings struct {
 	subject  string
 	warnings []string
@@ -50,10 +51,10 @@ func (f *findings) Fail(format string, args ...any) {
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
-// NetworkName returns Stellar's name for a compose network, such as shop-default for
-// shop_default. A valid name stays. It depends on nothing but the compose name, so projects that
-// share a network agree. The result carries a hash unless its last dash shows where the only
-// underscore was: the projects a-b and a must not share a-b_c and a_b-c.
+// NetworkName returns Stellar's name for a compose network, such as shop-default for shop_default. A name that is
+// already valid is returned unchanged. The result depends only on name, so projects that share a network agree on it.
+// If replacing the underscore would give an invalid or ambiguous name, a hash is appended. For example, a-b_c and a_b-c
+// must not both become a-b-c.
 func NetworkName(name string) string {
 	plain := name
 	if project, key, ok := strings.Cut(name, "_"); ok && !strings.ContainsAny(key, "_-") {
@@ -66,17 +67,17 @@ func NetworkName(name string) string {
 	if stem == "" || stem[0] < 'a' {
 		stem = "n" + stem
 	}
-	const maxStem = 23 // with the dash and the hash, the 32 bytes of a name
+	const maxStem = 23 // A network name is limited to 32 bytes, and the dash and the hash take 9.
 	return fmt.Sprintf("%s-%.4x", strings.TrimRight(stem[:min(len(stem), maxStem)], "-"), sha256.Sum256([]byte(name)))
 }
 
 // Failed reports whether Fail was called.
 func (f *findings) Failed() bool { return len(f.errs) > 0 }
 
-// planNetworks translates the top-level networks, by key.
+// planNetworks translates the top-level `networks` of the compose file. The result uses the same keys as the file.
 func planNetworks(p *Project, translate func(*Network, NetworkConfig)) map[string]*Network {
 	networks := map[string]*Network{}
-	sources := map[string]string{} // compose's name by Stellar's
+	sources := map[string]string{} // maps Stellar's network name to compose's network name
 	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
 		c := p.Networks[key]
 		generated := p.Name + "_" + key

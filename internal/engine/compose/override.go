@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// WriteServices writes the key `services`, with the lines of each service below its name. It leaves out a service
-// without lines, so that the user can remove that from the file.
+// WriteServices writes the `services` section of an override. linesOf returns the YAML lines for each service. A
+// service without lines is omitted, so that the override stays valid if the user deletes that service from the compose
+// file.
 func (p *Plan) WriteServices(b *bytes.Buffer, linesOf func(*Service) []string) {
 	heading := "services:\n"
 	for _, name := range slices.Sorted(maps.Keys(p.services)) {
@@ -24,7 +25,7 @@ func (p *Plan) WriteServices(b *bytes.Buffer, linesOf func(*Service) []string) {
 	}
 }
 
-// LabelLines returns the key `labels` with its entries, or nothing for none.
+// LabelLines returns the YAML lines of a `labels` section, or nil if labels is empty.
 func LabelLines(labels map[string]string) (lines []string) {
 	if len(labels) > 0 {
 		lines = append(lines, "labels:")
@@ -35,13 +36,14 @@ func LabelLines(labels map[string]string) (lines []string) {
 	return lines
 }
 
-// Key quotes text. YAML's double-quoted style has all of Go's escapes.
+// Key quotes text as a YAML key. Go's quoting is safe here, because double-quoted YAML supports all of Go's escapes.
 func Key(text string) string { return strconv.QuoteToASCII(text) }
 
-// Value quotes text and protects it from compose's substitution of variables, which skips keys.
+// Value quotes text as a YAML value. It doubles each "$", because compose interpolates variables in values, though not
+// in keys.
 func Value(text string) string { return Key(strings.ReplaceAll(text, "$", "$$")) }
 
-// List is Value for a sequence.
+// List formats texts as a YAML sequence, and quotes each item with Value.
 func List(texts []string) string {
 	var items []string
 	for _, text := range texts {

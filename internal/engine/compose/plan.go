@@ -23,8 +23,9 @@ type Plan struct {
 	run      *OneOff
 }
 
-// NewPlan translates p. run is nil unless the verb is `run`. The functions are the engine's part: network,
-// which may be nil, gets each network that the project creates, and service gets each service.
+// NewPlan translates a compose project into a Plan. run is nil unless the verb is `run`. Two callbacks apply the
+// engine-specific settings: network, which may be nil, is called for each network that the project creates, and service
+// is called for each service.
 func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), service func(*Service)) *Plan {
 	plan := &Plan{Project: p.Name, services: map[string]*Service{}, volumes: p.Volumes, run: run}
 	networks := planNetworks(p, network)
@@ -44,9 +45,9 @@ func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), ser
 	return plan
 }
 
-// Services returns the named services that exist, or all if none is named, sorted. With deps it
-// adds those that they depend on. The owner of a shared network namespace is
-// always added.
+// Services returns the named services that exist, or all services if names is empty. The result is sorted. If deps is
+// true, it includes their transitive dependencies. It always includes a service whose network namespace a returned
+// service shares.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
 		return slices.Sorted(maps.Keys(p.services))
@@ -67,24 +68,24 @@ func (p *Plan) Services(names []string, deps bool) []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// Selection is what some services need on this node.
+// Selection lists the networks, ports and addresses that a set of services needs on this node.
 type Selection struct {
 	Networks []Network // sorted by name
 	Ports    []Port
-	Mappings []string // all that the services publish, as publish.Parse reads them
-	// Addresses are the fixed ones, by the name of their network.
+	Mappings []string // all port mappings of the services, in the syntax of publish.Parse
+	// Addresses are the services' fixed IP addresses, keyed by network name.
 	Addresses map[string][]netip.Addr
-	Warnings  []string // about options that are ignored
+	Warnings  []string // warnings about compose options that Stellar ignores
 }
 
-// Port is a fixed port of the host.
+// Port is a fixed host port, together with the service that publishes it.
 type Port struct {
 	publish.Port
 	Service string
 }
 
-// Select returns what the services, a result of Services, need. The error names everything in
-// the file that keeps one of them from starting.
+// Select returns the networks, ports and addresses that the services need. All services must exist in the plan. The
+// error lists every problem in the compose file that prevents one of the services from starting.
 func (p *Plan) Select(services []string) (Selection, error) {
 	sel := Selection{Addresses: map[string][]netip.Addr{}}
 	var errs []error
@@ -126,7 +127,8 @@ func (p *Plan) Select(services []string) (Selection, error) {
 	return sel, errors.Join(errs...)
 }
 
-// containerSuffix follows PROJECT-SERVICE in the names that the engines give containers.
+// containerSuffix matches the end of a generated container name, such as "-1" in shop-web-1 or "-run-1f" in
+// shop-web-run-1f.
 var containerSuffix = regexp.MustCompile(`-(\d+|run-[0-9a-f]+)$`)
 
 // ServiceOf returns the service whose container has this name, "" if there is none.
@@ -157,7 +159,7 @@ func (p *Plan) Owner(service string) string {
 	return ""
 }
 
-// Dependencies returns a service's dependencies on those in among, sorted.
+// Dependencies returns the depends_on entries of service that refer to a service listed in among, sorted by name.
 func (p *Plan) Dependencies(service string, among []string) (list []Dependency) {
 	all := p.services[service].Config.DependsOn
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -169,8 +171,8 @@ func (p *Plan) Dependencies(service string, among []string) (list []Dependency) 
 	return list
 }
 
-// Dependents returns the other services that depend on the given ones, also indirectly, by dependencies
-// that match. The result is sorted.
+// Dependents returns the other services that depend directly or indirectly on the given services. It follows only the
+// depends_on entries for which match returns true. The result is sorted.
 func (p *Plan) Dependents(services []string, match func(service string, d Dependency) bool) []string {
 	found := slices.Clone(services)
 	for i := 0; i < len(found); i++ {
@@ -183,18 +185,18 @@ func (p *Plan) Dependents(services []string, match func(service string, d Depend
 	return slices.Sorted(slices.Values(found[len(services):]))
 }
 
-// Image returns the name of a service's image, as nerdctl does.
+// Image returns the name of a service's image. The default is PROJECT-SERVICE, as in nerdctl.
 func (p *Plan) Image(service string) string {
 	return cmp.Or(p.services[service].Config.Image, p.Project+"-"+service)
 }
 
-// Replicas returns how many containers the file asks for.
+// Replicas returns the number of containers that the compose file requests for a service.
 func (p *Plan) Replicas(service string) int {
 	c := p.services[service].Config
 	return *cmp.Or(c.Scale, c.Deploy.Replicas, new(1))
 }
 
-// ContainerNames returns the names of so many replicas of a service.
+// ContainerNames returns the container names of a service that runs the given number of replicas.
 func (p *Plan) ContainerNames(service string, replicas int) (names []string) {
 	for i := range replicas {
 		names = append(names, ContainerName(p.Project, service, p.services[service].Config, i+1))

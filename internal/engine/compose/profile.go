@@ -21,8 +21,8 @@ func (p *Plan) profilesOf(services ...string) (profiles []string) {
 	return profiles
 }
 
-// ByProfiles reports whether compose's profiles place the project's services, so that this machine runs what its
-// enabled profiles select. Profiles that only switch optional services on do not count.
+// ByProfiles reports whether the user assigns services to machines with compose profiles. In that case this machine
+// runs the services that its enabled profiles select. It returns false if the profiles only enable optional services.
 func (s *Share) ByProfiles() bool {
 	disabled := without(s.whole.Services(nil, false), s.enabled)
 	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByName) {
@@ -34,7 +34,8 @@ func (s *Share) ByProfiles() bool {
 	return allHaveProfiles || profilesSeparateMachines
 }
 
-// isExcludedByName reports whether the user has kept a service off this machine with `down SERVICE`, or by naming others.
+// isExcludedByName reports whether the user has kept a service off this machine, either with `down SERVICE` or by
+// starting only other services by name.
 func (s *Share) isExcludedByName(service string) bool {
 	if s.has(service) {
 		return false
@@ -51,7 +52,8 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 		case verdict == workload.Stray:
 			return nil, api.Errorf(api.CodeConflict, "the enabled profiles select %s, which keeps its data on %s; nothing was changed", name, s.homeOf(name)).
 				WithHint(s.profilesHint() + "; to start a copy on an empty or old volume, type `stellar compose up -d " + name + "`")
-		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name): // It may be a stray copy.
+		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name):
+		// Skip the service: its data may be on a machine whose services are unknown.
 		default:
 			services = append(services, name)
 		}

@@ -1,6 +1,7 @@
-// Package compose puts a compose project on Stellar's networks without changing its files. It has what
-// does not depend on the engine: the command line, the output of `compose config`, the project's networks,
-// and Stellar's labels for each service. An Engine merges those labels over the user's files as an override.
+// Package compose puts a compose project on Stellar's networks without changing the project's files. It contains the
+// code that Docker and nerdctl share: it parses the command line and the output of `compose config`, manages the
+// project's networks, and computes Stellar's labels for each service. An Engine applies the labels with a compose
+// override file.
 //
 // The override is deterministic, because a container is recreated whenever the hash of its service changes.
 package compose
@@ -22,7 +23,7 @@ type Project struct {
 	Volumes  map[string]SourceConfig  `yaml:"volumes"`
 	Secrets  map[string]SourceConfig  `yaml:"secrets"`
 	Configs  map[string]SourceConfig  `yaml:"configs"`
-	// Profiles is the value of COMPOSE_PROFILES, if a file has put it under this key.
+	// Profiles is the value of COMPOSE_PROFILES, if a compose file interpolates that variable into x-stellar-profiles.
 	Profiles string `yaml:"x-stellar-profiles"`
 }
 
@@ -81,7 +82,7 @@ type Dependency struct {
 	Service   string `yaml:"-"`
 	Condition string `yaml:"condition"`
 	Required  bool   `yaml:"required"`
-	Restart   bool   `yaml:"restart"` // the dependent service restarts with this one
+	Restart   bool   `yaml:"restart"` // restart the dependent service when the dependency restarts
 }
 
 // The conditions of a Dependency.
@@ -145,7 +146,7 @@ func Parse(config []byte) (*Project, error) {
 	return &p, nil
 }
 
-// HealthConfig is a service's healthcheck, or in JSON the one that nerdctl has read from the image.
+// HealthConfig is a service's `healthcheck`. It also decodes the JSON health check that nerdctl reads from an image.
 type HealthConfig struct {
 	Test          []string      `yaml:"test"`
 	Disable       bool          `yaml:"disable"`
@@ -159,7 +160,7 @@ type HealthConfig struct {
 // PortConfig is one item of `ports`. nerdctl has expanded ranges of container ports.
 type PortConfig struct {
 	HostIP    string `yaml:"host_ip"`
-	Published string `yaml:"published"` // a port, a range to pick one from, or empty for any
+	Published string `yaml:"published"` // the host port, a range of host ports to choose from, or "" for any port
 	Target    int    `yaml:"target"`
 	Protocol  string `yaml:"protocol"`
 }

@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Placements asks the agent which services each machine has. Without an answer, offline is set and the list has
-// what the agent has saved of this machine; err then says why that cannot be read.
+// Placements asks the agent which services are recorded for each machine. If the agent does not answer, Placements sets
+// offline and reads only this machine's placements from the agent's data directory. err is set only if that read fails.
 func Placements(ctx context.Context, env *engine.Env, cl *client.Client) (all []api.Placement, offline bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
@@ -42,7 +42,8 @@ func AnySplit(all []api.Placement) bool {
 	})
 }
 
-// Locate sets Share from the result of Placements. A project of an earlier release has the services that have containers here.
+// Locate sets c.Share from the result of Placements. If the project has no placement record, for example because an
+// earlier release started it, Locate infers this machine's services from the existing containers.
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
 	c.Share = newShare(c.Plan, c.Line, all)
 	if c.Share.offline = offline; c.Share.own.Recorded || !c.Share.Split() && !c.Line.Creates() && c.Line.Verb != "down" && c.Line.Verb != OverrideVerb {
@@ -61,8 +62,8 @@ func (c *Cluster) ReadProfiles(ctx context.Context) {
 	}
 }
 
-// maySplit reports whether the project is on several machines, or the command may leave services to another machine.
-// Only such a project is worth further calls of compose.
+// maySplit reports whether the project is on several machines, or the command may start only some services and leave
+// the rest to another machine. If not, the caller can skip the extra compose calls that read all profiles.
 func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
 	if c.Share.Split() {
 		return true
@@ -84,15 +85,15 @@ func (c *Cluster) networks(ctx context.Context, cl *client.Client) []api.Network
 	return networks
 }
 
-// IsAlone reports whether a list of the cluster's networks shows no other node.
+// IsAlone reports whether the cluster has no other node, judging by the node count of the default network.
 func IsAlone(networks []api.Network) bool {
 	cluster, _ := NetworkNamed(networks, ipam.DefaultNetwork)
 	return cluster.Nodes < 2
 }
 
-// Select returns the services that a command which creates containers starts on this machine. It tells the user about
-// the other services, and about what the split breaks. On a terminal it asks before it accepts a new hazard, or a second
-// copy of a service with a volume.
+// Select returns the services that a command such as `up` starts on this machine. It tells the user where the other
+// services are, and warns of settings that do not work across machines. On a terminal it asks for confirmation if such
+// a warning is new, or if the command would start a second copy of a service with a volume.
 func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
 	s := c.Share
 	if c.maySplit(ctx, cl) {
@@ -110,7 +111,8 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
 	source := c.Source()
-	if c.Namespace != dockerstate.Namespace { // After a move from Docker to nerdctl, `stellar check` must stop checking the files with Docker.
+	// After a move from Docker to nerdctl, `stellar check` must stop checking the compose files with Docker.
+	if c.Namespace != dockerstate.Namespace {
 		source.Docker = nil
 	}
 	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
@@ -124,7 +126,8 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	return d.services, c.acceptExisting(ctx, cl, d.copies)
 }
 
-// announce prints a decision and its hazards, and asks about the hazards that the user has not accepted before.
+// announce prints the decision's messages and the hazard warnings. It asks for confirmation if the decision starts a
+// second copy of a service, or if a hazard is not yet in accepted.
 func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	for _, note := range d.notes {
 		c.Env.Say("%s", note)
@@ -142,8 +145,9 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	return nil
 }
 
-// acceptExisting records the command's services immediately if each service in copies already has a container here.
-// Accepting a stray copy must work without a leader, and the steps before the usual call of Record may need a leader.
+// acceptExisting calls Record early if every service in copies already has a container on this machine. This lets the
+// user accept such duplicate containers while the cluster has no leader: the steps that normally precede Record may
+// need a leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
 	if len(copies) == 0 || !c.Share.own.Joined || c.Line.Switch("dry-run") {
 		return nil
@@ -155,7 +159,7 @@ func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies 
 	return c.Record(ctx, cl)
 }
 
-// Record saves the result of Select, after Create.
+// Record saves the services that Select chose in this machine's placement record. Call it after Create.
 func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 	return c.save(ctx, cl, c.change)
 }
@@ -165,7 +169,7 @@ func (c *Cluster) Source() api.ProjectSource {
 	return *cmp.Or(c.Share.own.Source, &api.ProjectSource{})
 }
 
-// RecordFiles saves where Docker finds the project, unless that is recorded already.
+// RecordFiles saves the paths of the project's compose files in the placement record, if they have changed.
 func (c *Cluster) RecordFiles(ctx context.Context, cl *client.Client, files *api.ComposeFiles) error {
 	source := c.Source()
 	if reflect.DeepEqual(source.Docker, files) {
@@ -175,21 +179,23 @@ func (c *Cluster) RecordFiles(ctx context.Context, cl *client.Client, files *api
 	return c.save(ctx, cl, api.PlacementChange{Project: c.Plan.Project, Source: &source})
 }
 
-// save fails only for a project on several machines. Any other works without its record.
+// save sends a placement change to the agent. It ignores errors unless the project is split across machines, because a
+// project on one machine works without a placement record.
 func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.PlacementChange) error {
 	if change.Project == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.CallTimeout)
 	defer cancel()
-	if err := cl.ChangePlacement(ctx, change); err != nil && c.Share.Split() && api.CodeOf(err) != api.CodeConflict { // a conflict: the agent is too old
+	// CodeConflict means that the agent is too old to record placements.
+	if err := cl.ChangePlacement(ctx, change); err != nil && c.Share.Split() && api.CodeOf(err) != api.CodeConflict {
 		return err
 	}
 	return nil
 }
 
-// forget removes the services of `down SERVICE…` from this machine. For a project of an earlier
-// release it first records the services that have had containers.
+// forget removes the services named in `down SERVICE…` from this machine's placement record. If the project has no
+// record because an earlier release started it, forget first records the services that had containers.
 func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []string) {
 	own := c.Share.own
 	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Share.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Share.has(name) })}
@@ -211,8 +217,8 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 	}
 }
 
-// Explain serves the verbs that create no containers. It says where the other services are. It returns an error if the
-// verb needs a container, and all services that the command line names are on other machines.
+// Explain tells the user which services are on other machines. It is called for verbs that create no containers. It
+// returns an error if the verb needs a container, as `logs` does, and all named services are on other machines.
 func (c *Cluster) Explain(ctx context.Context) error {
 	s, verb := c.Share, c.Line.Verb
 	named := s.inFile(c.Line.Services())
@@ -223,7 +229,8 @@ func (c *Cluster) Explain(ctx context.Context) error {
 		}
 		return nil
 	}
-	if here, err := c.Services(ctx); err != nil || slices.Contains(here, remote[0]) { // started without Stellar
+	// Allow the command if the service has a local container that was started without Stellar.
+	if here, err := c.Services(ctx); err != nil || slices.Contains(here, remote[0]) {
 		return err
 	}
 	return api.Errorf(api.CodeNotFound, "service %s is on %s, not on this machine", remote[0], s.machinesOf(remote[0])).WithHint("type the command there, in the project's folder")

@@ -12,26 +12,27 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Service is what the override says about one service.
+// Service is a compose service, together with the settings that Stellar's override applies to it.
 type Service struct {
 	Name   string
 	Config ServiceConfig
 	Run    *OneOff // nil unless `compose run` names this service
 
-	Mode     string     // the network_mode that leaves it only Networks; empty: unchanged
-	Networks []*Network // Stellar's, in the order of the label
+	Mode     string     // the network_mode that replaces the engine's networks; "" for no change
+	Networks []*Network // the service's Stellar networks, in the order of the stellar.io/network label
 	Labels   map[string]string
-	Hostname string         // empty: unchanged
-	Owner    string         // the service whose network namespace it shares
-	Fixed    []publish.Port // all host ports that it needs
-	Mappings []string       // all that it publishes
+	Hostname string         // the hostname that the override sets; "" for no change
+	Owner    string         // the service whose network namespace this service shares
+	Fixed    []publish.Port // the fixed host ports that the service publishes
+	Mappings []string       // all port mappings of the service
 	findings
 
-	declared map[string]*Network // the project's, by key
+	declared map[string]*Network // the project's networks, by their key in the compose file
 }
 
-// Join puts the service into Stellar's counterparts of its networks, and reports whether it has any.
-// addOptions translates what the service says about its interface in each.
+// Join adds the service to the Stellar networks that correspond to its compose networks, and reports whether the
+// service is in any Stellar network. It calls addOptions for each network to translate per-network options such as
+// aliases.
 func (s *Service) Join(addOptions func(*Network, ServiceNetwork)) bool {
 	if s.Config.NetworkMode != "" || len(s.Config.Networks) == 0 {
 		return false
@@ -40,7 +41,8 @@ func (s *Service) Join(addOptions func(*Network, ServiceNetwork)) bool {
 		return false
 	}
 	if len(s.Config.DNS) > 0 && s.Setting(labels.DNS) == "" {
-		// With the engine's own option the container would not resolve the other services.
+		// Pass the servers to Stellar in a label. If the engine applied `dns` itself, the container could not resolve
+		// the other services.
 		s.Labels[labels.DNS] = strings.Join(s.Config.DNS, ",")
 	}
 	s.addAAAA()
@@ -53,27 +55,29 @@ func ContainerName(project, service string, config ServiceConfig, replica int) s
 	return cmp.Or(config.ContainerName, fmt.Sprintf("%s-%s-%d", project, service, replica))
 }
 
-// addAAAA translates enable_ipv6, also while IPv6 is off, so that the switch recreates no container.
+// addAAAA sets the AAAA label if one of the service's networks has enable_ipv6. It sets the label even while IPv6 is
+// off in the cluster, so that turning IPv6 on does not recreate containers.
 func (s *Service) addAAAA() {
 	if s.Setting(labels.AAAA) == "" && slices.ContainsFunc(s.Networks, func(n *Network) bool { return n.IPv6 }) {
 		s.Labels[labels.AAAA] = "true"
 	}
 }
 
-// Setting returns the value that the file gives one of Stellar's labels.
+// Setting returns the value of the service's label or annotation with this key in the compose file.
 func (s *Service) Setting(key string) string {
 	return cmp.Or(s.Config.Labels[key], s.Config.Annotations[key])
 }
 
-// Extend sets a label to a list: the file's own items, then more.
+// Extend appends items to a label whose value is a comma-separated list. The items from the compose file come first.
 func (s *Service) Extend(key string, more []string) {
 	if len(more) > 0 {
 		s.Labels[key] = strings.Trim(cmp.Or(s.Labels[key], s.Setting(key))+","+strings.Join(more, ","), ",")
 	}
 }
 
-// joinNetworks orders the networks as Docker does: the first has the default route, and the one
-// with the highest priority has the service's mac_address.
+// joinNetworks sets s.Networks and the network label. As in Docker, the networks are sorted by gw_priority, priority
+// and name. The first network provides the default route, and the service's mac_address applies to the network with the
+// highest priority.
 func (s *Service) joinNetworks(networks map[string]*Network, addOptions func(*Network, ServiceNetwork)) {
 	of := s.Config.Networks
 	order := slices.Sorted(maps.Keys(of))
@@ -110,7 +114,7 @@ func (s *Service) joinNetworks(networks map[string]*Network, addOptions func(*Ne
 	}
 }
 
-// addLabelledNetworks keeps the networks that the file asks for with Stellar's own label.
+// addLabelledNetworks adds the networks that the compose file lists in the service's stellar.io/network label.
 func (s *Service) addLabelledNetworks() {
 	for name := range strings.SplitSeq(s.Setting(labels.Network), ",") {
 		if name = strings.TrimSpace(name); name == "" || name == "false" || name == "none" {
@@ -124,7 +128,7 @@ func (s *Service) addLabelledNetworks() {
 	}
 }
 
-// AddAliases translates the service's aliases in n.
+// AddAliases adds the service's aliases in network n to Stellar's aliases label. It warns of invalid aliases.
 func (s *Service) AddAliases(n *Network, o ServiceNetwork) {
 	var aliases []string
 	for _, alias := range o.Aliases {
@@ -137,7 +141,8 @@ func (s *Service) AddAliases(n *Network, o ServiceNetwork) {
 	s.Extend(labels.Aliases+"."+n.Name, aliases)
 }
 
-// addLinks keeps the links that have an alias. The others name what resolves anyway.
+// addLinks copies the links that define an alias into Stellar's links label. A link without an alias needs no label,
+// because the target's name already resolves.
 func (s *Service) addLinks() {
 	var links []string
 	for _, link := range slices.Concat(s.Config.Links, s.Config.ExternalLinks) {
@@ -152,8 +157,9 @@ func (s *Service) addLinks() {
 	s.Extend(labels.Links, links)
 }
 
-// hideFromPeers takes the service's names and addresses from the container of `compose run`.
-// It would otherwise get a share of the service's clients, or collide with its container.
+// hideFromPeers removes the service's DNS names and fixed addresses from the one-off container of `compose run`.
+// Otherwise that container would receive some of the service's traffic, or conflict with the service's regular
+// container.
 func (s *Service) hideFromPeers() {
 	for _, set := range []map[string]string{s.Config.Labels, s.Config.Annotations, maps.Clone(s.Labels)} {
 		for key := range set {
@@ -165,11 +171,12 @@ func (s *Service) hideFromPeers() {
 		}
 	}
 	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(s.Name), "-"), "-")
-	s.Hostname = strings.TrimPrefix(name[:min(len(name), 59)]+"-run", "-") // a DNS label has 63 bytes
+	s.Hostname = strings.TrimPrefix(name[:min(len(name), 59)]+"-run", "-") // A DNS label is limited to 63 bytes.
 	s.Labels[labels.Service] = s.Hostname
 }
 
-// Unset removes a label. The file's own gets an empty value, for which containerd drops it.
+// Unset removes a label. If the compose file sets the label, Unset overrides it with an empty value, which makes
+// containerd drop the label.
 func (s *Service) Unset(key string) {
 	delete(s.Labels, key)
 	if s.Config.Labels[key] != "" {
@@ -177,7 +184,8 @@ func (s *Service) Unset(key string) {
 	}
 }
 
-// checkLabels reports what the agent would reject, before a running container is replaced.
+// checkLabels records an error for each label that the agent would reject, so that the command fails before it replaces
+// a running container.
 func (s *Service) checkLabels() {
 	all := map[string]string{}
 	for _, set := range []map[string]string{s.Config.Annotations, s.Config.Labels, s.Labels} {

@@ -8,25 +8,26 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// Share knows which services of a project are recorded for this machine, and which for other machines.
-// It only decides, and Cluster acts. decision.go has the rules for starting a service.
+// Share holds the assignment of a project's services to this machine and to other machines. Its methods make decisions,
+// which Cluster carries out. The rules for starting a service are in decision.go.
 type Share struct {
 	line *Line
-	plan *Plan // the services that the command sees
-	// whole has the services of all profiles if wholeKnown is set. Otherwise it is plan.
+	plan *Plan // the services that compose loaded for this command
+	// whole includes the services of all profiles if wholeKnown is true. Otherwise whole equals plan.
 	whole      *Plan
 	wholeKnown bool
 	enabled    []string // the services that the enabled profiles select, including the services without a profile
-	leftovers  []string // recorded services that have left the file, and whose containers outlast this command
+	leftovers  []string // recorded services that were deleted from the compose file but keep their containers
 
 	own api.Placement
-	// namesakes are the other machines with a project of this name. On the peers among them it is the same project.
+	// namesakes are the placements of all other machines that have a project of this name. peers is the subset that
+	// belongs to this project, and not to an unrelated project.
 	namesakes, peers []api.Placement
-	all              []api.Placement // of the whole cluster
+	all              []api.Placement // the placements of all projects in the cluster
 	offline          bool            // no agent has answered, so the other machines are not known
 }
 
-// newShare picks the project out of the cluster's placements.
+// newShare builds the Share of plan's project from the placements of the whole cluster.
 func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
 	s := &Share{plan: plan, whole: plan, enabled: plan.Services(nil, false), line: line, all: all}
 	for _, p := range all {
@@ -58,9 +59,11 @@ func (s *Share) isPeer(p api.Placement) bool {
 	return s.own.Up && (p.Up || p.Joined)
 }
 
-// sharesExternal reports whether a project without networks of its own meets p's in an external one. It needs no --join.
+// sharesExternal reports whether this project uses only external networks, and placement p uses one of them too. The
+// two machines then count as running the same project, even without --join.
 func (s *Share) sharesExternal(p api.Placement) bool {
-	need, _ := s.plan.Select(s.plan.Services(nil, false)) // its caller reports the errors of the selected services
+	// Errors are reported later, and only for the services that the command starts.
+	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	return !s.hasOwnNetworks() && slices.ContainsFunc(need.Networks, func(n Network) bool { return slices.Contains(p.Networks, n.Name) })
 }
 
@@ -72,7 +75,8 @@ func (s *Share) hasOwnNetworks() bool {
 // Split reports whether the project is, or was, on several machines.
 func (s *Share) Split() bool { return s.own.Joined || len(s.peers) > 0 }
 
-// HasPeers reports whether other machines have services of the project. Without an agent it assumes that a split project has.
+// HasPeers reports whether other machines run services of the project. If the agent is unreachable, HasPeers returns
+// true for every split project.
 func (s *Share) HasPeers() bool { return len(s.peers) > 0 || s.offline && s.Split() }
 
 // OnlyElsewhere reports whether a service is recorded for another machine, and not for this machine.
@@ -80,13 +84,15 @@ func (s *Share) OnlyElsewhere(service string) bool {
 	return !s.has(service) && s.machinesOf(service) != ""
 }
 
-// inherits reports whether a machine without a record owns a service for which it has a container. A container
-// of another machine's service may be left from a plain `docker compose up`, unless it has run in Stellar's networks.
+// inherits reports whether a service with a local container belongs to this machine, when the machine has no placement
+// record yet. If the service is recorded for another machine, the container may be a leftover of a plain `docker
+// compose up`. It then counts only if the project already uses Stellar's networks here.
 func (s *Share) inherits(service string) bool {
 	return s.machinesOf(service) == "" || s.own.Up || slices.Contains(s.own.Running, service)
 }
 
-// keepsData reports whether a service has a volume. The agent also records the volumes that only an image declares.
+// keepsData reports whether a service has a volume according to the compose file or the placement record. The record
+// also covers the volumes that only the image declares.
 func (s *Share) keepsData(service string) bool {
 	return s.whole.hasVolume(service) || slices.Contains(s.own.Volumes, service)
 }
@@ -96,15 +102,16 @@ func (s *Share) peersUnknown() bool {
 	return s.offline || slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(p.Services) == 0 })
 }
 
-// isDeleted reports whether a service is known to be in no profile of the file.
+// isDeleted reports whether a service is absent from the compose file. It returns false unless all profiles were
+// loaded.
 func (s *Share) isDeleted(service string) bool { return s.wholeKnown && !s.whole.Has(service) }
 
-// Here returns this machine's services, with those that a command has just added.
+// Here returns this machine's services, including the services that the current command has added.
 func (s *Share) Here() []string { return s.own.Services }
 
 func (s *Share) has(service string) bool { return slices.Contains(s.own.Services, service) }
 
-// machinesOf names the other machines that have a service, "" for none.
+// machinesOf returns the names of the other machines for which a service is recorded, joined by " and ", or "".
 func (s *Share) machinesOf(service string) string {
 	var names []string
 	for _, p := range s.peers {
@@ -115,17 +122,18 @@ func (s *Share) machinesOf(service string) string {
 	return strings.Join(names, " and ")
 }
 
-// inFile returns those of the services that the plan has.
+// inFile returns the given services without the names that are missing from s.plan.
 func (s *Share) inFile(services []string) []string {
 	return slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !s.plan.Has(name) })
 }
 
-// elsewhere says in one line where the other services are, "" if no other machine is known.
+// elsewhere returns a one-line message that lists the services on other machines, or "" if no other machine is known.
 func (s *Share) elsewhere() string {
 	var parts []string
 	for _, p := range s.peers {
 		services := p.Services
-		if known := filter(services, s.whole.Has); len(known) > 0 && s.wholeKnown { // Services that have left the file are omitted.
+		// Omit the services that were deleted from the compose file.
+		if known := filter(services, s.whole.Has); len(known) > 0 && s.wholeKnown {
 			services = known
 		}
 		parts = append(parts, cmp.Or(strings.Join(services, ", "), "stopped services")+" on "+p.Node)

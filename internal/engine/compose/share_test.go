@@ -19,8 +19,8 @@ services:
   db: {networks: {default: {}}, volumes: [{type: volume, source: data}]}
 `
 
-// TestDecide gives each machine's services as a list. A list with "+" is that of a machine that has joined
-// or was joined, "-db" means that `down db` has taken it off, and "?" is a machine whose services are not known.
+// TestDecide checks which services a command starts. The fields here and there list the services of this machine and of
+// another machine, in the notation of the helper placement.
 func TestDecide(t *testing.T) {
 	t.Parallel()
 	plan := mustPlan(t, blogConfig)
@@ -49,7 +49,9 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// placement reads a list of TestDecide. The node "" is this machine.
+// placement builds a node's placement from a space-separated list of services. In the list, "+" marks the project as
+// joined, "-db" means that `down db` removed db, and "?" means that the services are unknown. The node "" is this
+// machine.
 func placement(node, list string) []api.Placement {
 	p := api.Placement{Project: "blog", Node: node, Local: node == "", Up: true, Recorded: list != "?"}
 	for word := range strings.FieldsSeq(list) {
@@ -85,7 +87,8 @@ func mustLine(t *testing.T, text string) *Line {
 	return line
 }
 
-// mustShare returns a Share that knows all profiles. here and there are lists of TestDecide.
+// mustShare returns a Share with all profiles loaded. here and there list the services of this machine and of another
+// machine, in the notation of the helper placement.
 func mustShare(t *testing.T, config, line, here, there string, disabled ...string) *Share {
 	t.Helper()
 	s := newShare(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))
@@ -113,7 +116,7 @@ func TestStoppedNamesakeIsUnrelated(t *testing.T) {
 	wantDecision(t, "in the split project", newShare(plan, line, all), "proxy", "No machine has app")
 }
 
-// TestRenamedService has a file whose service db was called pg at the last `up`.
+// TestRenamedService checks the decisions after the service pg was renamed to db in the compose file.
 func TestRenamedService(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, line, here, there, leftovers, starts, says, storage string }{

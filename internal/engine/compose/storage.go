@@ -19,7 +19,7 @@ type dataMount struct {
 	networked bool // the volume is on a file server, so all machines see the same files
 }
 
-// systemDirectories have no data of a project.
+// systemDirectories are host directories whose bind mounts do not count as project data.
 var systemDirectories = []string{"/dev", "/proc", "/run", "/sys", "/var/run"}
 
 func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
@@ -53,7 +53,8 @@ func (p *Plan) hasVolume(service string) bool {
 	return slices.ContainsFunc(p.dataMounts(service), func(m dataMount) bool { return m.writable })
 }
 
-// storageOf returns a service's keys in api.ProjectSource.Storage.
+// storageOf returns the named volumes and host directories that a service can write to, as keys for
+// api.ProjectSource.Storage.
 func (p *Plan) storageOf(service string) (sources []string) {
 	for _, m := range p.dataMounts(service) {
 		if m.writable && m.source != "" {
@@ -70,9 +71,9 @@ func (s *Share) recordedStorage() map[string]string {
 	return s.own.Source.Storage
 }
 
-// formerName detects a rename. It returns the recorded service that was deleted from the compose file and whose volume
-// or directory the given service now mounts, or "". Among several such services it prefers a service of another machine,
-// because that service's data is not here.
+// formerName returns the name that a service had before a rename, or "". It assumes a rename if the service mounts the
+// volume or directory of a recorded service that was deleted from the compose file. If several services match, it
+// prefers a service of another machine, because that service's data is not here.
 func (s *Share) formerName(service string) (name string) {
 	for _, source := range s.whole.storageOf(service) {
 		switch former := s.recordedStorage()[source]; {
@@ -86,8 +87,9 @@ func (s *Share) formerName(service string) (name string) {
 	return name
 }
 
-// storage returns the new api.ProjectSource.Storage. Where several services mount one source, a service of this machine
-// comes first, and then a service of another machine. So a former name stays until the new name is recorded somewhere.
+// storage returns the updated map from each volume or host directory to a service that mounts it. If several services
+// qualify, a service of this machine is preferred, and then a service of another machine. A renamed service therefore
+// stays under its old name until some machine records the new name.
 func (s *Share) storage() map[string]string {
 	rank := func(service string) int {
 		switch {

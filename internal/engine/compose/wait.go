@@ -20,7 +20,8 @@ var ErrDependency = errors.New("dependency failed")
 const (
 	pollInterval     = 500 * time.Millisecond
 	progressInterval = 10 * time.Second
-	// silenceGrace is how long a dependency that was starting may be in an unknown state, so that one lost report does not end the wait.
+	// silenceGrace is how long to keep waiting after the state of a pending dependency becomes unknown. It prevents one
+	// lost status report from ending the wait.
 	silenceGrace = 15 * time.Second
 )
 
@@ -50,7 +51,7 @@ func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.Servi
 	return list.Items, err
 }
 
-// waiter is one command's wait for dependencies on other machines.
+// waiter holds the state of a command that waits for dependencies on other machines.
 type waiter struct {
 	env        *engine.Env
 	share      *Share
@@ -58,10 +59,10 @@ type waiter struct {
 	list       func(context.Context) ([]api.ServiceInstance, error)
 
 	began       time.Time
-	started     []string             // by startFirst
-	firstSeen   map[string]time.Time // by the text of an assessment
-	lastShown   map[string]time.Time // by the text of an assessment
-	lastPending map[string]time.Time // by service
+	started     []string             // the services that were passed to startFirst
+	firstSeen   map[string]time.Time // when each assessment first occurred, keyed by its text
+	lastShown   map[string]time.Time // when each assessment was last printed, keyed by its text
+	lastPending map[string]time.Time // when each service was last seen pending
 }
 
 func newWaiter(env *engine.Env, share *Share, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
@@ -73,7 +74,7 @@ func newWaiter(env *engine.Env, share *Share, startFirst func([]string) error, l
 
 func (w *waiter) await(ctx context.Context, services []string) error {
 	for open := w.share.remoteDependencies(services); len(open) > 0; {
-		instances, _ := w.list(ctx) // Without reports, each state is unknown.
+		instances, _ := w.list(ctx) // After an error the list is empty, so every dependency's state is unknown.
 		if ctx.Err() != nil {
 			return engine.ErrInterrupted
 		}
@@ -104,7 +105,8 @@ func (w *waiter) await(ctx context.Context, services []string) error {
 	return nil
 }
 
-// prerequisites returns the services of the command that an unmet dependency needs, and that have not been started yet.
+// prerequisites returns the local services that must start first, because an unmet remote dependency depends on them.
+// It omits the services that were already started.
 func (w *waiter) prerequisites(open []remoteDependency, services []string, instances []api.ServiceInstance) []string {
 	var needed []string
 	for _, dep := range open {
@@ -115,7 +117,8 @@ func (w *waiter) prerequisites(open []remoteDependency, services []string, insta
 	return filter(without(services, w.started), func(name string) bool { return slices.Contains(needed, name) })
 }
 
-// settle reports whether the wait for a dependency is over, and tells the user how the dependency stands.
+// settle reports whether the wait for a dependency is over, and prints progress or a warning. It returns an error if a
+// required dependency has failed or timed out.
 func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err error) {
 	seconds, _ := strconv.Atoi(w.share.line.Value("wait-timeout")) // The engine reports a bad value.
 	timedOut := seconds > 0 && time.Since(w.began).Seconds() >= float64(seconds)

@@ -20,8 +20,9 @@ services:
   db: {}
 `
 
-// awaitReports waits for the dependencies of this machine's services, and returns what it has said. Each word of reports is
-// one answer of the other machine, and the last word repeats. A word has STATE[/HEALTH] of job, and after a comma of db.
+// awaitReports runs a waiter against scripted answers from the other machine, and returns the printed messages. reports
+// is a space-separated list of answers, and the last answer repeats. An answer such as "created,running/starting" gives
+// the STATE[/HEALTH] of the service job, and optionally of the service db.
 func awaitReports(t *testing.T, s *Share, reports string) (said string, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		say := func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) }

@@ -1,5 +1,6 @@
-// Package projectfile is the file in which a node keeps its share of compose projects. The agent writes it.
-// `stellar compose` reads it while the agent is down, so that it starts no service of another machine then.
+// Package projectfile reads and writes the file that records which compose services belong to this node. The agent
+// writes the file. `stellar compose` reads the file while the agent is down, to avoid starting another machine's
+// services.
 package projectfile
 
 import (
@@ -11,20 +12,23 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Name is that of the file in the data directory.
+// Name is the file's name within the data directory.
 const Name = "projects.json"
 
-// File is its content.
+// File is the content of projects.json.
 type File struct {
-	// Projects are this node's placements, the one that changed last at the end. They overrule the replicated ones.
+	// Projects lists this node's services for each project, with the most recently changed project last. These entries
+	// take precedence over their copies in the replicated cluster state.
 	Projects []api.Placement `json:"projects"`
-	// Former are the subnets that this node had in the networks that it has left, the latest at the end.
+	// Former lists the subnets that this node held in networks that it has since left, oldest first.
 	Former []ipam.SubnetKey `json:"former,omitempty"`
-	// Adopted are the services that the agent has recorded because they started here, and that no user has named since.
+	// Adopted lists the services that the agent recorded automatically when their containers started on this node. A
+	// service is dropped from the list when a user names it in a command.
 	Adopted []Service `json:"adopted,omitempty"`
-	// Strays stay stray copies until a user accepts them, even if their service leaves the other machine.
+	// Strays lists the containers that started here although their service keeps its data on another machine. Removing
+	// the service from the other machine does not clear an entry; a user must accept the copy.
 	Strays []Stray `json:"strays,omitempty"`
-	// Unrelated are the projects that only share their name with a project that other machines have joined.
+	// Unrelated lists the local projects that are independent of a multi-machine project with the same name.
 	Unrelated []string `json:"unrelated,omitempty"`
 }
 
@@ -37,7 +41,7 @@ type Service struct {
 // Stray is a container whose service keeps its data on another machine.
 type Stray struct {
 	Service
-	Container string `json:"container"` // its ID
+	Container string `json:"container"` // the container's ID
 }
 
 // Clone returns a copy whose top-level lists the caller may modify.
@@ -53,7 +57,7 @@ func (f File) Project(name string) api.Placement {
 	return api.Placement{Project: name}
 }
 
-// HasStrayOf reports whether a service has had a stray copy on this node that no user has accepted.
+// HasStrayOf reports whether f.Strays lists a container of the given service.
 func (f File) HasStrayOf(project, service string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Project == project && s.Name == service })
 }
@@ -63,7 +67,7 @@ func (f File) IsStray(container string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Container == container })
 }
 
-// Read returns an error that wraps fs.ErrNotExist if the node has recorded nothing yet.
+// Read loads the file from dataDir. The error wraps fs.ErrNotExist if the node has recorded nothing yet.
 func Read(dataDir string) (f File, err error) {
 	err = atomicfile.ReadJSON(filepath.Join(dataDir, Name), &f)
 	return f, err

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/internal/base/workload"
 )
 
-// Start describes a container of a service that starts on this machine, by any tool.
+// Start describes a service's container that is starting on this machine, regardless of which tool started it.
 type Start struct {
 	RecordedHere      bool
 	RecordedElsewhere bool
@@ -28,8 +28,8 @@ func Classify(s Start) workload.Verdict {
 	}
 }
 
-// Peers returns the placements of the other machines that take part in own's project. It omits unrelated projects of the
-// same name. The parameter all holds the placements of the whole cluster.
+// Peers returns the placements of the other machines that run the same project as own, this machine's placement. It
+// omits unrelated projects of the same name. The parameter all holds the placements of the whole cluster.
 func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	var namesakes, members []api.Placement
 	isSplit, isConnected := own.Joined, false
@@ -49,7 +49,8 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	switch {
 	case !isSplit:
 		return nil
-	case own.Joined && len(members) == 0: // The joined project is stopped, and its machine has not noticed the join yet.
+	case own.Joined && len(members) == 0:
+		// This machine joined a stopped project, and the other machine has not noticed the join yet.
 		return namesakes
 	case own.Joined, own.Up, isConnected, wasJoined:
 		return members
@@ -57,15 +58,17 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	return nil
 }
 
-// PeersOf is Peers for a project of this node. networks are the networks of a container that has no address yet.
+// PeersOf looks up this node's placement of a project, and returns its Peers. The optional networks are treated as in
+// use by the project; pass them for a container that has no address yet.
 func (f File) PeersOf(project string, all []api.Placement, networks ...string) []api.Placement {
 	own := f.Project(project)
 	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == project }); i >= 0 {
 		own = all[i]
 	}
 	own.Networks = slices.Concat(own.Networks, networks)
-	// Peers assumes that a sole namesake has joined this machine's recorded project. Clearing Recorded disables that
-	// assumption for a project that is known to be unrelated, whose namesake had joined a third machine.
+	// If exactly one other machine has joined a project of this name, Peers assumes that it joined this machine's
+	// project. That is wrong for a project in f.Unrelated, where the join was with a third machine. Clearing Recorded
+	// disables the assumption.
 	own.Recorded = own.Recorded && !slices.Contains(f.Unrelated, project)
 	return Peers(own, all)
 }

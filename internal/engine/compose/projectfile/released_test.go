@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestReleasedProjects checks that the services and former subnets that 690196b6 stored load.
+// TestReleasedProjects checks that Read loads the services and former subnets from a file written by release 690196b6.
 func TestReleasedProjects(t *testing.T) {
 	t.Parallel()
 	got, err := Read("../../../../testdata/raft/690196b6")
