@@ -20,9 +20,10 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// CheckProjects compares this machine's compose files with their saved overrides and their networks, and adds the
-// results to a report. The agent cannot do that, because it has no access to home directories. What cannot be read
-// becomes a note, and never a finding. docker is the path of the docker program, "" if there is none.
+// CheckProjects checks that the saved overrides and the networks still match this machine's compose files, and adds the
+// results to report. The agent cannot run this check, because it has no access to home directories. An unreadable
+// project produces a note instead of a finding. docker is the path of the docker program, or "" if Docker is not
+// installed.
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
 	all, _ := cl.Placements(ctx) // An agent that is too old, or in no cluster, has no projects.
 	var checks []*projectCheck
@@ -72,7 +73,8 @@ type projectCheck struct {
 
 func (k *projectCheck) report(code, subject, format string, args ...any) {
 	fix := k.files.Command + " up -d"
-	if !k.own.Joined && len(k.own.Named) > 0 { // Without names, a project on one machine starts all its services.
+	// Name the services, because a bare `up` would start all services of a project that is not split.
+	if !k.own.Joined && len(k.own.Named) > 0 {
 		fix += " " + strings.Join(k.own.Services, " ")
 	}
 	k.findings = append(k.findings, api.CheckFinding{Code: code, Severity: api.SeverityWarning, Subject: subject, Message: fmt.Sprintf(format, args...), Mend: fix})
@@ -121,7 +123,8 @@ func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, err
 	return text, nil
 }
 
-// overrideDefect says why a saved override makes a plain `docker compose up` do the wrong thing, "" if no reason is known.
+// overrideDefect returns the reason why the saved override at path is wrong for this machine, or "" if it finds no
+// defect.
 func overrideDefect(path string, project *compose.Project, share *compose.Share) string {
 	if !compose.IsOverride(path) {
 		return ""
@@ -148,8 +151,8 @@ func overrideDefect(path string, project *compose.Project, share *compose.Share)
 	return ""
 }
 
-// checkNetworks reports the networks that `stellar compose up` would change, unless variables may explain the difference:
-// the shell that started the project may have had other values.
+// checkNetworks adds a finding for each network that no longer matches the compose file. If the network's declaration
+// uses variables, it returns an error instead, because the project may have been started with different values.
 func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) error {
 	changed, err := k.changedNetworks(ctx, project, plan)
 	if err != nil || len(changed) == 0 {
@@ -180,12 +183,14 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 	if err = cmp.Or(dockerErr, err); err != nil {
 		return nil, err
 	}
-	need, _ := plan.Select(plan.Services(k.own.Services, false)) // `up` reports the errors of the file.
+	// `up` reports errors in the compose file, so this check ignores them.
+	need, _ := plan.Select(plan.Services(k.own.Services, false))
 	var managed []compose.Network
 	for _, n := range need.Networks {
 		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
 		case n.External || inDocker[n.Source].id == "":
-		case !exists && k.own.Joined: // Compose has created a new network of the file, which other machines do not reach.
+		case !exists && k.own.Joined:
+			// Plain `docker compose` created this network without Stellar, so other machines cannot reach it.
 			changed = append(changed, n)
 		case have.Project != k.own.Project:
 		case have.Internal != n.Internal:

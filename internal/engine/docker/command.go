@@ -2,10 +2,10 @@ package docker
 
 import "stellar.io/stellar/internal/engine/compose"
 
-// projectFlags are those of `docker compose` that take a value, in the form of a compose.FlagTable.
+// projectFlags lists the global flags of `docker compose` that take a value, in the syntax of compose.FlagTable.
 const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
 
-// verbFlags are the flags that take a value or that Stellar reads, for the verbs whose arguments matter.
+// verbFlags lists, for each verb whose arguments Stellar parses, the flags that take a value or that Stellar reads.
 var verbFlags = map[string]string{
 	"up":     "detach/d attach= exit-code-from= no-attach= pull= scale= timeout/t= wait-timeout=",
 	"create": "pull= scale=", "scale": "", "watch": "", "down": "rmi= timeout/t=",
@@ -20,10 +20,10 @@ var verbFlags = map[string]string{
 // Stellar's own flags, so that flags of any version pass through.
 type command struct {
 	*compose.Line
-	// Files and EnvFiles are those of the flags. The caller may replace them.
+	// Files and EnvFiles are the values of --file and --env-file. The caller may replace them.
 	Files, EnvFiles []string
 
-	project []string // the other flags before the verb
+	project []string // the flags before the verb, except --file, --env-file and Stellar's own flags
 }
 
 func parseCommand(args []string) (*command, error) {
@@ -71,7 +71,7 @@ func (c *command) With(verb ...string) []string {
 	return append(args, verb...)
 }
 
-// DefaultDirectory sets the project's directory, unless a flag does.
+// DefaultDirectory adds --project-directory dir, unless the command line already sets the project directory.
 func (c *command) DefaultDirectory(dir string) {
 	if c.Value("project-directory")+c.Value("workdir") == "" {
 		c.project, c.Flags = append(c.project, "--project-directory", dir), append(c.Flags, compose.Flag{Name: "project-directory", Value: dir})

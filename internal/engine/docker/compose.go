@@ -1,6 +1,6 @@
-// Package docker has what Stellar knows of Docker: the engine of `stellar compose`, and the arguments of
-// `stellar run`. With Docker, Stellar's networks are added beside the engine's. The agent reads Docker's
-// containers with package dockerstate below it.
+// Package docker implements `stellar compose` for Docker, and builds Docker's arguments for `stellar run`. With Docker,
+// Stellar's networks are added alongside Docker's own networks. The agent reads Docker's containers with the subpackage
+// dockerstate.
 package docker
 
 import (
@@ -19,36 +19,37 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// fileSeparator separates the paths in the COMPOSE_FILE that Docker gets. No path has it.
+// fileSeparator separates the paths in the COMPOSE_FILE variable that is passed to Docker. It is a control character,
+// so that it does not collide with the characters of a path.
 const fileSeparator = "\x1f"
 
 // Compose is one call of `stellar compose` with Docker.
 type Compose struct {
 	env  *engine.Env
-	path string // of docker
+	path string // the path of the docker program
 	line *command
 
-	// found are the project's files if no flag names them. Docker gets them in COMPOSE_FILE, because
-	// --file would change which .env it reads.
+	// found lists the project's compose files when the command line has no --file. They are passed to Docker in
+	// COMPOSE_FILE, because --file would change which .env file Docker reads.
 	found  []string
-	saved  string // the override that Stellar has saved among the files, which may be missing now; "" for none
-	listed bool   // a flag or COMPOSE_FILE lists the files
+	saved  string // the path of Stellar's saved override, even if the file was deleted; "" for none
+	listed bool   // the user listed the compose files with --file or COMPOSE_FILE
 
 	userFiles []string // the project's files without any override of Stellar
-	typed     string   // see api.ComposeFiles.Command
+	typed     string   // the shell command that runs `stellar compose` on this project, for hints
 
-	project   *compose.Project // as the command sees it
-	whole     *compose.Project // with the services of all profiles; nil until readWhole has succeeded
-	loadedBy  []string         // the compose command that has printed project
+	project   *compose.Project // the project with the services that compose loaded for this command
+	whole     *compose.Project // the project with all profiles enabled; nil until readWhole succeeds
+	loadedBy  []string         // the compose arguments whose output was parsed into project
 	plan      *compose.Plan
 	cluster   *compose.Cluster
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
 	inStellar []api.Network            // the cluster's networks before the command; nil if they were not listed
-	parts     map[string]string        // Docker's networks that are parts of Stellar's, with the names of those
-	alone     bool                     // the cluster has no other node, or that is not known
+	parts     map[string]string        // maps each Docker network that the agent manages to its Stellar network
+	alone     bool                     // true unless the cluster is known to have another node
 }
 
-// NewCompose reads a command line. path is that of docker.
+// NewCompose parses the arguments of `stellar compose`. path is the path of the docker program.
 func NewCompose(env *engine.Env, path string, args []string) (*Compose, error) {
 	line, err := parseCommand(args)
 	if err != nil {
@@ -99,7 +100,7 @@ func (c *Compose) runChild() error {
 	return engine.ExitStatusOf(state)
 }
 
-// setFound makes Docker read these files.
+// setFound stores the compose files in c.found, and passes them to Docker through the COMPOSE_FILE variable.
 func (c *Compose) setFound(files []string) error {
 	if c.found = files; len(files) == 0 {
 		return nil
@@ -137,7 +138,7 @@ func (c *Compose) ProjectName(ctx context.Context) string {
 	return project.Name
 }
 
-// config returns the project as a command such as `config` prints it.
+// config runs `docker compose` with args, which must be a `config` command, and parses the printed project.
 func (c *Compose) config(ctx context.Context, args ...string) (*compose.Project, error) {
 	out, err := c.docker(ctx, c.line.With(args...)...)
 	if err != nil {
@@ -146,7 +147,7 @@ func (c *Compose) config(ctx context.Context, args ...string) (*compose.Project,
 	return compose.Parse([]byte(out))
 }
 
-// copyPipes replaces the files that can be read only once.
+// copyPipes replaces each compose file or env file that can be read only once, such as a pipe, with an in-memory copy.
 func (c *Compose) copyPipes() (err error) {
 	for _, files := range [][]string{c.line.Files, c.line.EnvFiles} {
 		for i, file := range files {
@@ -156,12 +157,13 @@ func (c *Compose) copyPipes() (err error) {
 		}
 	}
 	if len(c.line.Files) > 0 && strings.HasPrefix(c.line.Files[0], engine.MemoryFiles) {
-		c.line.DefaultDirectory(".") // as for standard input
+		c.line.DefaultDirectory(".") // Compose uses the same default for a file on standard input.
 	}
 	return nil
 }
 
-// dropSaved takes a saved override out of the project's files: it may be older than they are. A second call does nothing.
+// dropSaved removes Stellar's saved override from the list of compose files, because the override may be outdated. It
+// stores the override's path in c.saved. A second call does nothing.
 func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	if c.found != nil || c.listed {
 		return nil
@@ -187,8 +189,8 @@ func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	return c.setFound(slices.DeleteFunc(found, drop))
 }
 
-// load lets Docker read the project without a saved override, and plans it. A service on the command line
-// enables its profiles.
+// load runs `docker compose config` without the saved override, and sets c.project and c.plan. Naming a service on the
+// command line enables that service's profiles.
 func (c *Compose) load(ctx context.Context) (err error) {
 	if err := c.dropSaved(ctx); err != nil {
 		return err
@@ -208,11 +210,12 @@ func (c *Compose) load(ctx context.Context) (err error) {
 	return err
 }
 
-// allProfiles is the command that prints all services. An override has to serve them all.
+// allProfiles holds the compose arguments that print the services of all profiles. An override must cover all of these
+// services.
 var allProfiles = []string{"--profile", "*", "config"}
 
-// findFiles returns the files that Docker reads if no flag names any. Docker itself evaluates
-// COMPOSE_FILE, which may stand in an env file.
+// findFiles returns the compose files that Docker reads when the command line has no --file. If an env file may set
+// COMPOSE_FILE, findFiles asks Docker for the variable's value.
 func (c *Compose) findFiles(ctx context.Context) ([]string, error) {
 	dir, err := filepath.Abs(cmp.Or(c.line.Value("project-directory"), c.line.Value("workdir")))
 	if err != nil {
@@ -222,7 +225,7 @@ func (c *Compose) findFiles(ctx context.Context) ([]string, error) {
 	if len(c.line.EnvFiles) > 0 || c.env.Getenv("COMPOSE_ENV_FILES") != "" || engine.Exists(filepath.Join(dir, ".env")) {
 		cmd := exec.CommandContext(ctx, c.path, c.line.With("--file", "-", "config")...)
 		cmd.Stdin = strings.NewReader(variablesProbe)
-		if out, err := cmd.Output(); err == nil { // load reports a bad env file
+		if out, err := cmd.Output(); err == nil { // If an env file is invalid, Compose.load reports the error later.
 			list, separator = parseVariables(out)
 		}
 	}
@@ -240,10 +243,11 @@ func (c *Compose) addOverride(override []byte) error {
 	return err
 }
 
-// variablesProbe is a compose file with which `docker compose config` prints the variables that select files.
+// variablesProbe is a dummy compose file that makes `docker compose config` print the values of COMPOSE_FILE and
+// COMPOSE_PATH_SEPARATOR.
 const variablesProbe = `{name: probe, services: {probe: {image: probe, labels: {files: "${COMPOSE_FILE:-}", separator: "${COMPOSE_PATH_SEPARATOR:-}"}}}}`
 
-// parseVariables reads what Docker prints for variablesProbe.
+// parseVariables extracts COMPOSE_FILE and COMPOSE_PATH_SEPARATOR from Docker's output for variablesProbe.
 func parseVariables(config []byte) (list, separator string) {
 	p, err := compose.Parse(config)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// container is the used part of what `docker inspect` prints.
+// container holds the fields of the `docker inspect` output that this package uses.
 type container struct {
 	ID    string
 	Name  string // with a leading slash

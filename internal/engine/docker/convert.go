@@ -12,13 +12,15 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// The agent converts Docker's networks. This file states what a project needs, and reports what the agent does.
+// The agent converts Docker's networks to Stellar's addresses. This file builds the conversion request for a project,
+// and prints the agent's progress and results.
 
 // conversionFor returns the request that moves a project's networks into Stellar.
 func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[string]listedNetwork) (call api.DockerConversion, err error) {
 	call = api.DockerConversion{Action: api.DockerManage, Declared: map[string]string{}, HostNetworkID: inDocker["host"].id}
 	for _, n := range networks {
-		if n.Source == "" { // Only a label names this network, so Docker has no counterpart.
+		// The network appears only in a stellar.io/network label, so there is no Docker network to convert.
+		if n.Source == "" {
 			continue
 		}
 		call.Networks = append(call.Networks, specFor(p, n))
@@ -32,13 +34,13 @@ func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[
 	return call, nil
 }
 
-// preview returns what the agent would do for a request.
+// preview sends a conversion request to the agent as a dry run, and returns the predicted result.
 func preview(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
 	call.DryRun = true
 	return cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
 }
 
-// convert has the agent serve a request, and prints each step.
+// convert sends a conversion request to the agent, and prints each step that the agent reports.
 func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
 	result, err := cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
 	switch {
@@ -53,12 +55,12 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	return result, err
 }
 
-// blockedHint follows an api.DockerNetworkOutcome.Blocked.
+// blockedHint is the hint for an error that reports a blocked network conversion.
 const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
 
-// approve tells the user which containers a request restarts, and which settings name the old addresses. On a terminal
-// it asks before it restarts other projects or defeats such a setting.
-// It returns the request to send. After a dry run, Compose.parts has the predicted networks.
+// approve previews a conversion, and returns the request to send. It tells the user which containers will restart, and
+// which settings refer to the old addresses. On a terminal it asks for confirmation if the conversion restarts
+// containers of other projects or breaks such a setting. With --dry-run, it stores the predicted networks in c.parts.
 func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []compose.Network, call api.DockerConversion) (api.DockerConversion, error) {
 	plan, err := preview(ctx, c.env, cl, call)
 	if err != nil {
@@ -99,7 +101,7 @@ func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []com
 	return call, c.env.Confirm(strings.Join(consequences, ", and "))
 }
 
-// convertNetworks has the agent serve an approved request, and reports each change.
+// convertNetworks sends an approved conversion request to the agent, and tells the user about each changed network.
 func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call api.DockerConversion) error {
 	result, err := convert(ctx, c.env, cl, call)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// down lets Docker remove the containers, and then leaves the networks that no container names.
+// down runs `docker compose down`, and then takes this node out of the project's networks that no container uses.
 func (c *Compose) down(ctx context.Context) error {
 	loaded := c.load(ctx) == nil
-	if !loaded { // with the project's name, Docker needs no file
+	if !loaded { // Docker can take a project down by its name alone, without a compose file.
 		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil, nil)
 	}
 	if c.plan.Project == "" {
@@ -48,7 +48,8 @@ func (c *Compose) down(ctx context.Context) error {
 	return nil
 }
 
-// removeContainers returns the services that `down` takes off this machine: the named services and their sidecars.
+// removeContainers removes the containers for `down`. It returns the services to remove from this machine's record: the
+// named services and, in a split project, their sidecars.
 func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	services := c.line.Args
 	if c.project == nil || len(services) == 0 && c.saved == "" {
@@ -58,7 +59,8 @@ func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
 		return services, err
 	}
-	if len(services) > 0 && c.cluster.Share.Split() { // the service may be moving, and its dependents stay
+	// The services may be moving to another machine, so keep their dependents running, except for sidecars.
+	if len(services) > 0 && c.cluster.Share.Split() {
 		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))
 		if err := c.addOverride(override(c.project, nil, nil, withoutDependencies)); err != nil {
 			return nil, err
@@ -87,27 +89,28 @@ func (c *Compose) removeServices(ctx context.Context, services []string) error {
 	return nil
 }
 
-// saveRemaining updates the saved override after `down`. A move begins with `down SERVICE`, and once the service runs
-// elsewhere a plain `docker compose up` must not start it again on its old volume. The override also stops declaring the
-// removed networks as external, so that compose can create them again.
+// saveRemaining updates the saved override after `down`. The user may be moving a removed service to another machine,
+// so a plain `docker compose up` must not restart that service here on its old volume. The override also stops
+// declaring the removed networks as external, so that compose can create them again.
 func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	if !c.cluster.Share.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 		defer cancel()
-		networks, _, _ := cl.Networks(ctx) // Down has warned of an agent that does not answer
+		networks, _, _ := cl.Networks(ctx) // If the agent is unreachable, Cluster.Down has already warned.
 		c.alone = compose.IsAlone(networks)
 	}
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 
-// keepForPlainUp keeps the networks of the services that stay recorded for this machine, while other machines have
-// services too. A plain `docker compose up` could not join those networks again.
+// keepForPlainUp prevents `down` from leaving the networks of the services that remain recorded for this machine,
+// because a plain `docker compose up` could not rejoin those networks. It applies only if other machines run services
+// of the project too.
 func (c *Compose) keepForPlainUp(removed []string) {
 	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return slices.Contains(removed, name) })
 	if len(remaining) == 0 || !c.cluster.Share.HasPeers() {
 		return
 	}
-	need, _ := c.plan.Select(c.plan.Services(remaining, false)) // A file with errors can be taken down.
+	need, _ := c.plan.Select(c.plan.Services(remaining, false)) // `down` must work even if the compose file has errors.
 	for _, n := range need.Networks {
 		c.cluster.Keep = append(c.cluster.Keep, n.Name)
 	}
@@ -119,15 +122,16 @@ func (c *Compose) keepForPlainUp(removed []string) {
 	}
 }
 
-// leaveNetworks is compose.Cluster.Down, and has the agent release the managed networks that this node has left. An
-// external network gets its original settings back, because other projects may name it.
-// It reports whether it has released any network, and deletes each from Compose.inDocker.
+// leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to release the
+// corresponding Docker networks, and deletes them from c.inDocker. An external network gets its original settings back,
+// because other projects may use it. leaveNetworks reports whether any network was released.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err
 	}
 	c.keepForPlainUp(services)
-	// A stopped container of Docker has no address, and needs its networks at its next start.
+	// Keep the networks of all existing containers. A stopped container holds no address, but needs its networks to
+	// start again.
 	out, err := c.docker(ctx, "ps", "--all", "--format", `{{.Networks}}|{{.Label "`+labels.Network+`"}}`)
 	if err != nil {
 		return false, err

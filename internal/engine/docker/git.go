@@ -18,7 +18,8 @@ import (
 // errTracked is returned when git tracks a file, so that no pattern can exclude it.
 var errTracked = errors.New("git tracks the file")
 
-// hideFromGit keeps the saved override out of commits, and out of the reach of `git clean` without -x.
+// hideFromGit makes git ignore the saved override, so that the file is neither committed nor deleted by a plain `git
+// clean`.
 func (c *Compose) hideFromGit(ctx context.Context, path string) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
@@ -35,11 +36,11 @@ func (c *Compose) hideFromGit(ctx context.Context, path string) {
 // patternSyntax matches the characters that have a meaning in a pattern of gitignore.
 var patternSyntax = regexp.MustCompile(`[\\*?\[ ]`)
 
-// maxExcludeSize bounds what excludeFromGit reads of info/exclude.
+// maxExcludeSize is the maximum number of bytes that excludeFromGit reads from info/exclude.
 const maxExcludeSize = 16 << 20
 
-// excludeFromGit lists a file in its repository's info/exclude, and returns the path of that list. It returns "" if the file
-// is in no repository, if git is not installed, or if git ignores the file already.
+// excludeFromGit adds a file to its repository's info/exclude, and returns the path of info/exclude. It returns "" if
+// the file is in no repository, if git is not installed, or if git already ignores the file.
 func excludeFromGit(ctx context.Context, path string) (list string, err error) {
 	tree, name := findWorkTree(path)
 	if git, _ := exec.LookPath("git"); tree == "" || git == "" {
@@ -61,10 +62,12 @@ func excludeFromGit(ctx context.Context, path string) (list string, err error) {
 		list = filepath.Join(string(tree), list)
 	}
 	pattern := "/" + patternSyntax.ReplaceAllString(name, `\$0`)
-	if text, _ := input.File(list, maxExcludeSize); slices.Contains(strings.Split(string(text), "\n"), pattern) { // The list may be missing.
+	// A missing info/exclude counts as empty.
+	if text, _ := input.File(list, maxExcludeSize); slices.Contains(strings.Split(string(text), "\n"), pattern) {
 		return "", errors.New("a pattern with ! overrules info/exclude")
 	}
-	// A shell appends the pattern, so that the repository's owner does the writing, wherever a symbolic link leads.
+	// Append the pattern in a shell that runs as the repository's owner, so that a symbolic link cannot redirect a
+	// write with root's privileges.
 	const script = `mkdir -p "${1%/*}" && printf '\n# Written by Stellar for this machine.\n%s\n' "$2" >>"$1"`
 	_, err = tree.run(ctx, "/bin/sh", "-c", script, "sh", list, pattern)
 	return list, err
@@ -73,7 +76,8 @@ func excludeFromGit(ctx context.Context, path string) (list string, err error) {
 // workTree is the top directory of a git repository, a linked worktree or a submodule.
 type workTree string
 
-// findWorkTree returns the work tree of a file, "" for none, and the file's path in it.
+// findWorkTree returns the git work tree that contains a file, and the file's path relative to that tree. Both are ""
+// if the file is in no repository.
 func findWorkTree(path string) (tree workTree, name string) {
 	path, err := filepath.EvalSymlinks(absolute(path))
 	if err != nil {
@@ -104,7 +108,8 @@ func (w workTree) git(ctx context.Context, args ...string) (string, error) {
 func (w workTree) run(ctx context.Context, program string, args ...string) (string, error) {
 	cmd := commandAsOwner(ctx, []string{filepath.Join(string(w), ".git"), string(w)}, program, args...)
 	cmd.Dir = string(w)
-	cmd.Env = slices.DeleteFunc(cmd.Env, func(variable string) bool { return strings.HasPrefix(variable, "GIT_") }) // A git hook sets GIT_DIR.
+	// Drop inherited variables such as GIT_DIR, which is set when Stellar runs from a git hook.
+	cmd.Env = slices.DeleteFunc(cmd.Env, func(variable string) bool { return strings.HasPrefix(variable, "GIT_") })
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		message, _, _ := strings.Cut(string(exit.Stderr), "\n")

@@ -10,7 +10,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// newRepository returns a directory that has the repository repo, and a function that runs a script in the directory.
+// newRepository creates a temporary directory with a git repository in the subdirectory "repo". It returns the
+// directory, and a function that runs a shell script there.
 func newRepository(t *testing.T) (dir string, sh func(script string) string) {
 	need.Programs(t, "git")
 	dir = t.TempDir()

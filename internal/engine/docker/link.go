@@ -10,15 +10,15 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// leaveLinksToDocker removes from project the links that Docker already serves for an existing container. The override
-// would otherwise give the service the label stellar.io/links, and compose would recreate the container for it.
-// The label is needed only if a link's target may be on another machine.
+// leaveLinksToDocker removes from project the `links` that Docker already resolves for an existing container. Otherwise
+// the override would add the label stellar.io/links, and the new label would make compose recreate the container. The
+// label is needed only if a link's target may be on another machine.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
 	hasLinks := func(s compose.ServiceConfig) bool { return len(s.Links)+len(s.ExternalLinks) > 0 }
 	if c.selects(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
 		return
 	}
-	// After an error the lists are empty, and the verb reports a dockerd that is down.
+	// Errors leave the lists empty. If dockerd is down, the compose command reports that later.
 	containers, _ := projectContainers(ctx, c.path, project.Name)
 	localNames, _ := c.docker(ctx, "ps", "--all", "--format", "{{.Names}}")
 	for _, existing := range containers {

@@ -19,7 +19,7 @@ import (
 // sudo replaces HOME and USER, and drops PWD and the user's own variables. Compose then resolves a mount such
 // as ~/data to another directory, and recreates the container without its data. This file detects that beforehand.
 
-// mountPoint is a path in the containers of a service.
+// mountPoint identifies a mount by its service and its target path inside the container.
 type mountPoint struct{ service, target string }
 
 // mountSources returns the host path or the volume name of each mount that the file declares.
@@ -47,7 +47,7 @@ func mountSources(p *compose.Project) map[mountPoint]string {
 	return sources
 }
 
-// mountChange is a mount of an existing container that compose would give another source.
+// mountChange describes a mount whose source would change if compose recreated the container.
 type mountChange struct {
 	mountPoint
 	container container
@@ -129,7 +129,8 @@ func (c *Compose) isIntended(variable string, m mountChange) bool {
 	switch {
 	case value == "":
 		return c.inEnvFile(variable) && !wasDropped(variable)
-	case variable == "HOME": // The container was created with this home directory, so the file has been edited.
+	case variable == "HOME":
+		// If the old source is already under the current $HOME, the change comes from an edit of the compose file.
 		return isBelow(m.from, value)
 	case slices.Contains(identityVariables, variable):
 		return slices.Contains(strings.Split(m.from, "/"), path.Base(value))
@@ -139,14 +140,16 @@ func (c *Compose) isIntended(variable string, m mountChange) bool {
 
 func isBelow(file, dir string) bool { return strings.HasPrefix(file+"/", path.Clean(dir)+"/") }
 
-// sourcesWithOtherValue returns the mount sources that compose computes when a variable has another value. It returns
-// none if compose rejects that value both as a path and as a number.
+// sourcesWithOtherValue returns the mount sources that compose computes when variable is set to a dummy value. This
+// reveals which mounts depend on the variable. It tries a path and then a number, and returns nil if compose rejects
+// both values.
 func (c *Compose) sourcesWithOtherValue(ctx context.Context, variable string) map[mountPoint]string {
-	dockerConfig := cmp.Or(c.env.Getenv("DOCKER_CONFIG"), filepath.Join(c.env.Getenv("HOME"), ".docker")) // It may have the compose plugin.
+	// Keep Docker's configuration directory even if HOME changes, because the compose plugin may be installed there.
+	dockerConfig := cmp.Or(c.env.Getenv("DOCKER_CONFIG"), filepath.Join(c.env.Getenv("HOME"), ".docker"))
 	for _, value := range []string{"/nonexistent", c.env.Getenv(variable) + "1"} {
 		cmd := exec.CommandContext(ctx, c.path, c.line.With(c.loadedBy...)...)
 		cmd.Env = append(os.Environ(), "DOCKER_CONFIG="+dockerConfig, variable+"="+value)
-		out, _ := cmd.Output() // Parse fails after an error.
+		out, _ := cmd.Output() // If the command fails, Parse rejects its output.
 		if p, err := compose.Parse(out); err == nil {
 			return mountSources(p)
 		}

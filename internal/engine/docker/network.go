@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// composeNetworkLabel has the key of a network in its compose file. Compose uses a network that has only this label
-	// of its own, and `docker compose down` leaves it.
+	// composeNetworkLabel holds a network's key in the compose file. If this is the only compose label on a network,
+	// `docker compose up` uses the network and `docker compose down` does not remove it.
 	composeNetworkLabel = "com.docker.compose.network"
-	// secondInterfaceLabel is the label of a network in the compose file by which it stays Docker's own.
+	// secondInterfaceLabel, when "true" on a network in the compose file, keeps the agent from converting that network.
+	// Its containers get a second interface for Stellar instead.
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 
-// specFor returns the request for a network of the file. It has an obstacle if the file asks for something
-// that a managed network cannot have. The agent checks the options.
+// specFor returns the conversion request for one network of the compose file. It sets Obstacle if the file uses a
+// feature that a Stellar-managed network does not support. The agent checks the driver options.
 func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	c := p.Networks[n.Key]
 	spec := api.DockerNetworkSpec{Name: n.Source, Network: n.Name, External: c.External}
@@ -47,7 +48,7 @@ func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	return spec
 }
 
-// declaration returns the request of Docker's API with which compose would create a network of the file.
+// declaration returns the JSON body that compose would send to Docker's API to create the network with this key.
 func declaration(p *compose.Project, key string) (string, error) {
 	type pool struct {
 		Subnet, Gateway, IPRange string
@@ -77,7 +78,7 @@ func declaration(p *compose.Project, key string) (string, error) {
 	return string(text), err
 }
 
-// unescape returns a value as Docker gets it. `docker compose config` prints each dollar sign twice.
+// unescape undoes the doubling of dollar signs in the output of `docker compose config`.
 func unescape(value string) string { return strings.ReplaceAll(value, "$$", "$") }
 
 func unescapeValues(m map[string]string) map[string]string {
@@ -92,8 +93,8 @@ func unescapeValues(m map[string]string) map[string]string {
 type listedNetwork struct {
 	id       string
 	internal bool
-	project  string // the compose project that has created it; "" for none
-	partOf   string // the Stellar network for which the agent manages it; "" for none
+	project  string // the compose project that created the network; "" for none
+	partOf   string // the corresponding Stellar network; "" unless the agent manages this network
 }
 
 // listNetworks returns Docker's networks by name.
@@ -109,7 +110,8 @@ func listNetworks(ctx context.Context, docker string) (map[string]listedNetwork,
 	return list, err
 }
 
-// readNetworks sets Compose.inDocker and Compose.parts. After a success, further calls do nothing.
+// readNetworks lists Docker's networks, and stores them in c.inDocker and c.parts. After one successful call, further
+// calls do nothing.
 func (c *Compose) readNetworks(ctx context.Context) error {
 	if c.inDocker != nil {
 		return nil
@@ -121,9 +123,9 @@ func (c *Compose) readNetworks(ctx context.Context) error {
 	return err
 }
 
-// findParts sets Compose.parts, unless the networks are listed already. It needs no agent.
+// findParts fills c.parts from Docker's list of networks, without calling the agent. It fails only if ctx has ended.
 func (c *Compose) findParts(ctx context.Context) error {
-	_ = c.readNetworks(ctx) // The verb reports a dockerd that is down.
+	_ = c.readNetworks(ctx) // If dockerd is down, the compose command reports that later.
 	return ctx.Err()
 }
 

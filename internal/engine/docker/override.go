@@ -13,14 +13,15 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// OverrideHelp describes the verb that only Docker has.
+// OverrideHelp is the help text for `stellar compose override`, which is available only with Docker.
 const OverrideHelp = "With Docker, `stellar compose override [--join] [-o FILE] [SERVICE…]` creates the networks and\n" +
 	"saves Stellar's settings as compose.override.yaml, for deployment by plain `docker compose`."
 
 // attachTimeout is how long `up --detach` waits for the agent to attach the containers.
 const attachTimeout = 3 * time.Second
 
-// up serves the verbs that create containers. Without an agent, the project runs on this machine alone.
+// up runs the compose verbs that create containers. If the agent is unavailable, the project starts without a
+// connection to other machines.
 func (c *Compose) up(ctx context.Context) error {
 	detached := c.line.Verb == "up" && (c.line.Switch("detach") || c.line.Switch("wait"))
 	if detached { // Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
@@ -56,7 +57,7 @@ func (c *Compose) up(ctx context.Context) error {
 	if c.line.Switch("dry-run") {
 		project = c.withoutAbsentNetworks(project)
 	}
-	// The selection also keeps compose from demanding the external networks of other machines' services.
+	// Disabling the services of other machines also keeps compose from requiring their external networks here.
 	here := slices.Concat(share.Here(), services)
 	if err := c.addOverride(override(project, c.line.OneOff(), c.parts, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
@@ -122,8 +123,8 @@ func (c *Compose) runUp(ctx context.Context, cl *client.Client, detached, offlin
 	return nil
 }
 
-// loadAndConnect connects to the agent and lists Docker's networks while compose reads the project, which takes longer than both.
-// It lists the networks after it has connected, because an agent that is starting may still change the networks.
+// loadAndConnect loads the project, which is slow, and concurrently connects to the agent and lists Docker's networks.
+// It lists the networks only after connecting, because an agent that is starting may still change them.
 func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err error) {
 	connecting, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -149,9 +150,9 @@ func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err er
 	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
-// withoutAbsentNetworks returns a copy of the project from which to generate an override when Docker lacks some managed
-// networks, as in a dry run or after `down`. The copy marks those networks as external, because the generator skips
-// external networks. The override then does not mention them, and compose creates them itself.
+// withoutAbsentNetworks returns a copy of the project for generating an override. The copy marks as external each
+// managed network that does not exist in Docker, as in a dry run or after `down`. The function override skips external
+// networks, so the generated file omits these networks, and compose creates them itself.
 func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Project {
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)

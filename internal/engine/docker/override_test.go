@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// upWith returns an `up` whose Docker is a shell script, and that command's standard error. The script runs in a directory of its own.
+// upWith returns a Compose for `up` that runs a shell script in place of docker, and a buffer that captures standard
+// error. The script runs in a temporary directory.
 func upWith(t *testing.T, script string, connect func(context.Context) (*client.Client, error)) (*Compose, *strings.Builder) {
 	t.Helper()
 	dir, stderr := t.TempDir(), new(strings.Builder)
@@ -30,7 +31,7 @@ func upWith(t *testing.T, script string, connect func(context.Context) (*client.
 	return c, stderr
 }
 
-// TestUpListsNetworksOnceWhileLoading has a Docker whose `compose config` ends only after `network ls`.
+// TestUpListsNetworksOnceWhileLoading uses a fake docker whose `compose config` blocks until `network ls` has run.
 func TestUpListsNetworksOnceWhileLoading(t *testing.T) {
 	c, _ := upWith(t, `case $1 in
 network) echo x >>listed; echo '1|false||shop-default|shop_default' ;;
@@ -51,7 +52,7 @@ esac`, func(context.Context) (*client.Client, error) { return nil, errors.New("n
 	}
 }
 
-// TestUpReportsBadFileWithoutAgent has an agent that never finishes starting.
+// TestUpReportsBadFileWithoutAgent checks that `up` reports an invalid compose file without waiting for the agent.
 func TestUpReportsBadFileWithoutAgent(t *testing.T) {
 	c, stderr := upWith(t, "echo bad file >&2; exit 15", func(ctx context.Context) (*client.Client, error) {
 		<-ctx.Done()

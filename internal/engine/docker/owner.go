@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// nogroup is the group of a file's owner who has no account.
+// nogroup is the group ID to use for a user ID that has no account.
 const nogroup = 65534
 
 // commandAsOwner prepares a program that acts on a user's files. Those files can make git or compose read, write or run
@@ -27,7 +27,7 @@ func commandAsOwner(ctx context.Context, paths []string, program string, args ..
 		_ = syscall.Lstat(path, &link) // The program reports a missing path.
 		uid := int(link.Uid)
 		if uid == 0 {
-			uid, _, _ = ownerOf(path) // A symbolic link of root may lead to a user's file.
+			uid, _, _ = ownerOf(path) // A root-owned symbolic link may point to a user's file.
 		}
 		if uid != 0 {
 			credential, home := accountOf(uid)

@@ -11,8 +11,9 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// newPlan sets the labels for what other machines need to know. All else stays Docker's. run is nil unless the verb is
-// `run`. The networks in parts need no labels, so that a plain `docker compose up` finds the containers as it wants them.
+// newPlan translates a project for Docker. It sets only the labels that Stellar needs to connect machines, and leaves
+// all other settings to Docker. run is nil unless the verb is `run`. The Docker networks in parts need no container
+// labels, so a plain `docker compose up` sees no change and does not recreate their containers.
 func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
@@ -29,7 +30,7 @@ func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *
 		if joined && s.Run != nil && !s.Run.ServicePorts {
 			s.Unset(labels.Publish)
 		}
-		delete(s.Labels, labels.DNS) // Docker's server asks the service's resolvers
+		delete(s.Labels, labels.DNS) // Docker's embedded DNS server already forwards to the service's `dns` servers.
 		var labelled []string
 		for _, n := range s.Networks {
 			if parts[n.Source] == "" && !slices.Contains(labelled, n.Name) {
@@ -42,8 +43,9 @@ func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *
 	})
 }
 
-// override returns the file that Docker merges over the user's. more returns further lines for each service. The networks
-// in parts become external ones, or compose would warn that it has not created them.
+// override generates the compose override file that Docker merges over the user's files. The callback more returns
+// extra YAML lines for each service. The networks in parts are declared external, because compose would otherwise warn
+// that it did not create them.
 func override(p *compose.Project, run *compose.OneOff, parts map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
 	newPlan(p, run, parts).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
@@ -57,11 +59,12 @@ func override(p *compose.Project, run *compose.OneOff, parts map[string]string, 
 	return b.Bytes()
 }
 
-// elsewhereProfile begins the profile that disables a service of another machine. Each has its own, because
-// Docker enables the profile of a service that the command line names.
+// elsewhereProfile is the name prefix of the profiles that disable the services of other machines. Each service gets a
+// separate profile, because naming a service on the command line enables that service's whole profile.
 const elsewhereProfile = "elsewhere-"
 
-// selection returns the lines that make Docker start only the services in here; none if the project is not split.
+// selection returns a function that generates a service's override lines, so that Docker starts only the services
+// listed in here. If split is false, the function generates no lines.
 func selection(split bool, here []string) func(*compose.Service) []string {
 	return func(s *compose.Service) (lines []string) {
 		if !split {
@@ -83,7 +86,8 @@ func selection(split bool, here []string) func(*compose.Service) []string {
 	}
 }
 
-// withoutDependencies returns the lines with which `down SERVICE` spares the services that depend on it.
+// withoutDependencies returns the override lines that clear a service's depends_on, so that `down SERVICE` does not
+// also remove the dependent services.
 func withoutDependencies(s *compose.Service) []string {
 	if len(s.Config.DependsOn) == 0 {
 		return nil

@@ -67,7 +67,8 @@ networks:
   "front": !override {name: "shop_front", external: true}
 `
 
-// Addresses, drivers, ports, resolvers and network_mode stay Docker's, and a network that is a part of Stellar's needs no label.
+// TestPlan checks that the override leaves addresses, drivers, ports, resolvers and network_mode to Docker, and adds no
+// label for a network that the agent manages.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	project, err := compose.Parse([]byte(dockerConfig))

@@ -19,9 +19,10 @@ type Reversion struct {
 	DryRun bool `json:"dryRun"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`
-	// Unlocated are the split projects without a container on this machine. They may have an override, in an unknown directory.
+	// Unlocated lists the split projects whose directory is unknown, because they have no container on this machine.
+	// That directory may still contain an override.
 	Unlocated []string `json:"unlocated,omitempty"`
-	// Elsewhere are the services of this machine's projects that only other machines have.
+	// Elsewhere lists the services that belong to this machine's projects but are recorded only for other machines.
 	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
 }
 
@@ -33,8 +34,9 @@ type RemoteServices struct {
 	Services []string `json:"services,omitempty"`
 }
 
-// Revert has the agent give all managed networks their original settings. On a terminal it asks before it restarts
-// containers. docker is the path of the docker program. Revert changes no file of a project, and does not run compose.
+// Revert asks the agent to restore the original settings of all managed Docker networks. On a terminal it asks for
+// confirmation before containers restart. docker is the path of the docker program. Revert changes no project file, and
+// does not run compose.
 func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker string, dryRun bool) (r Reversion, err error) {
 	inDocker, err := listNetworks(ctx, docker)
 	if err != nil {
@@ -70,7 +72,8 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 	return r, err
 }
 
-// savedOverrides finds Stellar's overrides among the containers' compose files, and beside these files.
+// savedOverrides returns the paths of Stellar's overrides. It searches the containers' compose files, the directories
+// of these files, and the projects' working directories.
 func savedOverrides(containers []container) []string {
 	var files []string
 	dirs := map[string]bool{}
@@ -135,7 +138,7 @@ func (r Reversion) Describe(say func(format string, args ...any)) {
 	}
 	for _, n := range r.Networks {
 		switch {
-		case n.Managed: // Err reports this network.
+		case n.Managed: // The network was not reverted, which Reversion.Err reports.
 		case r.DryRun:
 			say("Network %s would return to Docker, which restarts %s.", n.Name, containerNames(n.Restarts))
 		case !n.OriginalSubnet.IsValid():

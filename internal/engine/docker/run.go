@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// NormalizeRun returns the command line as Docker has to read it. Docker has no CNI network called
-// stellar, so that name means the default network.
+// NormalizeRun rewrites `--network stellar` to `--network true`, which selects Stellar's default network. Unlike
+// nerdctl, Docker has no CNI network called stellar.
 func NormalizeRun(r runline.Line) runline.Line {
 	r.Flags = slices.Clone(r.Flags)
 	for i, f := range r.Flags {
@@ -20,8 +20,8 @@ func NormalizeRun(r runline.Line) runline.Line {
 	return r
 }
 
-// RunArgs returns the arguments of `docker run` by which the container gets Stellar's networks. Under --network none
-// Docker ignores or refuses the flags about ports, addresses and aliases, so they become labels.
+// RunArgs returns the `docker run` arguments that attach the container to Stellar's networks. With --network none,
+// Docker ignores or rejects the flags for ports, addresses and aliases, so RunArgs converts these flags to labels.
 func RunArgs(r runline.Line) []string {
 	r, front, theirs := r.WithNetworkLabels(slices.Clone)
 	if (len(r.Networks()) > 0 || len(front) > 0) && slices.Equal(theirs, []string{"none"}) {

@@ -75,9 +75,9 @@ func (c *Compose) overridePath() string {
 	return compose.OverrideFile(".")
 }
 
-// selects reports whether a plain `docker compose up` must be kept from starting all services. That begins when the user
-// has started or removed some of them by name in a cluster of several nodes: another machine can start the rest at any time, and
-// nothing on this one could then write the file.
+// selects reports whether the override must restrict a plain `docker compose up` to this machine's services. That is
+// true for a split project. It is also true once the user has started or removed individual services in a multi-node
+// cluster: another machine may start the remaining services at any time, and cannot update this machine's override.
 func (c *Compose) selects(project *compose.Project) bool {
 	share := c.cluster.Share
 	for name, s := range project.Services {
@@ -104,16 +104,17 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 	return override(project, nil, c.parts, selection(c.selects(project), here))
 }
 
-// leavesSelectionToProfiles reports whether the profiles select this machine's services, so that the override need not.
-// It returns false for a project on a single machine whose user has asked for an override, because that override must
-// cover the services of all profiles.
+// leavesSelectionToProfiles reports whether compose profiles already select this machine's services, so that the
+// override does not need to disable any service. It returns false if the project is not split and the user has
+// requested an override, because that override must cover the services of all profiles.
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
 	return c.cluster.Share.ByProfiles() && (c.cluster.Share.Split() || !requested)
 }
 
-// labelsOverride returns the override of a project that is placed by profiles. It has only the labels of this machine's
-// services, which need labels for a second interface or a link. Usually it equals emptyOverride.
+// labelsOverride returns the override for a project whose profiles assign the services to machines. The override
+// contains only the labels that this machine's services need for a second interface or a link, so it usually equals
+// emptyOverride.
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)
@@ -125,9 +126,9 @@ func (c *Compose) labelsOverride(project *compose.Project) []byte {
 
 const emptyOverride = compose.OverrideHeader + "services: {}\n"
 
-// saveSelection makes a plain `docker compose up` start only this machine's services, and updates an override that was saved
-// before. It writes a new one only where Docker reads it unasked, and never over a file of the user. It returns the path
-// of the override that the project needs, or "".
+// saveSelection saves the override that makes a plain `docker compose up` start only this machine's services. It
+// updates an existing override. It creates a new override only if Docker would load the file automatically, and never
+// overwrites a user's file. It returns the override's path, or "" if no override is saved.
 func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) string {
 	path, isNew := cmp.Or(c.saved, c.overridePath()), c.saved == ""
 	readUnasked := !c.listed && c.line.Value("project-name") == ""
@@ -145,7 +146,7 @@ func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) s
 			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, compose.ListedOverride)
 		return ""
 	}
-	if old, _ := os.ReadFile(path); !bytes.Equal(old, text) { // A missing file is not equal.
+	if old, _ := os.ReadFile(path); !bytes.Equal(old, text) { // A missing file reads as empty, so it is written.
 		if err := writeProjectFile(path, text); err != nil {
 			c.env.Warn("a plain `docker compose up` here may start the services of other machines: %v", err)
 			return c.saved

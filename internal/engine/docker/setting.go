@@ -21,7 +21,7 @@ type setting struct {
 	ranges []addressRange
 }
 
-// addressRange includes its first and its last address.
+// addressRange is an inclusive range of IPv4 addresses.
 type addressRange struct{ first, last uint32 }
 
 func (r addressRange) contains(other addressRange) bool {
@@ -32,7 +32,7 @@ func (r addressRange) overlaps(other addressRange) bool {
 	return r.first <= other.last && other.first <= r.last
 }
 
-// rangeOf needs a valid IPv4 prefix.
+// rangeOf returns the address range of p, which must be a valid IPv4 prefix.
 func rangeOf(p netip.Prefix) addressRange {
 	first := binary.BigEndian.Uint32(p.Masked().Addr().AsSlice())
 	return addressRange{first, first | ^uint32(0)>>p.Bits()}
@@ -64,12 +64,12 @@ func rangesIn(text string) (ranges []addressRange) {
 	return ranges
 }
 
-// covers reports whether the setting names all of a subnet, which may be invalid.
+// covers reports whether one of the setting's ranges contains the whole subnet. It returns false for an invalid subnet.
 func (s setting) covers(subnet netip.Prefix) bool {
 	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
 }
 
-// misses reports whether the setting names a network's old addresses and not its new ones.
+// misses reports whether the setting refers to a network's old addresses but does not cover its new addresses.
 func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if !n.OldRange.Addr().Is4() || s.covers(n.NewRange) {
 		return false
@@ -77,11 +77,13 @@ func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if s.covers(n.OldRange) {
 		return true
 	}
-	// A single address, such as the gateway's, changes too. If the network does not exist, the address is another network's.
+	// A setting with only part of the old range, such as the gateway address, also breaks. This applies only if the
+	// network already exists; otherwise the address belongs to another network.
 	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, rangeOf(n.OldRange).overlaps)
 }
 
-// settingsOf returns the settings of a service or container that contain addresses. owner names it for a message.
+// settingsOf returns the variables, labels and command that contain IPv4 addresses. owner is the service or container
+// as it appears in messages, such as "service app".
 func settingsOf(owner string, environment, labels map[string]string, command []string) (settings []setting) {
 	add := func(name, value string) {
 		if ranges := rangesIn(value); len(ranges) > 0 {

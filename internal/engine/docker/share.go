@@ -14,12 +14,14 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// serviceVerbs create no containers, and act on services.
+// serviceVerbs are the compose verbs that act on services without creating containers.
 var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
 
-// locate finds out which machines have the project. all, offline and unreadable are the results of compose.Placements.
+// locate creates c.cluster, and determines which services belong to which machine. The parameters all, offline and
+// unreadable are the three results of compose.Placements.
 func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool, unreadable error) error {
-	if text, _ := os.ReadFile(c.saved); unreadable != nil && bytes.Contains(text, []byte(elsewhereProfile)) && c.line.Creates() { // no text without a saved override
+	// If no override is saved, the read fails and text is empty.
+	if text, _ := os.ReadFile(c.saved); unreadable != nil && bytes.Contains(text, []byte(elsewhereProfile)) && c.line.Creates() {
 		return api.Errorf(api.CodeUnreachable, "the agent does not answer, and this machine's services cannot be read: %w", unreadable).WithHint("repeat the command with sudo")
 	}
 	ps := []string{"ps", "--filter", compose.ProjectFilter(c.plan.Project)}
@@ -30,7 +32,8 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 			return strings.Fields(out), err
 		},
 		Services: func(ctx context.Context) ([]string, error) {
-			services, _ := c.labelValues(ctx, "com.docker.compose.service", append(ps, "--all", "--filter", "label=com.docker.compose.oneoff=False")...) // the verb reports a dockerd that is down
+			// If dockerd is down, the compose command reports that later.
+			services, _ := c.labelValues(ctx, "com.docker.compose.service", append(ps, "--all", "--filter", "label=com.docker.compose.oneoff=False")...)
 			return services, ctx.Err()
 		},
 		Remove: c.removeServices, ReadWhole: c.planWhole,
@@ -38,13 +41,14 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 	return c.cluster.Locate(ctx, all, offline)
 }
 
-// ask is locate with the agent's answer.
+// ask fetches the cluster's placements from the agent, and passes them to locate.
 func (c *Compose) ask(ctx context.Context, cl *client.Client) error {
 	all, offline, unreadable := compose.Placements(ctx, c.env, cl)
 	return c.locate(ctx, all, offline, unreadable)
 }
 
-// readWhole sets Compose.whole. After a success, further calls do nothing.
+// readWhole loads the project with all profiles enabled into c.whole. After one successful call, further calls do
+// nothing.
 func (c *Compose) readWhole(ctx context.Context) (err error) {
 	if slices.Equal(c.loadedBy, allProfiles) {
 		c.whole = c.project
@@ -71,7 +75,8 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 	return whole, strings.Fields(out), err
 }
 
-// wholeProject returns the project with the services of all profiles, if an override may be saved for it.
+// wholeProject returns the project with all profiles enabled if the command may save an override. It falls back to
+// c.project if the profiles were not loaded.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
 	if c.saved != "" || c.selects(c.project) {
 		_ = c.readWhole(ctx) // A profile that is not in use may have errors.
@@ -79,7 +84,8 @@ func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
 	return cmp.Or(c.whole, c.project)
 }
 
-// runOnShare runs one of the serviceVerbs, on this machine's services if it names none.
+// runOnShare runs one of the serviceVerbs. If the command line names no service, the verb applies to this machine's
+// services.
 func (c *Compose) runOnShare(ctx context.Context) error {
 	cl, err := c.env.Dial()
 	if err != nil {
@@ -87,7 +93,8 @@ func (c *Compose) runOnShare(ctx context.Context) error {
 	}
 	defer cl.Close()
 	all, offline, unreadable := compose.Placements(ctx, c.env, cl)
-	if !compose.AnySplit(all) || c.load(ctx) != nil { // with the project's name, some verbs need no file
+	// If the project cannot be loaded, run Docker anyway: some verbs need only the project's name.
+	if !compose.AnySplit(all) || c.load(ctx) != nil {
 		return c.exec()
 	}
 	if err := c.locate(ctx, all, offline, unreadable); err != nil {
@@ -105,8 +112,8 @@ func (c *Compose) runOnShare(ctx context.Context) error {
 	return c.exec()
 }
 
-// nameServices makes the command line name the services, if an enabled profile such as `*` would
-// start those of other machines in spite of the override.
+// nameServices appends --no-deps and the given services to the command line if an enabled profile, such as `*`, would
+// otherwise start the services of other machines despite the override.
 func (c *Compose) nameServices(ctx context.Context, services, here []string) error {
 	enabled, err := c.docker(ctx, c.line.With("config", "--services")...)
 	if err != nil || !slices.ContainsFunc(strings.Fields(enabled), func(name string) bool { return !slices.Contains(here, name) }) {

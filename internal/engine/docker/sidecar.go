@@ -9,10 +9,10 @@ import (
 // Compose 5 restarts the dependents of a service that it recreates, for example for a second interface, but not the
 // sidecars of those dependents. Such a sidecar keeps running in a network namespace that has no interface any more.
 
-// sidecar is a running container that shares the network namespace of the running container owner.
+// sidecar pairs a running container with its owner, the running container whose network namespace it shares.
 type sidecar struct{ container, owner container }
 
-// sidecars returns the project's sidecars. It calls Docker only if the file has one.
+// sidecars returns the project's running sidecars. It calls Docker only if the compose file declares a sidecar.
 func (c *Compose) sidecars(ctx context.Context) (list []sidecar) {
 	if !slices.ContainsFunc(c.plan.Services(nil, false), func(name string) bool { return c.plan.Owner(name) != "" }) {
 		return nil
@@ -34,7 +34,8 @@ func (c *Compose) predictSidecarRestarts(ctx context.Context) {
 	}
 }
 
-// restartDisconnectedSidecars restarts each sidecar whose owner compose has restarted without it since a time.
+// restartDisconnectedSidecars restarts the sidecars that lost their network because compose restarted only their owner.
+// It ignores owners that started before since.
 func (c *Compose) restartDisconnectedSidecars(ctx context.Context, since time.Time) error {
 	for _, s := range c.sidecars(ctx) {
 		if ownerStart := s.owner.State.StartedAt; ownerStart.Before(since) || ownerStart.Before(s.container.State.StartedAt) {

@@ -26,7 +26,8 @@ func (c *Compose) recordFiles(ctx context.Context, cl *client.Client, override s
 	}
 }
 
-// composeFiles returns nil if a later command cannot read the files again.
+// composeFiles returns the absolute paths of the project's files. It returns nil if a later command could not read the
+// files again, for example because a file came from a pipe.
 func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 	isPiped := func(path string) bool { return strings.HasPrefix(path, engine.MemoryFiles) }
 	if len(c.userFiles) == 0 || slices.ContainsFunc(slices.Concat(c.userFiles, c.line.EnvFiles), isPiped) {
@@ -46,7 +47,8 @@ func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 	return files
 }
 
-// typedCommand returns api.ComposeFiles.Command. It must run before Compose changes COMPOSE_FILE.
+// typedCommand returns a shell command, without a verb, that runs `stellar compose` with the current directory,
+// variables and global flags. It must be called before Compose changes COMPOSE_FILE.
 func typedCommand(line *compose.Line) string {
 	words := []string{"cd", runline.Quote(absolute(".")), "&&"}
 	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
@@ -66,7 +68,7 @@ func typedCommand(line *compose.Line) string {
 	return strings.Join(words, " ")
 }
 
-// isLostOverride reports whether a listed file is missing, and Stellar has written it or is about to write it.
+// isLostOverride reports whether path is a missing override: a file that Stellar saved earlier, or is about to write.
 func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
 	if !compose.IsMissing(path) {
 		return false
@@ -79,11 +81,13 @@ func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
 		return false
 	}
 	defer cl.Close()
-	all, _, _ := compose.Placements(ctx, c.env, cl) // Without the record, Docker reports the missing file.
+	// After an error the result is false, and Docker reports the missing file.
+	all, _, _ := compose.Placements(ctx, c.env, cl)
 	return slices.ContainsFunc(all, func(p api.Placement) bool { return filesOf(p) != nil && filesOf(p).Override == absolute(path) })
 }
 
-// filesOf returns nil unless the placement is this machine's, and Docker runs the project.
+// filesOf returns the compose files recorded in a placement. It returns nil unless the placement belongs to this
+// machine and Docker runs the project.
 func filesOf(p api.Placement) *api.ComposeFiles {
 	if p.Source == nil {
 		return nil
@@ -91,7 +95,7 @@ func filesOf(p api.Placement) *api.ComposeFiles {
 	return p.Source.Docker
 }
 
-// absolute returns the path unchanged if the working directory is gone.
+// absolute returns path as an absolute path, or unchanged if the working directory no longer exists.
 func absolute(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		return abs

@@ -13,10 +13,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Firewall rules and settings such as TRUSTED_PROXIES often name Docker's addresses. This file warns of the rules and settings that
-// miss a network's addresses in Stellar. It never prints the value of a setting, which may contain a secret.
+// Firewall rules and settings such as TRUSTED_PROXIES often refer to Docker's addresses. This file warns of the rules
+// and settings that stop matching when a network gets Stellar's addresses. It never prints the value of a setting,
+// which may contain a secret.
 
-// proxyRange lies in 172.16.0.0/12, which such settings commonly trust, and below 172.17.0.0, where Docker's own subnets begin.
+// proxyRange is the subnet that Stellar suggests for a shared network. It lies within 172.16.0.0/12, which settings
+// such as TRUSTED_PROXIES commonly trust, and below 172.17.0.0, where Docker's own subnets begin.
 var proxyRange = netip.MustParsePrefix("172.16.0.0/18")
 
 // warnOfOldAddresses warns of the firewall rules and settings that cover a network's old addresses but not its new ones.
@@ -34,7 +36,7 @@ func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Net
 	if slices.ContainsFunc(renumbered, func(n api.DockerNetworkOutcome) bool { return len(n.FirewallRules) > 0 }) {
 		c.env.Say("Afterwards, `stellar check` prints the firewall rules to add.")
 	}
-	offered := false // proxyRange has room for one network
+	offered := false // Suggest proxyRange at most once, because only one network can use it.
 	for _, spec := range call.Networks {
 		n, isAffected := affected[spec.Name]
 		if !isAffected {
@@ -53,8 +55,8 @@ func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Net
 	return breaks
 }
 
-// operatorMayCreate reports whether `stellar network create` may create one of the networks. A network whose name compose
-// has generated belongs to a project, whose `up` would then fail.
+// operatorMayCreate reports whether the user can safely create the named network with `stellar network create`. That is
+// not safe if compose generated the name for a project, because that project's `up` would then fail.
 func operatorMayCreate(networks []compose.Network, name string) bool {
 	return slices.ContainsFunc(networks, func(n compose.Network) bool {
 		hasChosenName := n.External || n.Named
@@ -62,8 +64,8 @@ func operatorMayCreate(networks []compose.Network, name string) bool {
 	})
 }
 
-// settingsOfBystanders returns the settings of the containers that a conversion restarts, and that the command's
-// services do not describe.
+// settingsOfBystanders returns the address settings of the containers that a conversion restarts, except for the
+// containers of the services in c.project.
 func (c *Compose) settingsOfBystanders(ctx context.Context, networks []api.DockerNetworkOutcome) (settings []setting) {
 	var names []string
 	for _, n := range networks {
@@ -85,8 +87,8 @@ func (c *Compose) settingsOfBystanders(ctx context.Context, networks []api.Docke
 	return settings
 }
 
-// oldAddressWarnings returns one warning for each firewall rule and setting that misses a network's new addresses,
-// and these networks by name.
+// oldAddressWarnings returns one warning for each firewall rule and setting that covers a network's old addresses but
+// not its new addresses. It also returns the affected networks, keyed by name.
 func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome) (warnings []string, affected map[string]api.DockerNetworkOutcome) {
 	affected = map[string]api.DockerNetworkOutcome{}
 	warn := func(subject string, missed []api.DockerNetworkOutcome, remark string) {
@@ -113,7 +115,8 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 		missed := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetworkOutcome) bool { return !s.misses(n) })
 		remark := ""
 		if i := slices.IndexFunc(networks, func(n api.DockerNetworkOutcome) bool { return s.covers(n.Subnet) }); i >= 0 {
-			// The setting is probably meant for that network, so a network that does not exist yet deserves no warning.
+			// The setting still covers networks[i] and is probably meant for it, so do not warn about networks that do
+			// not exist yet.
 			missed = slices.DeleteFunc(missed, func(n api.DockerNetworkOutcome) bool { return !n.FormerSubnet.IsValid() })
 			remark = "; it still covers the network " + networks[i].Name
 		}
@@ -124,8 +127,8 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 	return warnings, affected
 }
 
-// proxyRangeCommand returns the command that creates the Stellar network of a request in proxyRange. It returns "" if
-// that network exists, or if another one has the range.
+// proxyRangeCommand returns the shell command that creates spec's Stellar network with the subnet proxyRange. It
+// returns "" if that network already exists, or if another network overlaps proxyRange.
 func proxyRangeCommand(spec api.DockerNetworkSpec, inStellar []api.Network) string {
 	for _, n := range inStellar {
 		hasRange := n.Name != ipam.DefaultNetwork && slices.ContainsFunc(n.Subnets, proxyRange.Overlaps)
@@ -134,8 +137,10 @@ func proxyRangeCommand(spec api.DockerNetworkSpec, inStellar []api.Network) stri
 		}
 	}
 	flags := "--docker"
-	if spec.Name != spec.Network { // With --docker, Docker's network would get Stellar's spelling of the name.
-		flags = "--subnet-prefix 24 --allow-from none" // The default, private, would admit other machines' plain Docker networks.
+	// --docker would name the Docker network spec.Network, but the project expects spec.Name.
+	if spec.Name != spec.Network {
+		// The default, --allow-from private, would accept traffic from plain Docker networks on other machines.
+		flags = "--subnet-prefix 24 --allow-from none"
 	}
 	return fmt.Sprintf("stellar network create %s %s --subnet %s", spec.Network, flags, proxyRange)
 }

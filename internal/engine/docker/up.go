@@ -67,8 +67,9 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	return c.joinNetworks(ctx, cl, need.Networks)
 }
 
-// joinNetworks creates the Stellar networks, and has the agent convert Docker's networks. It changes nothing before the
-// conversion is approved, and records the services first, because the conversion may outlast this command.
+// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks. It changes nothing until
+// the conversion is approved. It records the services before the conversion, because the agent completes a conversion
+// even if this command is interrupted.
 func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) error {
 	call, err := conversionFor(c.project, networks, c.inDocker)
 	if err != nil {
@@ -86,7 +87,7 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks 
 	return c.convertNetworks(ctx, cl, call)
 }
 
-// RefuseIgnored returns an error if the agent would attach no container of Docker.
+// RefuseIgnored returns an error if the agent is configured to ignore Docker's containers.
 func RefuseIgnored(status api.StatusReport) error {
 	if !slices.Contains(status.IgnoredNamespaces, dockerstate.Namespace) {
 		return nil
@@ -94,8 +95,9 @@ func RefuseIgnored(status api.StatusReport) error {
 	return api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
 }
 
-// matchExternal pairs each external network of Docker with one of Stellar. One that only Docker has
-// becomes the project's, under its name, unless compose has generated that name for another project.
+// matchExternal matches each external network with a Stellar network, and updates networks in place. If a network
+// exists only in Docker, this project becomes its owner in Stellar and keeps its name. If compose generated that name
+// for another project, the other project becomes the owner instead.
 func matchExternal(networks []compose.Network, existing []api.Network, inDocker map[string]listedNetwork) error {
 	for i := range networks {
 		n := &networks[i]
@@ -116,7 +118,8 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 	return nil
 }
 
-// warnUnattached names the project's running containers that lack one of Stellar's networks.
+// warnUnattached waits up to attachTimeout for the agent to attach the project's running containers, and warns of each
+// container that still lacks a Stellar network.
 func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
@@ -138,7 +141,8 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 	}
 }
 
-// unattached describes the containers that should be attached and are not. list has their ids, names, Docker's networks and labels.
+// unattached returns a message for each container that should be attached to a Stellar network but is not. list is the
+// output of `docker ps`, with one line "ID|name|Docker networks|stellar.io/network label" per container.
 func unattached(list string, parts map[string]string, endpoints []api.Endpoint) (problems []string) {
 	for line := range strings.Lines(list) {
 		f := strings.SplitN(strings.TrimSpace(line), "|", 4)

@@ -24,9 +24,11 @@ func (c *Compose) envFiles() []string {
 
 var variableReference = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
 
-// variables returns HOME, which ~ stands for, followed by the variables that the project's files refer to.
+// variables returns the names of the environment variables that may affect the project: HOME (for "~"), the variables
+// that the project's files refer to, PWD and USER.
 func (c *Compose) variables(ctx context.Context) []string {
-	// This output covers included files. Some versions of compose cannot print it for every project.
+	// This output also covers files loaded with `include`. The error is ignored, because some versions of compose fail
+	// on --no-interpolate for some projects.
 	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
 	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
 		content, _ := os.ReadFile(file) // A missing file refers to nothing.

@@ -12,7 +12,8 @@ import (
 	"net/url"
 )
 
-// API is a client of dockerd's socket. It uses dockerd's own version of the API.
+// API is an HTTP client for dockerd's Unix socket. Its requests specify no API version, so dockerd uses its current
+// version.
 type API struct {
 	socket string
 	client *http.Client
@@ -37,7 +38,8 @@ type StatusError struct {
 
 func (e *StatusError) Error() string { return e.Message }
 
-// Get decodes the answer for a path into result. filters is JSON, or "".
+// Get sends a GET request for path, and decodes the JSON response into result. filters is a Docker filter in JSON, or
+// "".
 func (a *API) Get(ctx context.Context, path, filters string, result any) error {
 	return a.stream(ctx, path, filters, func(body *json.Decoder) error {
 		err := body.Decode(result)
@@ -46,7 +48,7 @@ func (a *API) Get(ctx context.Context, path, filters string, result any) error {
 	})
 }
 
-// Send calls a method with request as its body, unless that is nil, and ignores the body of the answer.
+// Send sends an HTTP request, and discards the response body. If request is not nil, it is sent as the JSON body.
 func (a *API) Send(ctx context.Context, method, path string, request any) (err error) {
 	var body []byte
 	if request != nil {
@@ -57,7 +59,7 @@ func (a *API) Send(ctx context.Context, method, path string, request any) (err e
 	return a.call(ctx, method, path, body, func(*json.Decoder) error { return nil })
 }
 
-// stream hands the body of the answer for a path to read.
+// stream sends a GET request for path, and calls read with a decoder for the response body.
 func (a *API) stream(ctx context.Context, path, filters string, read func(*json.Decoder) error) error {
 	if filters != "" {
 		path += "?all=1&filters=" + url.QueryEscape(filters)
@@ -73,16 +75,16 @@ func (a *API) call(ctx context.Context, method, path string, body []byte, read f
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := a.client.Do(req)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
-		return failed.Err // without the URL
+		return failed.Err // Unwrap the error to keep the placeholder URL out of the message.
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = resp.Body.Close() }() // it was only read
+	defer func() { _ = resp.Body.Close() }() // The body is only read, so a failed Close loses nothing.
 	answer := json.NewDecoder(resp.Body)
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Message string }
-		_ = answer.Decode(&refusal) // the status may have to do
+		_ = answer.Decode(&refusal) // If the body contains no message, the error uses the HTTP status.
 		return fmt.Errorf("%s %s at %s: %w", method, req.URL.Path, a.socket, &StatusError{resp.StatusCode, cmp.Or(refusal.Message, resp.Status)})
 	}
 	return read(answer)

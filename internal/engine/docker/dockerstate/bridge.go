@@ -7,17 +7,19 @@ import (
 	"strings"
 )
 
-// A network of Docker can be this node's part of a Stellar network. Docker's subnet is then the prefix
-// of the Stellar network, and its bridge has a name by which the agent and the packet filter know it.
+// The agent can manage a Docker network as the local segment of a Stellar network. The Docker network then uses the
+// Stellar network's prefix as its subnet. The agent and the packet filter recognize its bridge by the bridge's name.
 
-// BridgePrefix begins the names of those bridges. Firewall rules for Docker's "br-+" match them, and
-// Docker's own names cannot collide with them, because those continue with hexadecimal digits.
+// BridgePrefix is the name prefix of the bridges of managed Docker networks. Firewall rules for Docker's "br-+" also
+// match these bridges. The names cannot collide with Docker's own bridge names, in which hexadecimal digits follow
+// "br-".
 const BridgePrefix = "br-st"
 
-// MaxSubnetBits is the length of the smallest subnet of a node that is large enough to be halved.
+// MaxSubnetBits is the longest prefix length at which a node's subnet can still be split between Stellar and Docker.
 const MaxSubnetBits = 25
 
-// bridgeDigits fill the 15 bytes of an interface name.
+// bridgeDigits is the number of hash digits after BridgePrefix. Together they reach the 15-byte limit of an interface
+// name.
 const bridgeDigits = 10
 
 // BridgeName returns the name of the bridge for Docker's network with this name.
@@ -25,7 +27,7 @@ func BridgeName(network string) string {
 	return fmt.Sprintf("%s%x", BridgePrefix, sha256.Sum256([]byte(network)))[:len(BridgePrefix)+bridgeDigits]
 }
 
-// IsBridgeName reports whether BridgeName can return name.
+// IsBridgeName reports whether name has the format that BridgeName produces.
 func IsBridgeName(name string) bool {
 	digits, ok := strings.CutPrefix(name, BridgePrefix)
 	return ok && len(digits) == bridgeDigits && strings.Trim(digits, "0123456789abcdef") == ""

@@ -6,7 +6,8 @@ import (
 	"regexp"
 )
 
-// Docker's API does not tell an address that the user has chosen from one that Docker has picked. Its files do.
+// Docker's API does not show whether the user chose an address or Docker assigned it. The functions below read that
+// information from Docker's state files.
 
 // FixedMACs returns the MAC addresses that the user has chosen for a container, by network.
 func FixedMACs(dataRoot, id string) (map[string]string, error) {
@@ -25,7 +26,8 @@ func FixedMACs(dataRoot, id string) (map[string]string, error) {
 	return macs, err
 }
 
-// chosenSubnet matches a network's JSON record, whose keys are sorted, from its ID to a requested IPv4 subnet.
+// chosenSubnet matches the JSON record of a Docker network that was created with an explicit IPv4 subnet, and captures
+// the network's ID. The pattern relies on the record's keys being sorted.
 var chosenSubnet = regexp.MustCompile(`"id":"([0-9a-f]{64})"(?:,"i\w+":(?:\w+|"[^"]*"|\{[^{}]*\}))*,"ipamV4Config":"\[\{\\"PreferredPool\\":\\"\d`)
 
 // ChosenSubnets returns the IDs of the networks that were created with an explicit IPv4 subnet. The result is empty if

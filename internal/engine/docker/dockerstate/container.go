@@ -1,7 +1,7 @@
-// Package dockerstate reads what a user told Docker about a container. dockerd passes containerd
-// only the OCI spec: the name, the labels and the DNS settings stay in two JSON files in the
-// container's directory. Docker's API is no alternative, because it answers for a container only
-// after the start that the agent is holding up. The API gives the health status, and lists stopped containers.
+// Package dockerstate reads the configuration of Docker's containers. dockerd passes only the OCI spec to containerd,
+// and keeps the name, the labels and the DNS settings in two JSON files in the container's directory. The agent must
+// read these files directly: it needs them while it delays the container's start, and Docker's API blocks until that
+// start completes. The API is used for the health status and to list stopped containers.
 package dockerstate
 
 import (
@@ -21,7 +21,8 @@ import (
 // Namespace is dockerd's containerd namespace.
 const Namespace = "moby"
 
-// remappedNamespace is dockerd's namespace with userns-remap, which ends with the ids of the remapped root.
+// remappedNamespace matches dockerd's containerd namespace under userns-remap: moby-UID.GID, with the IDs of the
+// remapped root user.
 var remappedNamespace = regexp.MustCompile(`^` + Namespace + `-\d+\.\d+$`)
 
 // PlainNamespace returns Namespace for any containerd namespace of dockerd, and other namespaces as they are.
@@ -38,39 +39,44 @@ var EmbeddedResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 // Container is what Docker knows about a container. It is immutable.
 type Container struct {
 	ID string
-	// Dir is its directory, which exists until `docker rm`. containerd's record ends with each stop.
+	// Dir is Docker's state directory for the container. It exists until `docker rm`, whereas containerd's record of
+	// the container is deleted at every stop.
 	Dir string
-	// NetworkOf is the id of --network container:ID.
+	// NetworkOf is the ID of the container whose network namespace this container shares (--network container:ID).
 	NetworkOf string
-	// ResolvConf and Hosts: Docker mounts a file of its own there, not one of the user's.
+	// ResolvConf and Hosts report whether /etc/resolv.conf and /etc/hosts are Docker's generated files, and not files
+	// that the user has mounted.
 	ResolvConf, Hosts bool
 	// Err says why the files could not be read. The remaining fields are zero then.
 	Err error
 
-	// Revision is a digest of the names, networks and ports of all containers of its dockerd. A running container
-	// needs no new Read while Reader.Revision returns this value. Revision is 0 if the container's image could not be read.
+	// Revision is a digest of the names, networks and ports of all containers of the same dockerd. As long as
+	// Reader.Revision returns this value, a running container does not need to be read again. Revision is 0 if the
+	// container's image could not be read.
 	Revision uint64
 
 	Name, Domainname string
-	// Labels are those below stellar.io/ that have a value. Docker has merged the image's into them.
+	// Labels holds the non-empty labels with the prefix stellar.io/, including the labels inherited from the image.
 	Labels map[string]string
-	// ImageLabels are valid if ImageKnown. The image is read only where a label depends on it.
+	// ImageLabels holds the image's labels, and is valid only if ImageKnown is true. Both are set only if Labels is not
+	// empty.
 	ImageLabels map[string]string
 	ImageKnown  bool
-	// Service and Project are compose's, and never the image's.
+	// Service and Project come from the labels that compose set on the container. Labels inherited from the image are
+	// ignored.
 	Service, Project string
-	Replica          string // its number in the Service
+	Replica          string // the container's replica number within Service
 	HealthCheck      bool
 	ExposedPorts     []string            // such as 80/tcp, sorted
-	Networks         []string            // the user-defined ones, sorted
-	Aliases          map[string][]string // by user-defined network, as `--network-alias` or compose has set them
-	Ports            []publish.Port      // that Docker publishes for it
-	Addresses        []netip.Addr        // in Docker's networks, sorted
-	// Networked: Docker gives it an interface, which has the default route.
+	Networks         []string            // the container's user-defined Docker networks, sorted
+	Aliases          map[string][]string // the aliases from --network-alias or compose, keyed by network
+	Ports            []publish.Port      // the ports that Docker publishes for the container
+	Addresses        []netip.Addr        // the container's addresses in Docker's networks, sorted
+	// Networked reports whether Docker gives the container an interface. That interface carries the default route.
 	Networked bool
-	// PeerNames are the names and aliases of all containers on its user-defined networks, stopped
-	// ones and its own too: sorted, in lower case. Without such a network, and so without the
-	// EmbeddedResolver, there are none.
+	// PeerNames lists the names and aliases of all containers on this container's user-defined networks, sorted and in
+	// lower case. It includes stopped containers and this container. It is empty if the container is on no user-defined
+	// network, and so does not use EmbeddedResolver.
 	PeerNames []string
 	// Servers, Search and Options are --dns, --dns-search and --dns-option.
 	Servers, Search, Options []string
@@ -79,7 +85,7 @@ type Container struct {
 	OwnServers bool
 }
 
-// The labels of compose.
+// Compose sets these labels on the containers that it creates.
 const (
 	composeProject = "com.docker.compose.project"
 	composeService = "com.docker.compose.service"
@@ -91,13 +97,13 @@ const (
 
 const labelPrefix = "stellar.io/"
 
-// Matters reports whether this package needs a label of an image.
+// Matters reports whether this package needs the image label with the given key.
 func Matters(key string) bool { return key == composeHash || strings.HasPrefix(key, labelPrefix) }
 
-// config is the used part of config.v2.json.
+// config holds the fields of Docker's config.v2.json that this package uses.
 type config struct {
 	membership
-	Image         string // the digest of the image's config, or with the containerd image store of its index
+	Image         string // the digest of the image's config; with the containerd image store, the index digest
 	ImageManifest struct{ Digest string }
 	Config        struct {
 		Domainname   string
@@ -120,10 +126,10 @@ type membership struct {
 	}
 }
 
-// portBindings are the host's ports by the container's, such as 80/tcp.
+// portBindings maps a container port, such as 80/tcp, to the host addresses and ports on which it is published.
 type portBindings map[string][]struct{ HostIP, HostPort string }
 
-// hostConfig is the used part of hostconfig.json.
+// hostConfig holds the fields of Docker's hostconfig.json that this package uses.
 type hostConfig struct {
 	DNS        []string `json:"Dns"`
 	DNSSearch  []string `json:"DnsSearch"`
@@ -133,7 +139,7 @@ type hostConfig struct {
 
 func (c *membership) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// ownLabels returns Container.Labels. containerd drops a label without a value, too.
+// ownLabels returns the labels with the prefix stellar.io/. It omits labels with an empty value, as containerd does.
 func (c *config) ownLabels() (own map[string]string) {
 	for key, value := range c.Config.Labels {
 		if strings.HasPrefix(key, labelPrefix) && value != "" {
@@ -146,9 +152,10 @@ func (c *config) ownLabels() (own map[string]string) {
 	return own
 }
 
-// createdByCompose reports whether compose, and not the image, has set compose's labels: `docker
-// compose build` and `docker commit` put them on images. No image can supply its own digest or the
-// container's name. Failing both, the label with the service's hash must not be the image's.
+// createdByCompose reports whether compose created the container. The presence of compose's labels is no proof, because
+// `docker compose build` and `docker commit` put these labels on images. The labels are trusted if they match the
+// image's digest or the container's name, which an image cannot know. They are also trusted if the container's
+// config-hash label differs from the image's config-hash label.
 func (c *config) createdByCompose(image func() (map[string]string, error)) bool {
 	l := c.Config.Labels
 	if digest := l[composeImage]; digest != "" && (digest == c.Image || digest == c.ImageManifest.Digest) {
@@ -164,8 +171,8 @@ func (c *config) createdByCompose(image func() (map[string]string, error)) bool 
 	return (err == nil || errors.Is(err, ErrNoImage)) && labels[composeHash] != l[composeHash]
 }
 
-// compose returns the service and project in the labels. A container of `compose run` is no replica
-// of its service.
+// compose returns the service and project from the container's labels. service is "" for a container of `compose run`,
+// which is not a replica of its service.
 func (c *config) compose() (service, project string) {
 	l := c.Config.Labels
 	if strings.EqualFold(l[composeOneOff], "true") {
@@ -174,7 +181,8 @@ func (c *config) compose() (service, project string) {
 	return l[composeService], l[composeProject]
 }
 
-// exposedPorts returns Container.ExposedPorts. Compose passes `expose: [80]` to Docker without a protocol.
+// exposedPorts returns the sorted exposed ports, such as 80/tcp. The protocol defaults to TCP, because compose passes
+// `expose: [80]` to Docker without a protocol.
 func (c *config) exposedPorts() (ports []string) {
 	for port := range c.Config.ExposedPorts {
 		if !strings.Contains(port, "/") {
@@ -191,8 +199,7 @@ func (c *config) hasHealthCheck() bool {
 	return len(test) > 0 && test[0] != "NONE"
 }
 
-// networks reports whether the container has an interface of Docker's, and lists its
-// user-defined networks.
+// networks reports whether Docker gives the container an interface, and lists the container's user-defined networks.
 func (c *membership) networks() (networked bool, userDefined []string) {
 	for name := range c.NetworkSettings.Networks {
 		switch name {
@@ -207,7 +214,7 @@ func (c *membership) networks() (networked bool, userDefined []string) {
 	return networked, userDefined
 }
 
-// aliases returns Container.Aliases.
+// aliases returns the container's aliases, keyed by network.
 func (c *membership) aliases() (all map[string][]string) {
 	for name, endpoint := range c.NetworkSettings.Networks {
 		if len(endpoint.Aliases) > 0 {
@@ -220,7 +227,7 @@ func (c *membership) aliases() (all map[string][]string) {
 	return all
 }
 
-// addresses returns Container.Addresses.
+// addresses returns the container's IPv4 and IPv6 addresses in Docker's networks, sorted.
 func (c *membership) addresses() (all []netip.Addr) {
 	for _, endpoint := range c.NetworkSettings.Networks {
 		for _, text := range []string{endpoint.IPAddress, endpoint.GlobalIPv6Address} {
@@ -233,7 +240,8 @@ func (c *membership) addresses() (all []netip.Addr) {
 	return all
 }
 
-// ports leaves out SCTP, and the ports that Docker has yet to pick.
+// ports returns the published TCP and UDP ports. It omits SCTP, and bindings whose host port Docker has not assigned
+// yet.
 func (p portBindings) ports() []publish.Port {
 	var all []publish.Port
 	for target, bindings := range p {
@@ -242,13 +250,13 @@ func (p portBindings) ports() []publish.Port {
 		for _, b := range bindings {
 			container, containerErr := strconv.ParseUint(number, 10, 16)
 			host, err := strconv.ParseUint(b.HostPort, 10, 16)
-			address, _ := netip.ParseAddr(b.HostIP) // none means all
+			address, _ := netip.ParseAddr(b.HostIP) // An empty HostIP gives the zero Addr, which means all addresses.
 			if protocol != 0 && containerErr == nil && err == nil {
 				all = append(all, publish.Port{Protocol: protocol, HostPort: uint16(host), Container: uint16(container)}.WithAddress(address))
 			}
 		}
 	}
-	ports, _ := publish.Merge(all[:min(len(all), publish.MaxPorts)]) // Docker has refused conflicts
+	ports, _ := publish.Merge(all[:min(len(all), publish.MaxPorts)]) // Docker has already rejected conflicting ports.
 	return ports
 }
 
@@ -262,12 +270,12 @@ func (c *membership) namesIn(networks []string) (names []string) {
 	return names
 }
 
-// Mounts are the sources of what a spec mounts over /etc/hostname, /etc/resolv.conf and /etc/hosts.
+// Mounts holds the host paths that an OCI spec mounts at /etc/hostname, /etc/resolv.conf and /etc/hosts.
 type Mounts struct{ Hostname, ResolvConf, Hosts string }
 
 var mountSource = regexp.MustCompile(`^(/.*/containers|/containers)/([0-9a-f]{64})/(hostname|resolv\.conf|hosts)$`)
 
-// Dir returns Container.Dir of the container with this id, "" if no mount is Docker's.
+// Dir returns Docker's state directory for the container with this ID, or "" if none of the mounts comes from Docker.
 func (m Mounts) Dir(id string) string {
 	if root, _ := m.locate(); root != "" {
 		return filepath.Join(root, id)
@@ -275,8 +283,8 @@ func (m Mounts) Dir(id string) string {
 	return ""
 }
 
-// locate returns the directory of all containers' directories, and the id of the container whose
-// files are mounted; both are "" if no mount is Docker's.
+// locate returns Docker's "containers" directory, and the ID of the container whose files are mounted. Both are "" if
+// none of the mounts comes from Docker.
 func (m Mounts) locate() (root, owner string) {
 	for _, source := range []string{m.Hostname, m.ResolvConf, m.Hosts} {
 		if match := mountSource.FindStringSubmatch(filepath.Clean(source)); match != nil {

@@ -14,11 +14,12 @@ import (
 type Health uint8
 
 const (
-	// Healthy is also the result while Docker's API cannot be reached: see HealthWatcher.Err.
+	// Healthy means that the check passes. It is also assumed if every attempt to reach Docker's API has failed;
+	// HealthWatcher.Err then returns the reason.
 	Healthy Health = iota
 	// Unhealthy includes Docker's "starting".
 	Unhealthy
-	// HealthUnknown: Docker has not answered yet.
+	// HealthUnknown means that Docker has not answered yet.
 	HealthUnknown
 )
 
@@ -28,22 +29,22 @@ const (
 	maxShutdown = 2 * time.Minute
 )
 
-// HealthWatcher follows the health checks of Docker's containers through Docker's API, because
-// dockerd keeps their results in memory. It connects only once Health has been called.
+// HealthWatcher tracks the health checks of Docker's containers. It uses Docker's API, because dockerd keeps the
+// results in memory. It does not connect until Health or Paused is called.
 type HealthWatcher struct {
 	api     *API
 	changed func()
 	asked   chan struct{}
 
-	mu      sync.Mutex      // guards the block
-	healthy map[string]bool // by id; nil before the first answer
-	// resumed are the containers that were healthy when dockerd stopped, with that time. With live-restore they
-	// go on running, and dockerd calls them "starting" until their next check.
+	mu      sync.Mutex      // guards the fields below
+	healthy map[string]bool // keyed by container ID; nil until dockerd first answers
+	// resumed maps each container that was healthy when dockerd stopped to the time of that stop. With live-restore
+	// these containers keep running, but the restarted dockerd reports them as "starting" until their next check.
 	resumed  map[string]time.Time
 	paused   map[string]bool
-	err      error     // of the last attempt
-	lastCall time.Time // of Health
-	newest   time.Time // the latest start that Health was asked about
+	err      error     // the error that ended the last connection to dockerd
+	lastCall time.Time // when Health was last called
+	newest   time.Time // the latest container start time that was passed to Health
 }
 
 // NewHealthWatcher returns a watcher for the dockerd at a socket. It calls changed, which must not
@@ -77,7 +78,8 @@ func (w *HealthWatcher) Paused(id string) bool {
 	return w.paused[id]
 }
 
-// Err says why health checks are ignored, nil if they are not, or if nobody has asked for one lately.
+// Err returns the connection error that causes health checks to be ignored. It returns nil if dockerd has ever
+// answered, or if Health has not been called recently.
 func (w *HealthWatcher) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -87,7 +89,7 @@ func (w *HealthWatcher) Err() error {
 	return w.err
 }
 
-// Run works until ctx ends. While dockerd restarts, the last results stay.
+// Run follows dockerd's health events until ctx ends. While dockerd restarts, Health returns the last known results.
 func (w *HealthWatcher) Run(ctx context.Context) error {
 	for chans.Wait(ctx, w.asked) {
 		pid := w.api.DaemonPID()
@@ -109,7 +111,8 @@ func (w *HealthWatcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// daemonIsBack reports whether dockerd runs, after the connection to the one with this pid was lost.
+// daemonIsBack reports whether dockerd is running again after a lost connection. pid identifies the previous dockerd
+// process, and lost is the time of the disconnection.
 func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
 	now := w.api.DaemonPID()
 	w.mu.Lock()
@@ -117,8 +120,9 @@ func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
 	return w.newest.After(lost) || now != "" && (now != pid || time.Since(lost) > maxShutdown)
 }
 
-// follow lists the running containers, and applies the events since before that until the stream ends.
-// It must not list again for an event: those of a shutdown come when only docker.socket still listens.
+// follow subscribes to dockerd's events, lists the running containers once, and then applies the events until the
+// stream ends. It must not send a new request after an event: events also arrive during dockerd's shutdown, when a new
+// connection would make systemd's docker.socket restart dockerd.
 func (w *HealthWatcher) follow(ctx context.Context) error {
 	return w.api.stream(ctx, "/events", `{"type":["container"],"event":["health_status","die","pause","unpause"]}`, func(events *json.Decoder) error {
 		if err := w.api.stream(ctx, "/containers/json", `{"status":["running","paused"]}`, w.store); err != nil {
@@ -138,7 +142,8 @@ func (w *HealthWatcher) follow(ctx context.Context) error {
 	})
 }
 
-// apply takes an event. A container that was healthy before a pause counts as healthy after it.
+// apply updates a container's state for one Docker event. A container that was healthy before a pause is still healthy
+// afterwards.
 func (w *HealthWatcher) apply(id, action string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +161,7 @@ func (w *HealthWatcher) apply(id, action string) {
 	}
 }
 
-// store reads a listing of the running containers.
+// store decodes dockerd's list of containers, and replaces the cached health and pause states.
 func (w *HealthWatcher) store(body *json.Decoder) error {
 	var list []struct{ ID, State, Status string }
 	if err := body.Decode(&list); err != nil {

@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestHealthWatcher has a stand-in for Docker's API. TestDockerProject in package integration has the real one.
+// TestHealthWatcher uses a mock of Docker's API. TestDockerProject in package integration uses a real dockerd.
 func TestHealthWatcher(t *testing.T) {
 	t.Parallel()
 	dir, started := t.TempDir(), time.Now()
@@ -42,7 +42,8 @@ func TestHealthWatcher(t *testing.T) {
 	events := make(chan string)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if requests.Add(1); r.URL.Path != "/events" {
-			_, _ = fmt.Fprint(out, `[{"Id":"db","Status":"Up 1 minute (healthy)"},{"Id":"web","Status":"Up 1 minute (health: starting)"},{"Id":"job","State":"paused"}]`) // the watcher reports a failure
+			// A failed write shows up as an error in the watcher.
+			_, _ = fmt.Fprint(out, `[{"Id":"db","Status":"Up 1 minute (healthy)"},{"Id":"web","Status":"Up 1 minute (health: starting)"},{"Id":"job","State":"paused"}]`)
 			return
 		}
 		for event := " "; event != "" && r.Context().Err() == nil; {
@@ -79,7 +80,7 @@ func TestHealthWatcher(t *testing.T) {
 		}
 	}
 
-	// dockerd stops. A new connection would have systemd start it again.
+	// Simulate a stop of dockerd. The watcher must not reconnect, because systemd would then restart dockerd.
 	events <- ""
 	for end := time.Now().Add(2 * healthRetry); time.Now().Before(end); time.Sleep(healthRetry / 10) {
 		if got := w.Health("web", started); got != Healthy || requests.Load() != 2 || w.Err() != nil {

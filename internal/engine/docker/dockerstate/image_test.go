@@ -48,7 +48,8 @@ func TestLabels(t *testing.T) {
 	}
 }
 
-// Compose 5.4 labels a container with the digest of the platform's manifest, and Docker's Image is that of the index.
+// Compose 5.4 labels a container with the digest of the platform's manifest, whereas Docker's Image field holds the
+// digest of the image index. Read must still recognize the service.
 func TestServiceWithManifestDigest(t *testing.T) {
 	t.Parallel()
 	const hash = `"com.docker.compose.config-hash":"1f"`

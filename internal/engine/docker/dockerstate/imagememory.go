@@ -7,22 +7,26 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// ImageMemory keeps the labels of the images of labelled containers, by which the agent tells the user's labels from
-// the image's. With the containerd image store, Docker drops an image when its tag moves, although a container still
-// uses it. The zero value is ready, and safe for concurrent use.
+// ImageMemory caches the image labels of each container that has Stellar labels. The agent needs them to distinguish
+// labels that the user set from labels inherited from the image. The image itself may disappear: with the containerd
+// image store, Docker drops an image when its tag moves, even if a container still uses the image. The zero value is
+// ready, and safe for concurrent use.
 type ImageMemory struct {
-	// File keeps the labels for the next process; "": none. It is not changed after the first use.
+	// File is the path at which the cache persists across restarts, or "" for no persistence. Do not change it after
+	// the first use.
 	File string
 
 	mu    sync.Mutex                   // guards byDir and the file
-	byDir map[string]map[string]string // by Container.Dir; nil: the file is not read yet
+	byDir map[string]map[string]string // image labels keyed by Container.Dir; nil until File is loaded
 }
 
-// recall returns what an earlier call has returned for the container, or else the result of read.
+// recall returns the cached image labels of the container with directory dir. On a cache miss it calls read and stores
+// the result.
 func (m *ImageMemory) recall(dir string, read func() (map[string]string, error)) (map[string]string, error) {
 	m.mu.Lock()
 	if m.byDir == nil {
-		if m.File == "" || atomicfile.ReadJSON(m.File, &m.byDir) != nil || m.byDir == nil { // without the file, the images are read again
+		// If the file cannot be loaded, start with an empty cache.
+		if m.File == "" || atomicfile.ReadJSON(m.File, &m.byDir) != nil || m.byDir == nil {
 			m.byDir = map[string]map[string]string{}
 		}
 	}
@@ -39,7 +43,7 @@ func (m *ImageMemory) recall(dir string, read func() (map[string]string, error))
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.byDir, func(dir string, _ map[string]string) bool { return Removed(dir) })
 	if m.byDir[dir] = labels; m.File != "" {
-		_ = atomicfile.WriteJSON(m.File, m.byDir) // a full disk must not keep the container from its network
+		_ = atomicfile.WriteJSON(m.File, m.byDir) // A full disk must not prevent attaching the container.
 	}
 	return labels, nil
 }

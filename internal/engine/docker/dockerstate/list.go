@@ -47,8 +47,9 @@ func (l Listed) Name() string {
 	return l.ID
 }
 
-// Compose returns the container's project and service. A one-off container has no service. `docker compose build`
-// puts both labels on images too, but not the label with the hash.
+// Compose returns the container's compose project and service. service is "" for a one-off container. Both are ""
+// without the config-hash label, because the project and service labels alone may be inherited from an image that
+// `docker compose build` made.
 func (l Listed) Compose() (project, service string) {
 	switch {
 	case l.Labels[composeHash] == "":
@@ -84,16 +85,16 @@ func (l Listed) ExitCode() (code int) {
 type Details struct {
 	Created           time.Time
 	Started, Finished time.Time
-	StoppedByUser     bool // by `docker stop` or `docker kill`; Docker's API does not show this
+	StoppedByUser     bool // stopped by `docker stop` or `docker kill`; Docker's API does not show this
 	OutOfMemory       bool
 	FailedToStart     bool
-	Restarts          int      // by the restart policy, since a user last started the container
-	Aliases           []string // in all networks
+	Restarts          int      // the number of automatic restarts since a user last started the container
+	Aliases           []string // the container's name and aliases in all its user-defined networks
 	ExposedPorts      []string // such as 80/tcp, sorted
 	Ports             []publish.Port
 }
 
-// ReadDetails reads a container's file below dockerd's data root.
+// ReadDetails reads a container's details from its config.v2.json under dockerd's data root.
 func ReadDetails(dataRoot, id string) (Details, error) {
 	var c struct {
 		config

@@ -25,9 +25,9 @@ func findDaemon(proc string) string {
 		user, _ := os.Readlink(filepath.Join(proc, pid, "ns/user"))
 		return network + user
 	}
-	entries, _ := os.ReadDir(proc) // It returns the entries that it could read.
+	entries, _ := os.ReadDir(proc) // After an error, ReadDir still returns the entries that it could read.
 	for _, e := range entries {
-		name, _ := os.ReadFile(filepath.Join(proc, e.Name(), "comm")) // Other entries than processes have no name.
+		name, _ := os.ReadFile(filepath.Join(proc, e.Name(), "comm")) // The read fails for entries that are not processes.
 		if string(name) == "dockerd\n" && namespaces(e.Name()) == namespaces("thread-self") {
 			return e.Name()
 		}

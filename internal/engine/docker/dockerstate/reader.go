@@ -23,10 +23,10 @@ type Reader struct {
 	last atomic.Pointer[scan] // nil before the first Read
 }
 
-// scan has the memberships of all containers of one dockerd. It is immutable.
+// scan is an immutable snapshot of the names, networks and ports of all containers of one dockerd.
 type scan struct {
 	root     string
-	configs  map[string]cachedConfig // by id
+	configs  map[string]cachedConfig // keyed by container ID
 	revision uint64
 }
 
@@ -35,10 +35,11 @@ var digestSeed = maphash.MakeSeed()
 type cachedConfig struct {
 	file fs.FileInfo
 	*membership
-	digest uint64 // of the path and the membership
+	digest uint64 // a hash of the file's path and of membership
 }
 
-// Read returns the container with this id and these mounts, or nil if they are not Docker's.
+// Read reads a container from Docker's state files, which it locates through the mounts m. It returns nil if the mounts
+// do not come from Docker.
 func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	root, owner := m.locate()
 	if root == "" {
@@ -53,7 +54,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	if owner != id {
 		c.NetworkOf = owner
 	}
-	all := r.scan(root) // first, so that no Revision is newer than the files read below
+	all := r.scan(root) // Scan first, so that c.Revision is never newer than the files read below.
 	var conf config
 	var host hostConfig
 	if c.Err = readJSON(filepath.Join(c.Dir, configFile), &conf); c.Err != nil {
@@ -93,8 +94,9 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	return c
 }
 
-// Revision returns the Container.Revision that Read would return now for the dockerd of its last call, and 0 before
-// the first. It reads only the files that Docker has replaced.
+// Revision returns the current digest of all containers' names, networks and ports, for comparison with
+// Container.Revision. It covers the dockerd that the last Read used, and returns 0 before the first Read. It rereads
+// only the files that have changed.
 func (r *Reader) Revision() uint64 {
 	if last := r.last.Load(); last != nil {
 		return r.scan(last.root).revision
@@ -102,13 +104,14 @@ func (r *Reader) Revision() uint64 {
 	return 0
 }
 
-// scan skips a container that cannot be read: Docker is creating or removing it.
+// scan takes a snapshot of all containers under root. It skips an unreadable container, which Docker is probably
+// creating or removing.
 func (r *Reader) scan(root string) *scan {
 	var before map[string]cachedConfig
 	if last := r.last.Load(); last != nil && last.root == root {
 		before = last.configs
 	}
-	entries, _ := os.ReadDir(root) // returns what it could read
+	entries, _ := os.ReadDir(root) // After an error, ReadDir still returns the entries that it could read.
 	now := &scan{root: root, configs: make(map[string]cachedConfig, len(entries))}
 	for _, e := range entries {
 		if config, err := readConfig(filepath.Join(root, e.Name(), configFile), before[e.Name()]); err == nil {
@@ -131,7 +134,8 @@ func (s *scan) namesIn(networks []string) (names []string) {
 	return slices.Compact(names)
 }
 
-// readConfig returns cached if the file has not changed. Docker replaces it at each change.
+// readConfig parses the config.v2.json at path, or returns cached if the file is unchanged. Docker replaces the file at
+// every change.
 func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	file, err := os.Stat(path)
 	if err != nil {
@@ -144,7 +148,8 @@ func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	if err := readJSON(path, m); err != nil {
 		return cachedConfig{}, err
 	}
-	return cachedConfig{file, m, maphash.String(digestSeed, fmt.Sprintf("%q %q", path, *m))}, nil // fmt sorts maps
+	// The digest is deterministic, because fmt prints maps in key order.
+	return cachedConfig{file, m, maphash.String(digestSeed, fmt.Sprintf("%q %q", path, *m))}, nil
 }
 
 func readJSON(path string, v any) error {
@@ -158,8 +163,8 @@ func readJSON(path string, v any) error {
 	return nil
 }
 
-// Removed reports whether the container with this Dir is gone for certain. At boot, Docker's
-// data-root may not be mounted yet.
+// Removed reports whether Docker has deleted the container directory dir. It returns false if the parent directory is
+// missing too, because Docker's data root may not be mounted yet at boot.
 func Removed(dir string) bool {
 	_, err := os.Stat(dir)
 	_, parentErr := os.Stat(filepath.Dir(dir))

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// store is the directory of Docker's containers. TestDocker in package integration has the real one.
+// store is a fake of Docker's "containers" directory. TestDocker in package integration uses a real dockerd.
 type store struct {
 	t    *testing.T
 	root string
@@ -21,7 +21,7 @@ type store struct {
 
 func newStore(t *testing.T) store { return store{t, filepath.Join(t.TempDir(), "containers")} }
 
-// add writes a container's files, and returns its id: 64 times the digit.
+// add writes a container's files, and returns the container's ID, which is digit repeated 64 times.
 func (s store) add(digit, config, host string) string {
 	s.t.Helper()
 	id := strings.Repeat(digit, 64)
@@ -38,7 +38,7 @@ func (s store) mounts(id string) Mounts {
 	return Mounts{Hostname: dir + "/hostname", ResolvConf: dir + "/resolv.conf", Hosts: dir + "/hosts"}
 }
 
-// noImages is the containerd of a Docker that has its own image store.
+// noImages is an empty ImageStore. It simulates a Docker that does not keep its images in containerd.
 func noImages(string, map[string]string) (map[string]string, error) { return nil, ErrNoImage }
 
 func TestRead(t *testing.T) {
@@ -126,7 +126,7 @@ func TestPeerNames(t *testing.T) {
 	expect("app", "plain")
 }
 
-// TestRevision: the revision changes with all that a container's endpoints and names depend on, and with nothing else.
+// TestRevision checks that the revision changes only when data that affects a container's endpoints or names changes.
 func TestRevision(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)

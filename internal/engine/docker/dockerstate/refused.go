@@ -7,11 +7,11 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// RefusedPorts returns the published ports of each container that has not started because an address was in use,
-// by the container's name. It returns those that it has found when a call fails.
+// RefusedPorts returns the published ports of each container that failed to start with "address already in use", keyed
+// by container name. It ignores API errors, so the result may be incomplete.
 func (a *API) RefusedPorts(ctx context.Context) map[string][]publish.Port {
 	var list []struct{ ID string }
-	_ = a.Get(ctx, "/containers/json", `{"status":["created","exited"]}`, &list) // empty after an error
+	_ = a.Get(ctx, "/containers/json", `{"status":["created","exited"]}`, &list) // After an error the list is empty.
 	refused := map[string][]publish.Port{}
 	for _, listed := range list {
 		var c struct {

@@ -24,7 +24,7 @@ const listEvents = `{"type":["container","network"],"event":["create","start","d
 // It never reconnects. A stopping dockerd still sends events and has its pid file, and a new connection at that time
 // would make systemd's docker.socket restart dockerd.
 type Session struct {
-	// API is for one call at a time.
+	// API sends its requests over a single connection, so make only one call at a time.
 	*API
 	err    atomic.Pointer[error]
 	cancel func()

@@ -10,38 +10,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watcher reports changes of the name, the networks and the ports of Docker's containers, for which containerd has no
-// event. Docker replaces a container's config.v2.json after each. The zero value is ready, and safe for concurrent use.
+// Watcher reports changes to the name, networks and ports of Docker's containers, for which containerd sends no event.
+// It watches each container's config.v2.json, which Docker replaces after every such change. The zero value is ready,
+// and safe for concurrent use.
 type Watcher struct {
 	reader sync.WaitGroup
 
-	mu      sync.Mutex                 // guards the block
-	changed func(namespace, id string) // nil unless it is started
-	inotify *os.File                   // nil before the first container
+	mu      sync.Mutex                 // guards the fields below
+	changed func(namespace, id string) // nil unless the Watcher is started
+	inotify *os.File                   // nil until the first container is added
 	watches map[int32]*watch
 }
 
 type watch struct {
 	namespace, dir string
-	seen           *membership // belongs to the reader; nil before the first change
+	seen           *membership // the state last read, nil before the first change; used only by the reader goroutine
 }
 
-// Start lets Add take effect. changed is called for each change, until stop returns.
+// Start enables the Watcher. It calls changed whenever a container that was registered with Add changes, until stop
+// returns.
 func (w *Watcher) Start(changed func(namespace, id string)) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.changed = changed
 	return func() {
 		w.mu.Lock()
-		_ = w.inotify.Close() // it may be nil; closing ends the reader
+		_ = w.inotify.Close() // Closing ends the reader goroutine. Close is safe on a nil file.
 		w.changed, w.inotify = nil, nil
 		w.mu.Unlock()
 		w.reader.Wait()
 	}
 }
 
-// Add watches the container with this Dir until Docker removes it. It does nothing before Start. Without a watch, as
-// when a limit of the host is reached, the agent finds a change at its next listing of the containers.
+// Add watches the container directory dir until Docker removes it. It does nothing before Start. Failures, such as
+// reaching the inotify limit, are ignored: the agent then notices a change when it next lists the containers.
 func (w *Watcher) Add(namespace, dir string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +55,7 @@ func (w *Watcher) Add(namespace, dir string) {
 		}
 	}
 	if raw, err := w.inotify.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // the file is open while the lock is held
+		_ = raw.Control(func(fd uintptr) { // Control cannot fail: the file stays open while w.mu is held.
 			if wd, err := unix.InotifyAddWatch(int(fd), dir, unix.IN_MOVED_TO); err == nil && w.watches[int32(wd)] == nil {
 				w.watches[int32(wd)] = &watch{namespace: namespace, dir: dir}
 			}
@@ -61,7 +63,7 @@ func (w *Watcher) Add(namespace, dir string) {
 	}
 }
 
-// read reports the changes until the file is closed.
+// read reads inotify events until file is closed, and calls changed for each container that has changed.
 func (w *Watcher) read(file *os.File, changed func(namespace, id string)) {
 	for buffer := make([]byte, 4096); ; {
 		n, err := file.Read(buffer)
@@ -79,7 +81,8 @@ func (w *Watcher) read(file *os.File, changed func(namespace, id string)) {
 	}
 }
 
-// lookup returns the watch of an event, and forgets one whose directory is gone.
+// lookup returns the watch for an inotify event. If the watched directory was removed, it deletes the watch and returns
+// nil.
 func (w *Watcher) lookup(wd int32, mask uint32) *watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,7 +92,8 @@ func (w *Watcher) lookup(wd int32, mask uint32) *watch {
 	return w.watches[wd]
 }
 
-// hasChanged reads the file. Some versions of Docker also write it after each health check.
+// hasChanged rereads config.v2.json, and reports whether the container's name, networks or ports have changed. The
+// comparison is needed because some versions of Docker also rewrite the file after each health check.
 func (c *watch) hasChanged() bool {
 	now := new(membership)
 	if readJSON(filepath.Join(c.dir, configFile), now) != nil || reflect.DeepEqual(now, c.seen) {
