@@ -23,11 +23,12 @@ type Endpoint struct {
 	// DockerAddress and DockerBridge are set if Docker has created the interface.
 	DockerAddress netip.Addr
 	DockerBridge  string
-	PID           int  // of the container's task; 0: not known
-	WithoutTask   bool // it is in a namespace that was attached by its path, and so will never have a PID
+	PID           int  // the process ID of the container's task; 0 if unknown
+	WithoutTask   bool // the network namespace was attached by its path, so PID is never set
 }
 
-// deliveries finds out, for one round, how this node reaches its own containers.
+// deliveries determines how this node delivers forwarded packets to its own containers. The Keeper creates a new value
+// for each reconciliation round.
 type deliveries struct {
 	net       *netsetup.Network
 	endpoints func() []Endpoint
@@ -40,11 +41,13 @@ func newDeliveries(src Sources, last portforward.Spec) *deliveries {
 	return &deliveries{net: src.Net, endpoints: sync.OnceValue(src.Endpoints), last: last}
 }
 
-// to implements Planner.Delivery. A container that cannot be inspected keeps its delivery, and so its connections.
+// to returns how to deliver packets to the container with the given leases. If the container cannot be inspected, it
+// returns the previous delivery, so that existing connections survive. It implements Planner.Delivery.
 func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Delivery {
 	first, replying := leases[0], d.net.ReplyingAddress(leases)
 	if protocol == unix.IPPROTO_TCP && replying == first {
-		return portforward.Delivery{Addr: first, Lease: first} // see chooseDelivery
+		// A routing rule sends TCP replies back through this interface, so the default route need not be inspected.
+		return portforward.Delivery{Addr: first, Lease: first}
 	}
 	delivery, err := d.inspect(leases, protocol)
 	if err == nil {
@@ -55,20 +58,22 @@ func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Deliver
 	if kept, ok := d.last.DeliveryTo(first, protocol); ok {
 		return kept
 	}
-	// Docker's address needs a pin. But the saved Spec of an earlier release has none, and its connections must last.
+	// Docker may reassign its addresses, so delivery to a Docker address normally requires a known bridge port. Make an
+	// exception if the previous Spec already used the address: an earlier release saved no bridge port, and existing
+	// connections must survive the upgrade.
 	if slices.Contains(leases, replying) || leadsTo(d.last, replying) {
 		return portforward.Delivery{Addr: replying, Lease: first}
 	}
 	return portforward.Delivery{}
 }
 
-// leadsTo reports whether a port of a Spec is translated to an address.
+// leadsTo reports whether s forwards any port to addr.
 func leadsTo(s portforward.Spec, addr netip.Addr) bool {
 	return slices.ContainsFunc(s.Listeners, func(l portforward.Listener) bool { return l.Addr == addr }) ||
 		slices.ContainsFunc(s.Targets, func(t portforward.Target) bool { return t.Addr == addr })
 }
 
-// inspect reads the default route of the container with the leases.
+// inspect finds the container that holds the leases, reads its default route, and chooses the delivery accordingly.
 func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.Delivery, error) {
 	all := d.endpoints()
 	var attached []Endpoint
@@ -104,8 +109,8 @@ func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.D
 	return chooseDelivery(attached, link, protocol), nil
 }
 
-// chooseDelivery picks the interface at which a container gets the packets of a protocol. attached are the container's
-// endpoints, and link has its default route. It is pure.
+// chooseDelivery picks the interface on which a container receives forwarded packets of a protocol. attached lists the
+// container's endpoints, and link is the interface that carries its default route. The function has no side effects.
 //
 // The replies must return by the interface at which the requests arrive. On Stellar's own interfaces a routing rule
 // ensures that for TCP. It cannot do so for UDP, because a socket that listens at all addresses sends from the address

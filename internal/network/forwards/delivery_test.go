@@ -10,7 +10,8 @@ import (
 	"stellar.io/stellar/internal/linux/portforward"
 )
 
-// TestChooseDelivery has the cases in short. TestForwardedPortWithDockerNetworks in package integration has real containers.
+// TestChooseDelivery checks the choice of interface without containers. TestForwardedPortWithDockerNetworks in package
+// integration uses real containers.
 func TestChooseDelivery(t *testing.T) {
 	t.Parallel()
 	addr := netip.MustParseAddr

@@ -1,8 +1,10 @@
-// Package forwards keeps this node's part of the forwarded ports: it resolves each target's name, picks one of its
-// containers, and has the kernel translate. Package portforward describes the packets' way.
+// Package forwards applies the cluster's forwarded ports on this node. It resolves the name of each port's target,
+// picks one of the target's containers, and configures address translation in the kernel. Package portforward describes
+// the packet path.
 //
-// The listener picks a node, and each node with a container of that name picks one and admits the listener's clients.
-// So neither waits for the other, and a container that is replaced on its node needs no leader.
+// The listener, which is the node that accepts the clients, picks only a target node. Each node that runs the target
+// independently picks a local container and accepts the listener's clients. The nodes therefore never wait for each
+// other, and replacing a container on the same node needs no leader.
 package forwards
 
 import (
@@ -17,28 +19,28 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Directory is what the cluster says of the forwarded ports and their targets.
+// Directory is a snapshot of the cluster state that concerns the forwarded ports and their target containers.
 type Directory struct {
 	Ports    []ipam.PortForward `json:"ports,omitempty"` // the oldest first
 	Machines []Machine          `json:"machines,omitempty"`
 	Policy   routes.Policy      `json:"policy"`
 	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
-	// Hosts are all addresses of the containers that have a target's name, sorted.
+	// Hosts contains one entry for each address of each target container, sorted by address.
 	Hosts []zone.Host `json:"hosts,omitempty"`
 }
 
-// Machine is a node with a subnet.
+// Machine is a node that holds a subnet of the default network.
 type Machine struct {
 	ID       ipam.NodeID `json:"id"`
 	Name     string      `json:"name"`
 	Transit  netip.Addr  `json:"transit"`
 	Link     netip.Addr  `json:"link,omitzero"`
-	Public   netip.Addr  `json:"public,omitzero"` // zero behind a NAT
+	Public   netip.Addr  `json:"public,omitzero"` // the node's public address; zero if the node is behind a NAT
 	Side     routes.Side `json:"side"`
 	Draining bool        `json:"draining,omitempty"`
 }
 
-// DirectoryOf returns the directory of a state, without Hosts.
+// DirectoryOf builds a Directory from the cluster state. It leaves Hosts empty; see SetHosts.
 func DirectoryOf(v replica.View) Directory {
 	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State)}
 	for n := range v.Nodes() {
@@ -61,7 +63,7 @@ func DirectoryOf(v replica.View) Directory {
 	return d
 }
 
-// ByName returns the machine with a name; zero if there is none.
+// ByName returns the machine with the given name, or the zero Machine.
 func (d Directory) ByName(name string) Machine {
 	return d.machine(func(m Machine) bool { return m.Name == name })
 }
@@ -89,7 +91,7 @@ func isTarget(h zone.Host, f ipam.PortForward) bool {
 	return h.Network == f.Network && h.IsCalled(f.Target)
 }
 
-// SetHosts keeps those of all hosts that belong to the containers of the targets.
+// SetHosts sets d.Hosts to the given hosts, filtered to the containers that are the target of a forwarded port.
 func (d *Directory) SetHosts(all []zone.Host) {
 	wanted := map[containerKey]bool{}
 	for _, h := range all {
@@ -103,8 +105,8 @@ func (d *Directory) SetHosts(all []zone.Host) {
 
 // Container is one replica of a target.
 type Container struct {
-	zone.Host // in the target's network
-	// Leases are its addresses outside internal networks, that of its first network first.
+	zone.Host // the container's DNS entry in the network that the forwarded port names
+	// Leases lists the container's addresses in non-internal networks, in the order of the container's networks.
 	Leases []netip.Addr
 }
 
@@ -127,7 +129,7 @@ func (d Directory) Containers(f ipam.PortForward) (all []Container) {
 	return all
 }
 
-// Range returns the ports of a forward as a published range: from the node's ports to the container's.
+// Range converts a forwarded port to a publish.Range that maps the listening node's ports to the container's ports.
 func Range(f ipam.PortForward) publish.Range {
 	return publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, Host: f.Address, Private: f.Private, HostPort: f.Port, Container: f.TargetPort}}
 }

@@ -26,61 +26,67 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// File is inside the data directory while the cluster has forwarded ports.
+// File is the name of the Keeper's state file in the data directory. The file exists only while the cluster has
+// forwarded ports.
 const File = "forwards.json"
 
 const (
-	// minInterval is the least time between two rounds, so that a burst of changes costs few of them.
+	// minInterval is the minimum delay between reconciliation rounds, so that a burst of changes is handled in a few
+	// rounds.
 	minInterval = 20 * time.Millisecond
-	// retryInterval is between two rounds while something has failed or is not known yet.
+	// retryInterval is the delay before the next round after a round failed or lacked information.
 	retryInterval = 500 * time.Millisecond
-	// auditInterval is between two rounds without a notification, while there are ports.
+	// auditInterval is how often a round runs without a change notification, as long as forwarded ports exist.
 	auditInterval = 10 * time.Second
 )
 
-// Sources are what a Keeper reads. No function may block.
+// Sources holds the dependencies of a Keeper. None of the functions may block.
 type Sources struct {
 	Cluster replica.Reader
 	Own     *feeder.Announcer
-	Zone    *feeder.Feeder // nil: DNS is off
+	Zone    *feeder.Feeder // nil if DNS is disabled
 	Net     *netsetup.Network
 	Peers   func() []routes.Peer
 	Monitor func() monitor.Snapshot
 	// Endpoints returns this node's attached endpoints.
 	Endpoints func() []Endpoint
-	// Tunnel is told when Outside may have another result, and knows what WireGuard admits at present.
+	// Tunnel controls WireGuard. The Keeper calls Changed when the result of the function Outside may have changed.
+	// AdmitsOutside reports whether WireGuard currently accepts source addresses from outside the cluster.
 	Tunnel interface {
 		Changed()
 		AdmitsOutside() bool
 	}
 }
 
-// saved is the content of File. After a start the replica may be older, or empty until a leader answers.
+// saved is the content of the Keeper's state file. The file is needed after a restart, when the local replica of the
+// cluster state may be outdated, or empty until a leader answers.
 type saved struct {
 	Position  replica.Position `json:"position"`
 	Directory Directory        `json:"directory"`
-	// Spec holds only for the boot Boot: Docker gives its containers other addresses after each.
+	// Spec is valid only while the host's boot ID equals Boot, because Docker assigns new container addresses after a
+	// reboot.
 	Spec portforward.Spec `json:"spec"`
 	Boot string           `json:"boot"`
 }
 
-// Keeper makes the kernel follow the forwarded ports. Make it with New, give Resumed to the kernel, and run it with Run.
+// Keeper keeps the kernel's configuration in sync with the cluster's forwarded ports. Create it with New, apply the
+// Spec that Resumed returns, and then call Run.
 type Keeper struct {
 	self       ipam.NodeID
 	file, boot string
 	log        *slog.Logger
 	wake       chan struct{}
 	active     atomic.Bool // the cluster has forwarded ports
-	stored     saved       // as File has it; only Run uses it
-	failure    string      // what Run has logged last
+	stored     saved       // the current content of the state file; used only by Run
+	failure    string      // the last error that Run logged
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	state  saved
 	routes []Route
-	done   chan struct{} // closed by the end of the next round
+	done   chan struct{} // closed when the next round ends
 }
 
-// New returns the keeper of a node, with what an earlier process has saved in file.
+// New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
 func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	k := &Keeper{self: self, file: file, boot: boot, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if err := atomicfile.ReadJSON(file, &k.stored); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +99,8 @@ func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	return k
 }
 
-// Resumed returns the Spec that the kernel has from an earlier process. With it a restart drops no packet.
+// Resumed returns the Spec that the previous agent process left in the kernel. Starting with this Spec lets the agent
+// restart without dropping packets.
 func (k *Keeper) Resumed(tunnelAdmitsOutside bool) portforward.Spec {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -101,24 +108,28 @@ func (k *Keeper) Resumed(tunnelAdmitsOutside bool) portforward.Spec {
 	return k.state.Spec
 }
 
-// Changed is to be called when the nodes, the networks or the ports may have changed. It never blocks.
+// Changed schedules a reconciliation round. Call it when the nodes, networks or forwarded ports may have changed. It
+// never blocks.
 func (k *Keeper) Changed() { chans.Notify(k.wake) }
 
-// TargetsChanged is Changed for containers and their machines. It costs nothing in a cluster without forwarded ports.
+// TargetsChanged schedules a reconciliation round after containers or their machines have changed. It does nothing if
+// the cluster has no forwarded ports.
 func (k *Keeper) TargetsChanged() {
 	if k.active.Load() {
 		k.Changed()
 	}
 }
 
-// Routes returns the ports in which this node has a part, and the directory from which they follow.
+// Routes returns the forwarded ports for which this node is the listener or runs a target container. It also returns
+// the Directory from which the routes were computed.
 func (k *Keeper) Routes() ([]Route, Directory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.routes, k.state.Directory
 }
 
-// Await returns when the kernel follows a state with at least this index, or with ctx's error.
+// Await blocks until a round has processed the cluster state at index or later. It returns ctx's error if ctx ends
+// first.
 func (k *Keeper) Await(ctx context.Context, index uint64) error {
 	for {
 		k.mu.Lock()
@@ -133,7 +144,7 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 	}
 }
 
-// Run works until ctx ends. What it has set up stays.
+// Run reconciles the forwarded ports until ctx ends. It leaves the kernel's configuration in place when it returns.
 func (k *Keeper) Run(ctx context.Context, src Sources) error {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
@@ -152,7 +163,7 @@ func (k *Keeper) Run(ctx context.Context, src Sources) error {
 	return nil
 }
 
-// round plans, applies and saves once. It reports whether nothing is left to do.
+// round computes this node's Spec, applies it to the kernel, and saves it. It returns false if a retry is needed.
 func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	if !src.Own.Observed() {
 		return false
@@ -164,8 +175,9 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	var all []Route
 	deliveries := newDeliveries(src, last.Spec)
 	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
-	// WireGuard admits outside sources only behind the table's guard: Outside is empty until the table is written, and the
-	// guard stays until the device has been read without them.
+	// WireGuard may accept source addresses from outside the cluster only while nftables rules filter them. When
+	// forwarding through the tunnel begins, Outside returns no sources until the rules are written. When it ends,
+	// GuardTunnel keeps a filter in place until WireGuard is seen to reject these sources.
 	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && (last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside())
 	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.save(next))
 	if next.Spec.TunnelListener() != last.Spec.TunnelListener() || next.Spec.TunnelListener().IsValid() != src.Tunnel.AdmitsOutside() {
@@ -181,7 +193,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	return err == nil && knowsAll && !next.Spec.GuardTunnel
 }
 
-// observe returns the newest directory that the node has. Missing knowledge removes no container.
+// observe builds the newest Directory available to this node. Where current data is missing, it keeps the containers
+// from last. complete is false if the local replica of the cluster state is older than last.
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {
@@ -204,7 +217,8 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	} else if !fromZone {
 		others = slices.Clone(last.Directory.Hosts)
 	}
-	own := src.Own.Report() // after active is set, so that a later change starts another round
+	// Read the report after setting k.active, so that TargetsChanged schedules a round for any later change.
+	own := src.Own.Report()
 	for _, h := range last.Directory.Hosts {
 		if h.Node == k.self && own.Hosts[h.Addr].Owner == h.Owner && src.Own.Unread(h.Addr) {
 			own.Hosts[h.Addr] = h
@@ -215,7 +229,8 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	return next, complete
 }
 
-// save writes File unless only the position has changed, and removes it with the last port.
+// save writes the state file, or removes the file if no forwarded port remains. It skips the write if only Position has
+// changed.
 func (k *Keeper) save(next saved) error {
 	if len(next.Directory.Ports) == 0 {
 		next = saved{}
@@ -245,7 +260,9 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 	}
 }
 
-// Outside returns reach.Config.Outside for what the kernel has.
+// Outside returns the listener node that forwards clients to this node through the tunnel, and the outside source
+// prefixes that WireGuard must accept from that listener. state is the configuration applied to the kernel. The result
+// is meant for reach.Config.Outside.
 func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []netip.Prefix) {
 	if listener = state.Spec.TunnelListener(); listener.IsValid() {
 		sources = state.Host.OutsideSources()

@@ -15,16 +15,17 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Route is where a forwarded port leads, as one of its two nodes sees it.
+// Route describes the destination of a forwarded port, as seen by the listening node or by the container's node.
 type Route struct {
 	ipam.PortForward
-	Container Container // zero: there is none
-	Machine   Machine   // of the container
+	Container Container // the chosen target container; zero if none runs
+	Machine   Machine   // the machine that runs Container
 	Path      routes.Path
-	Problem   cause.Finding // why it cannot answer; zero: nothing is known
-	// Standby means that the port's only problem is that another listener has the tunnel and forwards to the same container port.
+	Problem   cause.Finding // why the port cannot work; zero if no problem is known
+	// Standby means that the port is only waiting for the tunnel, which another listening node currently uses to
+	// forward to the same container port.
 	Standby bool
-	// Target is what the kernel is to have on the container's node; zero on the listener.
+	// Target is the kernel configuration for the container's node. It is zero on the listening node.
 	Target portforward.Target
 }
 
@@ -32,19 +33,20 @@ type Route struct {
 type Planner struct {
 	Directory
 	Self ipam.NodeID
-	// Peers are the paths in use. They lag behind those of the directory while a path changes.
+	// Peers holds the paths that this node currently uses to reach other nodes. While a path changes, Peers lags behind
+	// the Directory.
 	Peers []routes.Peer
 	// Monitor returns the results of the probes of the other machines. If it is nil, all machines count as reachable.
 	Monitor func() monitor.Snapshot
-	// Delivery says how this node reaches its container with the leases by a protocol. The result's Addr is zero
-	// if no usable address of the container is known.
-	// If Delivery is nil, each container is reached at its first lease.
+	// Delivery returns how to deliver packets of a protocol to the local container that holds the leases. The result's
+	// Addr is zero if no usable address is known. If Delivery is nil, packets go to the container's first lease.
 	Delivery func(leases []netip.Addr, protocol uint8) portforward.Delivery
-	// Last is the Spec in force: a port keeps its container while no other is better.
+	// Last is the currently applied Spec. A port keeps its container from Last unless another container ranks better.
 	Last portforward.Spec
 }
 
-// Plan returns the node's Spec, and a Route for each port in which the node has a part.
+// Plan returns the node's Spec, and a Route for each port for which the node is the listener or runs a target
+// container.
 func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	self := p.byID(p.Self)
 	for _, f := range p.Ports {
@@ -70,15 +72,16 @@ func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 // candidate is a container with the address and port by which this node would reach it.
 type candidate struct {
 	Route
-	to       netip.AddrPort       // zero: it cannot be used
-	delivery portforward.Delivery // zero: it is on another node
+	to       netip.AddrPort       // the address and port to forward to; zero if the container is unusable
+	delivery portforward.Delivery // zero if the container is on another node
 	rank     zone.Rank            // the lowest is the best
 }
 
-// rankUnusable is the rank of a container to which the port cannot lead.
+// rankUnusable is the rank of a container that cannot receive the forwarded traffic.
 const rankUnusable = zone.RankDead + 1
 
-// candidates returns the containers of a forward, the best first. Of equal ones, that at current comes first.
+// candidates returns the target containers of f for which keep returns true, best rank first. In a tie, the container
+// that is reached at the address current comes first.
 func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
@@ -129,14 +132,16 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	}
 	state := zone.MachineStateOf(peer)
 	state.Draining = m.Draining
-	// A withheld replica remains a last resort, because the forwarded port may differ from the port that stellar.io/ready probes.
+	// A replica that DNS omits as not ready is still used as a last resort, because the forwarded port may differ from
+	// the port that stellar.io/ready probes.
 	if out.rank, _ = zone.RankReplica(&c.Host, state); peer.State == monitor.Dead {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
 	}
 	return out
 }
 
-// path returns the path between two machines. For the other end of one of this node's it has the address and MTU, too.
+// path returns the network path between two machines. If one machine is this node and the other is in p.Peers, the
+// result is the path in use, including the peer's address and MTU.
 func (p Planner) path(a, b Machine) routes.Peer {
 	if b.ID == p.Self {
 		a, b = b, a
@@ -148,8 +153,9 @@ func (p Planner) path(a, b Machine) routes.Peer {
 	return routes.Peer{Path: path, Why: why, Address: b.Link}
 }
 
-// refusePath says why a path cannot carry a forward to the machine m, and what helps. Replies can be routed back only to
-// a next hop, and WireGuard accepts each source from one peer.
+// refusePath returns the reason why path cannot carry the forwarded port f to machine m, and a suggested fix. Both are
+// "" if the path works. Two limits apply: replies can be routed back only to a next hop, and WireGuard accepts a given
+// source address from only one peer.
 func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
 	switch path {
 	case routes.Direct:
@@ -166,7 +172,8 @@ func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (me
 	return fmt.Sprintf("node %s has neither a link nor a tunnel to node %s", f.Node, m.Name), "add the port on a node with a public address; `stellar node ls -o wide` shows the paths"
 }
 
-// destination leads ports to the first of the candidates.
+// destination returns a Destination that forwards ports to the first candidate, and lists the remaining usable
+// candidates in Others.
 func destination(ports publish.Range, all []candidate) portforward.Destination {
 	d := portforward.Destination{Ports: ports}
 	if len(all) > 0 && all[0].to.IsValid() {
@@ -180,7 +187,7 @@ func destination(ports publish.Range, all []candidate) portforward.Destination {
 	return d
 }
 
-// listener plans a port of this node.
+// listener plans a forwarded port on which this node listens.
 func (p Planner) listener(f ipam.PortForward) (l portforward.Listener, r Route) {
 	ports := Range(f)
 	var current netip.Addr
@@ -205,7 +212,8 @@ func (p Planner) listener(f ipam.PortForward) (l portforward.Listener, r Route) 
 	return l, r
 }
 
-// target plans a port of another node. ok is false if this node has no container for it.
+// target plans the local delivery for a port on which another node listens. ok is false if this node runs no target
+// container, or if the listening node is unknown.
 func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool) {
 	ports := publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
 	var current netip.Addr
@@ -229,8 +237,9 @@ func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool)
 	return r, true
 }
 
-// ProbeSource returns the address from which the listener can probe the way of outside clients: its own, unless
-// that may also be one of the LAN of the container's node. It is zero if there is none.
+// ProbeSource returns the source address with which the listening node can probe the path that outside clients take.
+// This is the listener's link address. The result is zero if that address is unusable, for example a private address
+// sent through the tunnel, which could collide with the LAN of the container's node.
 func (r Route) ProbeSource(listener Machine) netip.Addr {
 	if r.Address.IsLoopback() || !listener.Link.Is4() || r.Path != routes.Direct && (r.Path != routes.Tunnel || publish.IsPrivate(listener.Link)) {
 		return netip.Addr{}

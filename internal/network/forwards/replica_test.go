@@ -10,7 +10,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// TestPortChoosesReplica: a port ranks replicas as DNS does, and always has a target.
+// TestPortChoosesReplica checks that a forwarded port ranks replicas as DNS does, and picks a replica even if none is
+// healthy.
 func TestPortChoosesReplica(t *testing.T) {
 	t.Parallel()
 	healthy, unhealthy, notReady := zone.Host{}, zone.Host{Unready: true}, zone.Host{Unready: true, Port: 80}

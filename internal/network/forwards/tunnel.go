@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// tunnelListener returns the name of the node whose clients m accepts through the tunnel: the node with the oldest port.
+// tunnelListener returns the name of the only node that may forward outside clients to m through the tunnel, or "". If
+// several nodes need the tunnel, the node with the oldest forwarded port wins.
 func (p Planner) tunnelListener(m Machine) string {
 	for _, f := range p.Ports {
 		if p.needsTunnel(f, m) {
@@ -39,9 +40,9 @@ func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 	return active
 }
 
-// duplicatesActivePort reports whether an active forwarded port leads to container c with the same protocol and target port as f.
-// Such a port can wait safely: it needs the tunnel only while the older port does, so a container that stops
-// does not hand the tunnel to the waiting listener.
+// duplicatesActivePort reports whether an active forwarded port leads to container c with the same protocol and target
+// port as f. If so, f can safely wait on standby: when the container stops, both ports stop needing the tunnel, so the
+// tunnel does not switch to f's node by accident.
 func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	isSame := func(other Container) bool { return keyOf(other.Host) == keyOf(c.Host) }
 	return slices.ContainsFunc(p.activePorts(p.byID(c.Node)), func(active ipam.PortForward) bool {
@@ -50,7 +51,8 @@ func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	})
 }
 
-// explainStandby says when a duplicate of one of m's active ports begins to answer, and how to switch to it.
+// explainStandby returns a message that says when the standby port f becomes active, and a suggested fix with the
+// commands that activate it now.
 func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix string) {
 	var commands []string
 	for _, active := range p.activePorts(m) {
@@ -61,7 +63,7 @@ func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix str
 	return message, fmt.Sprintf("to switch, once node %s has all the ports that you need: `%s`", f.Node, strings.Join(commands, " && "))
 }
 
-// removalCommand returns the command that removes a port. Its first port stands for a range.
+// removalCommand returns the shell command that removes a forwarded port. A port range is identified by its first port.
 func removalCommand(f ipam.PortForward) string {
 	port := fmt.Sprintf("%d/%s", f.Port, Range(f).ProtocolName())
 	if f.Address.IsValid() {

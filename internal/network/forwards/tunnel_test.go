@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// movingServer returns the planner of one of three nodes: the public nodes old and new, and home behind a NAT, which
-// runs git and game. The ports are given the oldest first.
+// movingServer returns the Planner of node self in a three-node cluster. The nodes "old" and "new" are public. The node
+// "home" is behind a NAT, and runs the services "git" and "game". Pass ports from oldest to newest.
 func movingServer(self ipam.NodeID, ports ...ipam.PortForward) Planner {
 	p := Planner{Self: self}
 	for i, name := range []string{"old", "new", "home"} {
@@ -35,7 +35,8 @@ func tcpPort(node string, port uint16, target string) ipam.PortForward {
 	return ipam.PortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: port, Count: 1}, Network: "default", Target: target, TargetPort: port}
 }
 
-// TestStandbyPort: only a port to a program that the active listener serves may wait for the tunnel.
+// TestStandbyPort checks that a port is on standby only if the active listener forwards to the same container, port and
+// protocol.
 func TestStandbyPort(t *testing.T) {
 	t.Parallel()
 	udp := tcpPort("new", 2222, "git")
@@ -57,7 +58,8 @@ func TestStandbyPort(t *testing.T) {
 	}
 }
 
-// TestStandbyPortsTakeOver: the fix removes exactly the ports that hold the tunnel, and the last removal switches it.
+// TestStandbyPortsTakeOver checks that the suggested fix removes exactly the ports that occupy the tunnel, and that the
+// tunnel switches to the new listener after the last removal.
 func TestStandbyPortsTakeOver(t *testing.T) {
 	t.Parallel()
 	bound, local := tcpPort("old", 7000, "game"), tcpPort("old", 3000, "git")
