@@ -142,8 +142,11 @@ const nerdctlNamespace = "default"
 // admits reports whether containers of a containerd namespace may use the network. A project network that allows
 // nerdctl's default namespace also allows Docker's namespace.
 func admits(n api.Network, namespace string) bool {
-	return slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*") ||
-		namespace == dockerstate.Namespace && n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
+	if slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*") {
+		return true
+	}
+	allowsNerdctlProject := n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
+	return namespace == dockerstate.Namespace && allowsNerdctlProject
 }
 
 // Down cleans up after the engine's `down` has removed containers. It removes the named services, if any, from this
@@ -213,8 +216,13 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // `down` must work even if the compose file has errors.
 	byProject := map[string][]string{}
 	for _, have := range existing {
-		shared := slices.ContainsFunc(need.Networks, func(n Network) bool { return n.Name == have.Name && (n.External || n.Named) })
-		if (have.Project == c.Plan.Project || have.Project != "" && shared) && admits(have, c.Namespace) && !slices.Contains(c.Keep, have.Name) {
+		shared := slices.ContainsFunc(need.Networks, func(n Network) bool {
+			hasChosenName := n.External || n.Named
+			return n.Name == have.Name && hasChosenName
+		})
+		sharedByProject := have.Project != "" && shared
+		isUsed := have.Project == c.Plan.Project || sharedByProject
+		if isUsed && admits(have, c.Namespace) && !slices.Contains(c.Keep, have.Name) {
 			byProject[have.Project] = append(byProject[have.Project], have.Name)
 		}
 	}
@@ -254,7 +262,8 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 		}
 		inUse := map[string]bool{}
 		for _, e := range endpoints {
-			ours := dockerstate.PlainNamespace(e.Namespace) == c.Namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != "")
+			nameFitsProject := e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != ""
+			ours := dockerstate.PlainNamespace(e.Namespace) == c.Namespace && nameFitsProject
 			if !ours || slices.Contains(remaining, e.Container) {
 				inUse[e.Network] = true
 			}

@@ -145,7 +145,8 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 			case s.line.Switch("no-deps") && !isOwner:
 			case verdict == workload.Placed:
 				services = append(services, dep.Service)
-			case verdict == workload.Adopted && (isOwner || s.mayAdoptUnasked(dep.Service)):
+			case verdict == workload.Adopted && isOwner,
+				verdict == workload.Adopted && s.mayAdoptUnasked(dep.Service):
 				services = append(services, dep.Service)
 			case isOwner:
 				return nil, nil, api.Errorf(api.CodeConflict, "service %s shares the network of %s, which is on %s", services[i], dep.Service, s.homeOf(dep.Service)).

@@ -67,12 +67,14 @@ func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
 	line := c.Line()
 	flag, flagErr := c.Installed.Parse("--engine", line.Value("engine"))
 	env, envErr := c.Installed.Parse(engine.Variable, c.Env.Getenv(engine.Variable))
-	if flagErr != nil || envErr != nil && flag == "" {
+	needsBadVariable := envErr != nil && flag == ""
+	if flagErr != nil || needsBadVariable {
 		return "", cmp.Or(flagErr, envErr)
 	}
-	required := flag // by the command line
+	dockerExcluded := c.Installed[engine.Docker] == "" || flag == engine.Nerdctl
+	required := flag // the engine that the command line requires, if any
 	switch {
-	case line.Verb == OverrideVerb && (c.Installed[engine.Docker] == "" || flag == engine.Nerdctl):
+	case line.Verb == OverrideVerb && dockerExcluded:
 		return "", api.Errorf(api.CodeInvalid, "`stellar compose override` is for Docker").WithHint("with nerdctl, use `stellar compose up`")
 	case line.Verb == OverrideVerb:
 		required = engine.Docker
@@ -83,7 +85,8 @@ func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
 		required = engine.Nerdctl
 	}
 	wanted, creates := cmp.Or(required, env), line.Creates() || line.Verb == OverrideVerb
-	if len(c.Installed) == 1 || !creates && required != "" || line.Switch("help") {
+	decidedByLine := !creates && required != ""
+	if len(c.Installed) == 1 || decidedByLine || line.Switch("help") {
 		return cmp.Or(wanted, c.Installed.Preferred()), nil
 	}
 	project, homes := c.locate(ctx, wanted)
@@ -123,7 +126,8 @@ func (c Choice) locate(ctx context.Context, wanted engine.Name) (project string,
 	}
 	project = c.ProjectName(ctx)
 	for _, name := range []engine.Name{engine.Docker, engine.Nerdctl} {
-		if project == "" || name == engine.Nerdctl && len(homes) == 0 && wanted != engine.Docker {
+		answerIsIrrelevant := name == engine.Nerdctl && len(homes) == 0 && wanted != engine.Docker
+		if project == "" || answerIsIrrelevant {
 			break
 		}
 		if found, _ := c.Engines[name].HasProject(ctx, project); found {

@@ -21,7 +21,10 @@ type fakeEngine struct {
 func (f fakeEngine) Line() *Line               { return f.line }
 func (f fakeEngine) Run(context.Context) error { return nil }
 func (f fakeEngine) HasProject(_ context.Context, name string) (bool, error) {
-	return slices.Contains(f.projects, name) || name == "" && len(f.projects) > 0, nil
+	if name == "" {
+		return len(f.projects) > 0, nil
+	}
+	return slices.Contains(f.projects, name), nil
 }
 
 func TestChoose(t *testing.T) {
@@ -68,7 +71,8 @@ func TestChoose(t *testing.T) {
 			choice.Installed[engine.Name(name)] = "/usr/bin/" + name
 		}
 		got, err := choice.Choose(t.Context())
-		if got != tt.want || err != nil && api.CodeOf(err) != tt.code || (warning != "") != tt.warns {
+		wrongError := err != nil && api.CodeOf(err) != tt.code
+		if got != tt.want || wrongError || (warning != "") != tt.warns {
 			t.Errorf("%+v: got %q, error %v, warning %q", tt, got, err, warning)
 		}
 	}

@@ -70,7 +70,10 @@ func IsMissing(path string) bool {
 // IsOverrideOrLost reports whether path is an override that Stellar wrote, or is a missing file with the name
 // ListedOverride. `git clean`, for example, may have deleted that file.
 func IsOverrideOrLost(path string) bool {
-	return IsOverride(path) || filepath.Base(path) == ListedOverride && IsMissing(path)
+	if IsOverride(path) {
+		return true
+	}
+	return filepath.Base(path) == ListedOverride && IsMissing(path)
 }
 
 // maxOverride is the maximum number of bytes that IsOverride reads.

@@ -137,13 +137,15 @@ func (s *Share) nothingToJoin(existing []api.Network) []string {
 	for _, n := range need.Networks {
 		have, _ := NetworkNamed(existing, n.Name)
 		isForeign := have.Project != "" && have.Project != s.plan.Project
-		if isForeign && (!n.External || !s.hasOwnNetworks()) {
+		mayExplainJoin := !n.External || !s.hasOwnNetworks()
+		if isForeign && mayExplainJoin {
 			return nil
 		}
 	}
 	var others []string
 	for _, p := range s.all {
-		if p.Project != s.plan.Project && (len(p.Services) > 0 || p.Up) {
+		inUse := len(p.Services) > 0 || p.Up
+		if p.Project != s.plan.Project && inUse {
 			others = append(others, p.Project+" on "+p.Node)
 		}
 	}

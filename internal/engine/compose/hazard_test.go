@@ -29,7 +29,8 @@ func TestFileHazards(t *testing.T) {
 		{"address in another network", fixed, "networks: {b: {}}", ""},
 	} {
 		got := strings.Join(mustShare(t, fmt.Sprintf(config, tt.web, tt.php), "up", "+ web", "php").fileHazards([]string{"web"}), "\n")
-		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+		unexpected := tt.want == "" && got != ""
+		if !strings.Contains(got, tt.want) || unexpected {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}

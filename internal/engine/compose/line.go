@@ -85,8 +85,9 @@ func (l *Line) parseFlag(args []string, table string) error {
 		}
 		full, valued := Lookup(table, name, !long)
 		f := Flag{Name: cmp.Or(full, name), Value: value, Known: full != "", Switch: !valued, Short: !long, AfterVerb: l.Verb != "", Typed: args[:1]}
+		hasAttachedValue := valued && value != ""
 		switch text = ""; {
-		case given || valued && value != "":
+		case given || hasAttachedValue:
 		case !valued:
 			text, f.Value, f.Bare = value, "true", true // More short flags may follow in the same argument.
 		case len(args) == 1:
@@ -108,7 +109,10 @@ func (l *Line) parseFlag(args []string, table string) error {
 func Lookup(table, name string, letter bool) (long string, valued bool) {
 	for entry := range strings.FieldsSeq(table) {
 		entry, valued := strings.CutSuffix(entry, "=")
-		if long, short, _ := strings.Cut(entry, "/"); letter && short == name || !letter && long == name {
+		long, short, _ := strings.Cut(entry, "/")
+		matchesShort := letter && short == name
+		matchesLong := !letter && long == name
+		if matchesShort || matchesLong {
 			return long, valued
 		}
 	}

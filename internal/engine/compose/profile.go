@@ -41,7 +41,8 @@ func (s *Share) isExcludedByName(service string) bool {
 		return false
 	}
 	leftToOthers := !s.Split() || s.homeOf(service) != ""
-	return slices.Contains(s.own.Removed, service) || len(s.own.Named) > 0 && leftToOthers
+	namedOnlyOthers := len(s.own.Named) > 0 && leftToOthers
+	return slices.Contains(s.own.Removed, service) || namedOnlyOthers
 }
 
 // chooseByProfiles returns the services that the enabled profiles select. It returns an error if the selection suggests
@@ -96,5 +97,8 @@ func (s *Share) isRequired(service string, dep Dependency) bool {
 		return dep.Required
 	}
 	crossesProfiles := len(without(s.whole.profilesOf(service), s.whole.profilesOf(dep.Service))) > 0
-	return crossesProfiles || s.ByProfiles() && !slices.Contains(s.enabled, dep.Service)
+	if crossesProfiles {
+		return true
+	}
+	return s.ByProfiles() && !slices.Contains(s.enabled, dep.Service)
 }

@@ -38,7 +38,11 @@ func Placements(ctx context.Context, env *engine.Env, cl *client.Client) (all []
 // AnySplit reports whether one of this machine's projects may be on several machines.
 func AnySplit(all []api.Placement) bool {
 	return slices.ContainsFunc(all, func(own api.Placement) bool {
-		return own.Local && (own.Joined || slices.ContainsFunc(all, func(p api.Placement) bool { return !p.Local && p.Project == own.Project }))
+		if !own.Local {
+			return false
+		}
+		isNamesake := func(p api.Placement) bool { return !p.Local && p.Project == own.Project }
+		return own.Joined || slices.ContainsFunc(all, isNamesake)
 	})
 }
 
@@ -46,7 +50,10 @@ func AnySplit(all []api.Placement) bool {
 // earlier release started it, Locate infers this machine's services from the existing containers.
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
 	c.Share = newShare(c.Plan, c.Line, all)
-	if c.Share.offline = offline; c.Share.own.Recorded || !c.Share.Split() && !c.Line.Creates() && c.Line.Verb != "down" && c.Line.Verb != OverrideVerb {
+	c.Share.offline = offline
+	changesRecord := c.Line.Creates() || c.Line.Verb == "down" || c.Line.Verb == OverrideVerb
+	needsServices := c.Share.Split() || changesRecord
+	if c.Share.own.Recorded || !needsServices {
 		return nil
 	}
 	existing, err := c.Services(ctx)
@@ -202,7 +209,8 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 	if !own.Recorded {
 		change.Add = own.Services
 	}
-	if len(change.Add)+len(change.Remove) == 0 && (own.Joined || !own.Recorded || !change.Joined) {
+	recordsJoin := change.Joined && own.Recorded && !own.Joined
+	if len(change.Add)+len(change.Remove) == 0 && !recordsJoin {
 		return
 	}
 	err := c.save(ctx, cl, change)
@@ -223,8 +231,10 @@ func (c *Cluster) Explain(ctx context.Context) error {
 	s, verb := c.Share, c.Line.Verb
 	named := s.inFile(c.Line.Services())
 	remote := slices.DeleteFunc(slices.Clone(named), func(name string) bool { return s.has(name) || s.machinesOf(name) == "" })
-	if len(remote) == 0 || !slices.Contains([]string{"logs", "exec", "restart", "start", "port", "top", "attach"}, verb) || len(remote) < len(named) {
-		if line := s.elsewhere(); line != "" && (len(named) == 0 || len(remote) > 0) {
+	needsContainer := slices.Contains([]string{"logs", "exec", "restart", "start", "port", "top", "attach"}, verb)
+	if len(remote) == 0 || !needsContainer || len(remote) < len(named) {
+		concernsRemote := len(named) == 0 || len(remote) > 0
+		if line := s.elsewhere(); line != "" && concernsRemote {
 			c.Env.Say("%s", line)
 		}
 		return nil

@@ -58,7 +58,8 @@ func ContainerName(project, service string, config ServiceConfig, replica int) s
 // addAAAA sets the AAAA label if one of the service's networks has enable_ipv6. It sets the label even while IPv6 is
 // off in the cluster, so that turning IPv6 on does not recreate containers.
 func (s *Service) addAAAA() {
-	if s.Setting(labels.AAAA) == "" && slices.ContainsFunc(s.Networks, func(n *Network) bool { return n.IPv6 }) {
+	hasIPv6 := slices.ContainsFunc(s.Networks, func(n *Network) bool { return n.IPv6 })
+	if s.Setting(labels.AAAA) == "" && hasIPv6 {
 		s.Labels[labels.AAAA] = "true"
 	}
 }

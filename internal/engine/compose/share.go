@@ -56,7 +56,8 @@ func (s *Share) isPeer(p api.Placement) bool {
 	case s.own.Joined || s.line.Switch("join"):
 		return takesPart(p) || !slices.ContainsFunc(s.namesakes, takesPart)
 	}
-	return s.own.Up && (p.Up || p.Joined)
+	isActive := p.Up || p.Joined
+	return s.own.Up && isActive
 }
 
 // sharesExternal reports whether this project uses only external networks, and placement p uses one of them too. The
@@ -64,7 +65,8 @@ func (s *Share) isPeer(p api.Placement) bool {
 func (s *Share) sharesExternal(p api.Placement) bool {
 	// Errors are reported later, and only for the services that the command starts.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
-	return !s.hasOwnNetworks() && slices.ContainsFunc(need.Networks, func(n Network) bool { return slices.Contains(p.Networks, n.Name) })
+	usedByPeer := func(n Network) bool { return slices.Contains(p.Networks, n.Name) }
+	return !s.hasOwnNetworks() && slices.ContainsFunc(need.Networks, usedByPeer)
 }
 
 func (s *Share) hasOwnNetworks() bool {
@@ -77,7 +79,10 @@ func (s *Share) Split() bool { return s.own.Joined || len(s.peers) > 0 }
 
 // HasPeers reports whether other machines run services of the project. If the agent is unreachable, HasPeers returns
 // true for every split project.
-func (s *Share) HasPeers() bool { return len(s.peers) > 0 || s.offline && s.Split() }
+func (s *Share) HasPeers() bool {
+	assumesPeers := s.offline && s.Split()
+	return len(s.peers) > 0 || assumesPeers
+}
 
 // OnlyElsewhere reports whether a service is recorded for another machine, and not for this machine.
 func (s *Share) OnlyElsewhere(service string) bool {
@@ -99,7 +104,8 @@ func (s *Share) keepsData(service string) bool {
 
 // peersUnknown reports whether another machine may have services that this machine does not know of.
 func (s *Share) peersUnknown() bool {
-	return s.offline || slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(p.Services) == 0 })
+	listsNoServices := func(p api.Placement) bool { return len(p.Services) == 0 }
+	return s.offline || slices.ContainsFunc(s.peers, listsNoServices)
 }
 
 // isDeleted reports whether a service is absent from the compose file. It returns false unless all profiles were

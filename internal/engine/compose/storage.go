@@ -40,7 +40,8 @@ func (p *Plan) dataMounts(service string) (mounts []dataMount) {
 			path := filepath.Clean(strings.ToValidUTF8(strings.ReplaceAll(m.Source, "$$", "$"), "?"))
 			info, err := os.Stat(path)
 			isDirectory := err != nil || info.IsDir() // The engine creates a missing directory.
-			if isDirectory && !slices.ContainsFunc(systemDirectories, func(dir string) bool { return isWithin(path, dir) }) {
+			isSystem := slices.ContainsFunc(systemDirectories, func(dir string) bool { return isWithin(path, dir) })
+			if isDirectory && !isSystem {
 				mounts = append(mounts, dataMount{source: path, title: "directory " + path, writable: !m.ReadOnly})
 			}
 		}
@@ -103,7 +104,8 @@ func (s *Share) storage() map[string]string {
 	storage := map[string]string{}
 	maps.Copy(storage, s.recordedStorage())
 	maps.DeleteFunc(storage, func(_, service string) bool {
-		return s.whole.Has(service) || s.isDeleted(service) && rank(service) == 0
+		isForgotten := s.isDeleted(service) && rank(service) == 0
+		return s.whole.Has(service) || isForgotten
 	})
 	for _, service := range s.whole.Services(nil, false) {
 		for _, source := range s.whole.storageOf(service) {
