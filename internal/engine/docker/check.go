@@ -206,7 +206,11 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 	call.DryRun = true
 	result, err := k.cl.ConvertDocker(ctx, call, func(string) {})
 	for _, n := range managed {
-		if slices.ContainsFunc(result.Networks, func(o api.DockerNetworkOutcome) bool { return o.Name == n.Source && (o.Changed || o.Blocked != "") }) {
+		differs := func(o api.DockerNetworkOutcome) bool {
+			needsChange := o.Changed || o.Blocked != ""
+			return o.Name == n.Source && needsChange
+		}
+		if slices.ContainsFunc(result.Networks, differs) {
 			changed = append(changed, n)
 		}
 	}

@@ -75,7 +75,8 @@ func (c *Compose) Run(ctx context.Context) error {
 	switch {
 	case c.line.Switch("help") && c.line.Creates():
 		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n", compose.OwnFlagsHelp) // Docker's help follows
-	case c.line.Switch("help") || c.line.Verb == "run" && len(c.line.Args) == 0:
+	case c.line.Switch("help"):
+	case c.line.Verb == "run" && len(c.line.Args) == 0:
 	case c.line.Verb == compose.OverrideVerb:
 		return c.saveOverride(ctx)
 	case c.line.Creates():

@@ -133,7 +133,8 @@ func (c *Compose) sayPrediction(n api.DockerNetworkOutcome) {
 	if n.Obstacle != "" && n.Changed {
 		c.env.Say("Services in %s would be recreated with a second interface for other machines, because %s.", n.Name, n.Obstacle)
 	}
-	if len(n.Restarts) > 0 || n.Managed && n.Changed {
+	isRenumbered := n.Managed && n.Changed
+	if len(n.Restarts) > 0 || isRenumbered {
 		c.env.Say("Network %s would get new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
 	}
 }

@@ -42,7 +42,8 @@ func (c *Compose) down(ctx context.Context) error {
 		return err
 	}
 	overrideNamesReleased := released && c.saved != ""
-	if loaded && (len(services) > 0 || overrideNamesReleased) {
+	overrideIsOutdated := len(services) > 0 || overrideNamesReleased
+	if loaded && overrideIsOutdated {
 		c.saveRemaining(ctx, cl)
 	}
 	return nil
@@ -52,7 +53,8 @@ func (c *Compose) down(ctx context.Context) error {
 // named services and, in a split project, their sidecars.
 func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	services := c.line.Args
-	if c.project == nil || len(services) == 0 && c.saved == "" {
+	isPlainDown := len(services) == 0 && c.saved == ""
+	if c.project == nil || isPlainDown {
 		return services, c.runChild()
 	}
 	c.cluster.ReadProfiles(ctx)
@@ -165,7 +167,10 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 
 // isExternal reports whether the file declares the Docker network with this name as external.
 func (c *Compose) isExternal(name string) bool {
-	return c.project != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.project.Networks)), func(n compose.NetworkConfig) bool {
+	if c.project == nil {
+		return false
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.project.Networks)), func(n compose.NetworkConfig) bool {
 		return n.External && n.Name == name
 	})
 }

@@ -70,7 +70,8 @@ func sameSource(a, b string) bool {
 	infoA, errA := os.Stat(a)
 	infoB, errB := os.Stat(b)
 	sameFile := errA == nil && errB == nil && os.SameFile(infoA, infoB)
-	return path.Clean(a) == path.Clean(b) || path.IsAbs(a) && sameFile
+	sameHostPath := path.IsAbs(a) && sameFile
+	return path.Clean(a) == path.Clean(b) || sameHostPath
 }
 
 // guardMounts returns an error if root's environment would change a mount of an existing container of the services.

@@ -33,14 +33,16 @@ func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 		maps.Copy(spec.Labels, unescapeValues(c.Labels))
 	}
 	fixed := slices.ContainsFunc(slices.Collect(maps.Values(p.Services)), func(s compose.ServiceConfig) bool { return s.Networks[n.Key].IPv4Address != "" })
+	hasCustomIPAMDriver := c.IPAM.Driver != "" && c.IPAM.Driver != "default"
+	disablesIPv4 := c.EnableIPv4 != nil && !*c.EnableIPv4
 	switch {
 	case c.Labels[secondInterfaceLabel] == "true":
 		spec.Obstacle = "it has the label " + secondInterfaceLabel
 	case c.Driver != "" && c.Driver != "bridge":
 		spec.Obstacle = "it has the driver " + c.Driver
-	case len(c.IPAM.Config) > 0 || c.IPAM.Driver != "" && c.IPAM.Driver != "default":
+	case len(c.IPAM.Config) > 0 || hasCustomIPAMDriver:
 		spec.Obstacle = "it has its own ipam"
-	case c.HasIPv6() || c.EnableIPv4 != nil && !*c.EnableIPv4:
+	case c.HasIPv6() || disablesIPv4:
 		spec.Obstacle = "it has IPv6"
 	case fixed:
 		spec.Obstacle = "a service has a fixed address in it"

@@ -23,8 +23,10 @@ const attachTimeout = 3 * time.Second
 // up runs the compose verbs that create containers. If the agent is unavailable, the project starts without a
 // connection to other machines.
 func (c *Compose) up(ctx context.Context) error {
-	detached := c.line.Verb == "up" && (c.line.Switch("detach") || c.line.Switch("wait"))
-	if detached { // Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
+	hasDetachFlag := c.line.Switch("detach") || c.line.Switch("wait")
+	detached := c.line.Verb == "up" && hasDetachFlag
+	if detached {
+		// Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
 		c.env.SurviveHangup()
 	}
 	cl, err := c.loadAndConnect(ctx)
@@ -157,7 +159,8 @@ func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Proje
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)
 	for key, n := range marked.Networks {
-		n.External = n.External || c.parts[n.Name] != "" && c.inDocker[n.Name].id == ""
+		isAbsent := c.parts[n.Name] != "" && c.inDocker[n.Name].id == ""
+		n.External = n.External || isAbsent
 		marked.Networks[key] = n
 	}
 	return &marked

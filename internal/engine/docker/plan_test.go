@@ -81,7 +81,10 @@ func TestPlan(t *testing.T) {
 	}
 	plan := newPlan(project, nil, parts)
 	need, err := plan.Select(plan.Services(nil, true))
-	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 3 || !need.Networks[0].Internal || need.Networks[0].Subnet.IsValid() {
+	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 3 {
+		t.Fatalf("the project needs %+v (%v)", need, err)
+	}
+	if back := need.Networks[0]; !back.Internal || back.Subnet.IsValid() {
 		t.Fatalf("the project needs %+v (%v)", need, err)
 	}
 	obstacles := map[string]string{}

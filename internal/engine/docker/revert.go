@@ -114,7 +114,8 @@ func remoteServices(placements []api.Placement) (list []RemoteServices) {
 		}
 		peerKnown := false
 		for _, other := range placements {
-			split := own.Joined || own.Up && other.Up
+			bothUp := own.Up && other.Up
+			split := own.Joined || bothUp
 			if other.Local || other.Project != own.Project || !split {
 				continue
 			}

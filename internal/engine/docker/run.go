@@ -13,7 +13,8 @@ import (
 func NormalizeRun(r runline.Line) runline.Line {
 	r.Flags = slices.Clone(r.Flags)
 	for i, f := range r.Flags {
-		if (f.Name == "network" || f.Name == "net") && f.Value == "stellar" {
+		isNetworkFlag := f.Name == "network" || f.Name == "net"
+		if isNetworkFlag && f.Value == "stellar" {
 			r.Flags[i] = runline.NewFlag(f.Name, "true")
 		}
 	}
@@ -24,7 +25,8 @@ func NormalizeRun(r runline.Line) runline.Line {
 // Docker ignores or rejects the flags for ports, addresses and aliases, so RunArgs converts these flags to labels.
 func RunArgs(r runline.Line) []string {
 	r, front, theirs := r.WithNetworkLabels(slices.Clone)
-	if (len(r.Networks()) > 0 || len(front) > 0) && slices.Equal(theirs, []string{"none"}) {
+	usesStellar := len(r.Networks()) > 0 || len(front) > 0
+	if usesStellar && slices.Equal(theirs, []string{"none"}) {
 		front = append(front, r.AddressLabels()...)
 		if aliases := r.Values("network-alias", "net-alias"); len(aliases) > 0 {
 			front = append(front, runline.NewLabel(labels.Aliases, strings.Join(aliases, ",")))

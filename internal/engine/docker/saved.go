@@ -109,7 +109,8 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 // requested an override, because that override must cover the services of all profiles.
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
-	return c.cluster.Share.ByProfiles() && (c.cluster.Share.Split() || !requested)
+	mustCoverAllProfiles := requested && !c.cluster.Share.Split()
+	return c.cluster.Share.ByProfiles() && !mustCoverAllProfiles
 }
 
 // labelsOverride returns the override for a project whose profiles assign the services to machines. The override
@@ -132,7 +133,8 @@ const emptyOverride = compose.OverrideHeader + "services: {}\n"
 func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) string {
 	path, isNew := cmp.Or(c.saved, c.overridePath()), c.saved == ""
 	readUnasked := !c.listed && c.line.Value("project-name") == ""
-	wanted := !isNew || readUnasked && c.selects(project)
+	needsNew := isNew && readUnasked && c.selects(project)
+	wanted := !isNew || needsNew
 	if c.line.Switch("dry-run") || !wanted {
 		return ""
 	}

@@ -66,7 +66,10 @@ func rangesIn(text string) (ranges []addressRange) {
 
 // covers reports whether one of the setting's ranges contains the whole subnet. It returns false for an invalid subnet.
 func (s setting) covers(subnet netip.Prefix) bool {
-	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
+	if !subnet.Addr().Is4() {
+		return false
+	}
+	return slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
 }
 
 // misses reports whether the setting refers to a network's old addresses but does not cover its new addresses.

@@ -116,7 +116,8 @@ func (c *Compose) runOnShare(ctx context.Context) error {
 // otherwise start the services of other machines despite the override.
 func (c *Compose) nameServices(ctx context.Context, services, here []string) error {
 	enabled, err := c.docker(ctx, c.line.With("config", "--services")...)
-	if err != nil || !slices.ContainsFunc(strings.Fields(enabled), func(name string) bool { return !slices.Contains(here, name) }) {
+	isElsewhere := func(name string) bool { return !slices.Contains(here, name) }
+	if err != nil || !slices.ContainsFunc(strings.Fields(enabled), isElsewhere) {
 		return err
 	}
 	if c.line.Verb != "up" {

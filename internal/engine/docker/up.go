@@ -42,7 +42,8 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	call, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	status, err := cl.Status(call)
-	if len(need.Networks) == 0 && (err != nil || c.line.Switch("dry-run")) {
+	skipsRecord := err != nil || c.line.Switch("dry-run")
+	if len(need.Networks) == 0 && skipsRecord {
 		return nil
 	}
 	if len(need.Networks) == 0 {
@@ -103,7 +104,8 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 		n := &networks[i]
 		have, inStellar := compose.NetworkNamed(existing, n.Name)
 		switch d, listed := inDocker[n.Source]; {
-		case !n.External || n.Source == "" || !listed && !inStellar:
+		case !n.External || n.Source == "":
+		case !listed && !inStellar:
 		case !inStellar && d.project != "" && strings.HasPrefix(n.Source, d.project+"_"):
 			n.Owner, n.Internal = d.project, d.internal
 		case !inStellar:
@@ -149,7 +151,8 @@ func unattached(list string, parts map[string]string, endpoints []api.Endpoint) 
 		if len(f) < 4 || f[3] == "false" || f[3] == "none" {
 			continue
 		}
-		if f[3] == "" && !slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return parts[name] != "" }) {
+		inManagedNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return parts[name] != "" })
+		if f[3] == "" && !inManagedNetwork {
 			continue
 		}
 		reason := "the agent does not see it; Docker must run as root, on the agent's containerd"

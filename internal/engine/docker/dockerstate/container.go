@@ -158,7 +158,9 @@ func (c *config) ownLabels() (own map[string]string) {
 // config-hash label differs from the image's config-hash label.
 func (c *config) createdByCompose(image func() (map[string]string, error)) bool {
 	l := c.Config.Labels
-	if digest := l[composeImage]; digest != "" && (digest == c.Image || digest == c.ImageManifest.Digest) {
+	digest := l[composeImage]
+	matchesImage := digest == c.Image || digest == c.ImageManifest.Digest
+	if digest != "" && matchesImage {
 		return true
 	}
 	if c.name() == l[composeProject]+"-"+l[composeService]+"-"+l[composeNumber] {
@@ -168,7 +170,10 @@ func (c *config) createdByCompose(image func() (map[string]string, error)) bool 
 		return false
 	}
 	labels, err := image()
-	return (err == nil || errors.Is(err, ErrNoImage)) && labels[composeHash] != l[composeHash]
+	if err != nil && !errors.Is(err, ErrNoImage) {
+		return false
+	}
+	return labels[composeHash] != l[composeHash]
 }
 
 // compose returns the service and project from the container's labels. service is "" for a container of `compose run`,

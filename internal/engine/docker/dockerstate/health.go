@@ -117,7 +117,11 @@ func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
 	now := w.api.DaemonPID()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.newest.After(lost) || now != "" && (now != pid || time.Since(lost) > maxShutdown)
+	if w.newest.After(lost) {
+		return true
+	}
+	shutdownIsOver := now != pid || time.Since(lost) > maxShutdown
+	return now != "" && shutdownIsOver
 }
 
 // follow subscribes to dockerd's events, lists the running containers once, and then applies the events until the

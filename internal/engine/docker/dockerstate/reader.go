@@ -141,7 +141,9 @@ func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	if err != nil {
 		return cachedConfig{}, err
 	}
-	if old := cached.file; old != nil && os.SameFile(old, file) && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
+	old := cached.file
+	sameFile := old != nil && os.SameFile(old, file)
+	if sameFile && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
 		return cached, nil
 	}
 	m := new(membership)
