@@ -69,8 +69,10 @@ func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Deliver
 
 // leadsTo reports whether s forwards any port to addr.
 func leadsTo(s portforward.Spec, addr netip.Addr) bool {
-	return slices.ContainsFunc(s.Listeners, func(l portforward.Listener) bool { return l.Addr == addr }) ||
-		slices.ContainsFunc(s.Targets, func(t portforward.Target) bool { return t.Addr == addr })
+	if slices.ContainsFunc(s.Listeners, func(l portforward.Listener) bool { return l.Addr == addr }) {
+		return true
+	}
+	return slices.ContainsFunc(s.Targets, func(t portforward.Target) bool { return t.Addr == addr })
 }
 
 // inspect finds the container that holds the leases, reads its default route, and chooses the delivery accordingly.

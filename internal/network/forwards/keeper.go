@@ -178,7 +178,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	// WireGuard may accept source addresses from outside the cluster only while nftables rules filter them. When
 	// forwarding through the tunnel begins, Outside returns no sources until the rules are written. When it ends,
 	// GuardTunnel keeps a filter in place until WireGuard is seen to reject these sources.
-	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && (last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside())
+	mayAdmitOutside := func() bool { return last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside() }
+	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && mayAdmitOutside()
 	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.save(next))
 	if next.Spec.TunnelListener() != last.Spec.TunnelListener() || next.Spec.TunnelListener().IsValid() != src.Tunnel.AdmitsOutside() {
 		src.Tunnel.Changed()

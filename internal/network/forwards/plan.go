@@ -241,7 +241,11 @@ func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool)
 // This is the listener's link address. The result is zero if that address is unusable, for example a private address
 // sent through the tunnel, which could collide with the LAN of the container's node.
 func (r Route) ProbeSource(listener Machine) netip.Addr {
-	if r.Address.IsLoopback() || !listener.Link.Is4() || r.Path != routes.Direct && (r.Path != routes.Tunnel || publish.IsPrivate(listener.Link)) {
+	if r.Address.IsLoopback() || !listener.Link.Is4() {
+		return netip.Addr{}
+	}
+	publicThroughTunnel := r.Path == routes.Tunnel && !publish.IsPrivate(listener.Link)
+	if r.Path != routes.Direct && !publicThroughTunnel {
 		return netip.Addr{}
 	}
 	return listener.Link
