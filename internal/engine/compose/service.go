@@ -192,12 +192,12 @@ func (s *Service) checkLabels() {
 	for _, set := range []map[string]string{s.Config.Annotations, s.Config.Labels, s.Labels} {
 		maps.Copy(all, set)
 	}
-	var wish labels.Wish
+	var requested labels.Wish
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if !strings.HasPrefix(key, "stellar.io/") || all[key] == "" {
 			continue
 		}
-		if rejected := wish.Set(key, all[key]); rejected != nil {
+		if rejected := requested.Set(key, all[key]); rejected != nil {
 			s.Fail("%w", rejected)
 		}
 	}

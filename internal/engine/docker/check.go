@@ -195,7 +195,7 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 		case have.Project != k.own.Project:
 		case have.Internal != n.Internal:
 			changed = append(changed, n)
-		case inDocker[n.Source].partOf != "":
+		case inDocker[n.Source].managedFor != "":
 			managed = append(managed, n)
 		}
 	}

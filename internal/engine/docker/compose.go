@@ -45,7 +45,7 @@ type Compose struct {
 	cluster   *compose.Cluster
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
 	inStellar []api.Network            // the cluster's networks before the command; nil if they were not listed
-	parts     map[string]string        // maps each Docker network that the agent manages to its Stellar network
+	managed   map[string]string        // maps each Docker network that the agent manages to its Stellar network
 	alone     bool                     // true unless the cluster is known to have another node
 }
 
@@ -84,7 +84,7 @@ func (c *Compose) Run(ctx context.Context) error {
 	case c.line.Verb == "down" && !c.line.Switch("dry-run"):
 		return c.down(ctx)
 	case slices.Contains(serviceVerbs, c.line.Verb):
-		return c.runOnShare(ctx)
+		return c.runOnLocalServices(ctx)
 	}
 	return c.exec()
 }

@@ -60,7 +60,7 @@ const blockedHint = "if a container is the cause, repeat this command when it ha
 
 // approve previews a conversion, and returns the request to send. It tells the user which containers will restart, and
 // which settings refer to the old addresses. On a terminal it asks for confirmation if the conversion restarts
-// containers of other projects or breaks such a setting. With --dry-run, it stores the predicted networks in c.parts.
+// containers of other projects or breaks such a setting. With --dry-run, it stores the predicted networks in c.managed.
 func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []compose.Network, call api.DockerConversion) (api.DockerConversion, error) {
 	plan, err := preview(ctx, c.env, cl, call)
 	if err != nil {
@@ -85,7 +85,7 @@ func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []com
 	}
 	defeatsSettings := !printsOverride && c.warnOfOldAddresses(ctx, networks, call, plan)
 	if dryRun {
-		c.updateParts(call, plan)
+		c.updateManaged(call, plan)
 		return call, nil
 	}
 	var consequences []string
@@ -110,7 +110,7 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call a
 	if len(result.Failures) > 0 {
 		return api.Errorf(api.CodeInternal, "%s", strings.Join(result.Failures, "; "))
 	}
-	c.updateParts(call, result)
+	c.updateManaged(call, result)
 	for _, n := range result.Networks {
 		if n.Blocked != "" {
 			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint)
@@ -120,11 +120,11 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call a
 	return nil
 }
 
-func (c *Compose) updateParts(call api.DockerConversion, result api.DockerConversionResult) {
+func (c *Compose) updateManaged(call api.DockerConversion, result api.DockerConversionResult) {
 	for _, s := range call.Networks {
-		delete(c.parts, s.Name)
+		delete(c.managed, s.Name)
 		if slices.ContainsFunc(result.Networks, func(n api.DockerNetworkOutcome) bool { return n.Name == s.Name && n.Managed }) {
-			c.parts[s.Name] = s.Network
+			c.managed[s.Name] = s.Network
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (c *Compose) keepForPlainUp(removed []string) {
 		c.cluster.Keep = append(c.cluster.Keep, n.Name)
 	}
 	if c.project == nil { // Without the file, any network may be needed.
-		c.cluster.Keep = slices.AppendSeq(c.cluster.Keep, maps.Values(c.parts))
+		c.cluster.Keep = slices.AppendSeq(c.cluster.Keep, maps.Values(c.managed))
 	}
 	if len(removed) == 0 {
 		c.env.Say("The networks stay for the next `up`. To take the project off this machine, type: stellar compose down %s", strings.Join(remaining, " "))
@@ -142,14 +142,14 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 		networks, labelled, _ := strings.Cut(strings.TrimSpace(line), "|")
 		c.cluster.Keep = append(c.cluster.Keep, strings.Split(labelled, ",")...)
 		for name := range strings.SplitSeq(networks, ",") {
-			c.cluster.Keep = append(c.cluster.Keep, c.parts[name])
+			c.cluster.Keep = append(c.cluster.Keep, c.managed[name])
 		}
 	}
 	left := c.cluster.Down(ctx, cl, services)
 	call := api.DockerConversion{Action: api.DockerRelease}
-	for _, name := range slices.Sorted(maps.Keys(c.parts)) {
-		if slices.Contains(left, c.parts[name]) {
-			call.Networks = append(call.Networks, api.DockerNetworkSpec{Name: name, Network: c.parts[name], External: c.isExternal(name)})
+	for _, name := range slices.Sorted(maps.Keys(c.managed)) {
+		if slices.Contains(left, c.managed[name]) {
+			call.Networks = append(call.Networks, api.DockerNetworkSpec{Name: name, Network: c.managed[name], External: c.isExternal(name)})
 			delete(c.inDocker, name)
 		}
 	}

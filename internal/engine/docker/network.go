@@ -93,10 +93,10 @@ func unescapeValues(m map[string]string) map[string]string {
 
 // listedNetwork is a line of `docker network ls`.
 type listedNetwork struct {
-	id       string
-	internal bool
-	project  string // the compose project that created the network; "" for none
-	partOf   string // the corresponding Stellar network; "" unless the agent manages this network
+	id         string
+	internal   bool
+	project    string // the compose project that created the network; "" for none
+	managedFor string // the corresponding Stellar network; "" unless the agent manages this network
 }
 
 // listNetworks returns Docker's networks by name.
@@ -106,13 +106,13 @@ func listNetworks(ctx context.Context, docker string) (map[string]listedNetwork,
 	list := map[string]listedNetwork{}
 	for line := range strings.Lines(string(out)) {
 		if f := strings.SplitN(strings.TrimSuffix(line, "\n"), "|", 5); len(f) == 5 {
-			list[f[4]] = listedNetwork{id: f[0], internal: f[1] == "true", project: f[2], partOf: f[3]}
+			list[f[4]] = listedNetwork{id: f[0], internal: f[1] == "true", project: f[2], managedFor: f[3]}
 		}
 	}
 	return list, err
 }
 
-// readNetworks lists Docker's networks, and stores them in c.inDocker and c.parts. After one successful call, further
+// readNetworks lists Docker's networks, and stores them in c.inDocker and c.managed. After one successful call, further
 // calls do nothing.
 func (c *Compose) readNetworks(ctx context.Context) error {
 	if c.inDocker != nil {
@@ -120,23 +120,23 @@ func (c *Compose) readNetworks(ctx context.Context) error {
 	}
 	list, err := listNetworks(ctx, c.path)
 	if err == nil {
-		c.inDocker, c.parts = list, partsOf(list)
+		c.inDocker, c.managed = list, managedNetworks(list)
 	}
 	return err
 }
 
-// findParts fills c.parts from Docker's list of networks, without calling the agent. It fails only if ctx has ended.
-func (c *Compose) findParts(ctx context.Context) error {
+// findManaged fills c.managed from Docker's list of networks, without calling the agent. It fails only if ctx has ended.
+func (c *Compose) findManaged(ctx context.Context) error {
 	_ = c.readNetworks(ctx) // If dockerd is down, the compose command reports that later.
 	return ctx.Err()
 }
 
-func partsOf(list map[string]listedNetwork) map[string]string {
-	parts := map[string]string{}
+func managedNetworks(list map[string]listedNetwork) map[string]string {
+	managed := map[string]string{}
 	for name, n := range list {
-		if n.partOf != "" {
-			parts[name] = n.partOf
+		if n.managedFor != "" {
+			managed[name] = n.managedFor
 		}
 	}
-	return parts
+	return managed
 }

@@ -48,7 +48,7 @@ func (c *Compose) up(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	if err := c.findParts(ctx); err != nil {
+	if err := c.findManaged(ctx); err != nil {
 		return err
 	}
 	project, share := c.wholeProject(ctx), c.cluster.Share
@@ -61,7 +61,7 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	// Disabling the services of other machines also keeps compose from requiring their external networks here.
 	here := slices.Concat(share.Here(), services)
-	if err := c.addOverride(override(project, c.line.OneOff(), c.parts, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
+	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
 	}
 	if share.Split() {
@@ -81,7 +81,7 @@ func (c *Compose) up(ctx context.Context) error {
 // lacksExternal reports whether Docker lacks an external network of the project.
 func (c *Compose) lacksExternal(project *compose.Project) bool {
 	for _, n := range project.Networks {
-		if n.External && c.inDocker[n.Name].id == "" && c.parts[n.Name] == "" {
+		if n.External && c.inDocker[n.Name].id == "" && c.managed[n.Name] == "" {
 			return true
 		}
 	}
@@ -159,7 +159,7 @@ func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Proje
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)
 	for key, n := range marked.Networks {
-		isAbsent := c.parts[n.Name] != "" && c.inDocker[n.Name].id == ""
+		isAbsent := c.managed[n.Name] != "" && c.inDocker[n.Name].id == ""
 		n.External = n.External || isAbsent
 		marked.Networks[key] = n
 	}

@@ -44,8 +44,8 @@ esac`, func(context.Context) (*client.Client, error) { return nil, errors.New("n
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	if err := c.findParts(ctx); err != nil || c.parts["shop_default"] != "shop-default" {
-		t.Errorf("parts %v, error %v", c.parts, err)
+	if err := c.findManaged(ctx); err != nil || c.managed["shop_default"] != "shop-default" {
+		t.Errorf("parts %v, error %v", c.managed, err)
 	}
 	if calls, err := os.ReadFile(filepath.Join(filepath.Dir(c.path), "listed")); string(calls) != "x\n" {
 		t.Errorf("the calls of `network ls`: %q, %v", calls, err)

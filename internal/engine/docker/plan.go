@@ -12,9 +12,9 @@ import (
 )
 
 // newPlan translates a project for Docker. It sets only the labels that Stellar needs to connect machines, and leaves
-// all other settings to Docker. run is nil unless the verb is `run`. The Docker networks in parts need no container
+// all other settings to Docker. run is nil unless the verb is `run`. The Docker networks in the map managed need no container
 // labels, so a plain `docker compose up` sees no change and does not recreate their containers.
-func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *compose.Plan {
+func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
 			s.Owner = owner
@@ -23,7 +23,7 @@ func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *
 			return
 		}
 		joined := s.Join(func(n *compose.Network, options compose.ServiceNetwork) {
-			if parts[n.Source] == "" {
+			if managed[n.Source] == "" {
 				s.AddAliases(n, options)
 			}
 		})
@@ -33,7 +33,7 @@ func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *
 		delete(s.Labels, labels.DNS) // Docker's embedded DNS server already forwards to the service's `dns` servers.
 		var labelled []string
 		for _, n := range s.Networks {
-			if parts[n.Source] == "" && !slices.Contains(labelled, n.Name) {
+			if managed[n.Source] == "" && !slices.Contains(labelled, n.Name) {
 				labelled = append(labelled, n.Name)
 			}
 		}
@@ -44,14 +44,14 @@ func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *
 }
 
 // override generates the compose override file that Docker merges over the user's files. The callback more returns
-// extra YAML lines for each service. The networks in parts are declared external, because compose would otherwise warn
+// extra YAML lines for each service. The networks in the map managed are declared external, because compose would otherwise warn
 // that it did not create them.
-func override(p *compose.Project, run *compose.OneOff, parts map[string]string, more func(*compose.Service) []string) []byte {
+func override(p *compose.Project, run *compose.OneOff, managed map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
-	newPlan(p, run, parts).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
+	newPlan(p, run, managed).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
 	heading := "networks:\n"
 	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
-		if n := p.Networks[key]; !n.External && parts[n.Name] != "" {
+		if n := p.Networks[key]; !n.External && managed[n.Name] != "" {
 			fmt.Fprintf(b, "%s  %s: !override {name: %s, external: true}\n", heading, compose.Key(key), compose.Value(n.Name))
 			heading = ""
 		}

@@ -75,11 +75,11 @@ func TestPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	parts := map[string]string{"shop_front": "shop-front"}
-	if d := cmp.Diff(dockerOverride, string(override(project, nil, parts, selection(false, nil)))); d != "" {
+	managed := map[string]string{"shop_front": "shop-front"}
+	if d := cmp.Diff(dockerOverride, string(override(project, nil, managed, selection(false, nil)))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	plan := newPlan(project, nil, parts)
+	plan := newPlan(project, nil, managed)
 	need, err := plan.Select(plan.Services(nil, true))
 	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 3 {
 		t.Fatalf("the project needs %+v (%v)", need, err)
@@ -94,7 +94,7 @@ func TestPlan(t *testing.T) {
 	if d := cmp.Diff(map[string]string{"back": "it has its own ipam", "front": "", "lan": "it has the driver macvlan"}, obstacles); d != "" {
 		t.Errorf("obstacles (-want +got):\n%s", d)
 	}
-	oneOff := string(override(project, &compose.OneOff{Service: "web"}, parts, selection(false, nil)))
+	oneOff := string(override(project, &compose.OneOff{Service: "web"}, managed, selection(false, nil)))
 	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
 	}

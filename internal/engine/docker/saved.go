@@ -49,7 +49,7 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 	if err := c.prepare(ctx, cl, services); err != nil {
 		return err
 	}
-	if err := c.findParts(ctx); err != nil {
+	if err := c.findManaged(ctx); err != nil {
 		return err
 	}
 	c.leaveLinksToDocker(ctx, c.project)
@@ -101,7 +101,7 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 			here = append(here, name)
 		}
 	}
-	return override(project, nil, c.parts, selection(c.selects(project), here))
+	return override(project, nil, c.managed, selection(c.selects(project), here))
 }
 
 // leavesSelectionToProfiles reports whether compose profiles already select this machine's services, so that the
@@ -121,7 +121,7 @@ func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local.Services = maps.Clone(project.Services)
 	maps.DeleteFunc(local.Services, func(name string, _ compose.ServiceConfig) bool { return !slices.Contains(c.cluster.Share.Here(), name) })
 	b := bytes.NewBufferString(compose.OverrideHeader)
-	newPlan(&local, nil, c.parts).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
+	newPlan(&local, nil, c.managed).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
 	return b.Bytes()
 }
 

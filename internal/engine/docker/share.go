@@ -84,9 +84,9 @@ func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
 	return cmp.Or(c.whole, c.project)
 }
 
-// runOnShare runs one of the serviceVerbs. If the command line names no service, the verb applies to this machine's
+// runOnLocalServices runs one of the serviceVerbs. If the command line names no service, the verb applies to this machine's
 // services.
-func (c *Compose) runOnShare(ctx context.Context) error {
+func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	cl, err := c.env.Dial()
 	if err != nil {
 		return c.exec()

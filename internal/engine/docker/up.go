@@ -110,7 +110,7 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 			n.Owner, n.Internal = d.project, d.internal
 		case !inStellar:
 			n.External, n.Named, n.Internal = false, true, d.internal
-		case d.internal != have.Internal && listed && d.partOf == "":
+		case d.internal != have.Internal && listed && d.managedFor == "":
 			return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in Stellar", n.Source, d.internal, have.Internal).
 				WithHint("remove Docker's with `docker network rm " + n.Source + "`, and repeat the command")
 		default:
@@ -134,7 +134,7 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 			c.env.Warn("cannot tell whether all containers have their networks: %v", err)
 			return
 		}
-		if problems = unattached(list, c.parts, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
+		if problems = unattached(list, c.managed, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}
@@ -145,13 +145,13 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 
 // unattached returns a message for each container that should be attached to a Stellar network but is not. list is the
 // output of `docker ps`, with one line "ID|name|Docker networks|stellar.io/network label" per container.
-func unattached(list string, parts map[string]string, endpoints []api.Endpoint) (problems []string) {
+func unattached(list string, managed map[string]string, endpoints []api.Endpoint) (problems []string) {
 	for line := range strings.Lines(list) {
 		f := strings.SplitN(strings.TrimSpace(line), "|", 4)
 		if len(f) < 4 || f[3] == "false" || f[3] == "none" {
 			continue
 		}
-		inManagedNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return parts[name] != "" })
+		inManagedNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return managed[name] != "" })
 		if f[3] == "" && !inManagedNetwork {
 			continue
 		}
