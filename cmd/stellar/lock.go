@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	dnsserver "stellar.io/stellar/internal/network/dns/server"
 )
 
 const (
@@ -133,6 +134,9 @@ func onlyLeftovers(path string, root *os.Root) error {
 		return fmt.Errorf("data directory %s: %w", path, err)
 	}
 	for _, e := range entries {
+		if e.Name() == dnsDir && e.IsDir() && holdsOnlyDNSState(root) {
+			continue
+		}
 		target, _ := atomicfile.TempTarget(e.Name())
 		if e.Name() != lockName && e.Name() != formatTemp && target != formatFile {
 			return api.Errorf(api.CodeConflict, "data directory %s is not empty and not Stellar's: it has %q and no file %s", path, e.Name(), formatFile).
@@ -140,6 +144,23 @@ func onlyLeftovers(path string, root *os.Root) error {
 		}
 	}
 	return nil
+}
+
+// holdsOnlyDNSState reports whether the subdirectory dnsDir contains nothing but the files that the DNS server saves.
+// That server outlives the agent, so it may save its zone after the data directory was emptied, and before the next
+// agent has written formatFile.
+func holdsOnlyDNSState(root *os.Root) bool {
+	entries, err := fs.ReadDir(root.FS(), dnsDir)
+	for _, e := range entries {
+		name := e.Name()
+		if target, isTemporary := atomicfile.TempTarget(name); isTemporary {
+			name = target
+		}
+		if name != dnsZone && name != dnsserver.JournalOf(dnsZone) {
+			return false
+		}
+	}
+	return err == nil
 }
 
 // markDataDir writes the marker so that it is there as a whole or not at all.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	dnsserver "stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -168,6 +169,13 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 			return errors.Join(touch(dir, lockName, ""), touch(dir, formatTemp, "stel"))
 		}, "", ""},
 		{"left by a crash while writing the marker", func(dir string) error { return touch(dir, ".FORMAT.123", "stel") }, "", ""},
+		{"emptied while the DNS server ran", func(dir string) error {
+			zone := filepath.Join(dnsDir, dnsZone)
+			return errors.Join(os.Mkdir(filepath.Join(dir, dnsDir), 0o700), touch(dir, zone, "{}"), touch(dir, dnsserver.JournalOf(zone), ""), touch(dir, "dns/.zone.json.123", ""))
+		}, "", ""},
+		{"somebody's directory dns", func(dir string) error {
+			return errors.Join(os.Mkdir(filepath.Join(dir, dnsDir), 0o700), touch(dir, "dns/named.conf", "x"))
+		}, api.CodeConflict, `"dns"`},
 		{"somebody's numbered file", func(dir string) error { return touch(dir, ".notes.123", "x") }, api.CodeConflict, `".notes.123"`},
 		{"somebody's files", func(dir string) error { return touch(dir, "letter.txt", "x") }, api.CodeConflict, `"letter.txt"`},
 		{"somebody's hidden file", func(dir string) error { return touch(dir, ".bashrc", "x") }, api.CodeConflict, `".bashrc"`},
