@@ -15,7 +15,7 @@ import (
 // label is needed only if a link's target may be on another machine.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
 	hasLinks := func(s compose.ServiceConfig) bool { return len(s.Links)+len(s.ExternalLinks) > 0 }
-	if c.selects(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
+	if c.needsOverride(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
 		return
 	}
 	// Errors leave the lists empty. If dockerd is down, the compose command reports that later.
@@ -35,4 +35,22 @@ func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Proje
 			project.Services[existing.service()] = s
 		}
 	}
+}
+
+// linksToOtherProfile reports whether profiles place the project, and one of this machine's services links to a service
+// that this machine does not run. Another machine may start that target at any time, so the link needs its label even
+// before the project is split.
+func (c *Compose) linksToOtherProfile(project *compose.Project) bool {
+	share := c.cluster.Share
+	if c.alone || !share.ByProfiles() {
+		return false
+	}
+	for _, name := range share.Here() {
+		for _, link := range project.Services[name].Links {
+			if target, _, _ := strings.Cut(link, ":"); !slices.Contains(share.Here(), target) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -75,6 +75,12 @@ func (c *Compose) overridePath() string {
 	return compose.OverrideFile(".")
 }
 
+// needsOverride reports whether a plain `docker compose up` needs the saved override, either to start only this
+// machine's services or to keep the labels of their links.
+func (c *Compose) needsOverride(project *compose.Project) bool {
+	return c.selects(project) || c.linksToOtherProfile(project)
+}
+
 // selects reports whether the override must restrict a plain `docker compose up` to this machine's services. That is
 // true for a split project. It is also true once the user has started or removed individual services in a multi-node
 // cluster: another machine may start the remaining services at any time, and cannot update this machine's override.
@@ -133,7 +139,7 @@ const emptyOverride = compose.OverrideHeader + "services: {}\n"
 func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) string {
 	path, isNew := cmp.Or(c.saved, c.overridePath()), c.saved == ""
 	readUnasked := !c.listed && c.line.Value("project-name") == ""
-	needsNew := isNew && readUnasked && c.selects(project)
+	needsNew := isNew && readUnasked && c.needsOverride(project)
 	wanted := !isNew || needsNew
 	if c.line.Switch("dry-run") || !wanted {
 		return ""
@@ -144,7 +150,7 @@ func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) s
 		return ""
 	}
 	if isNew && !compose.IsMissing(path) {
-		c.env.Warn("%s is yours, so a plain `docker compose up` here would start the services of other machines too; "+
+		c.env.Warn("Stellar does not overwrite your %s, so a plain `docker compose up` here would start the services of other machines too; "+
 			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, compose.ListedOverride)
 		return ""
 	}

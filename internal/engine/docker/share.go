@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
@@ -32,9 +33,8 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 			return strings.Fields(out), err
 		},
 		Services: func(ctx context.Context) ([]string, error) {
-			// If dockerd is down, the compose command reports that later.
-			services, _ := c.labelValues(ctx, "com.docker.compose.service", append(ps, "--all", "--filter", "label=com.docker.compose.oneoff=False")...)
-			return services, ctx.Err()
+			services, err := c.labelValues(ctx, "com.docker.compose.service", append(ps, "--all", "--filter", "label=com.docker.compose.oneoff=False")...)
+			return services, cmp.Or(ctx.Err(), engine.PassOn(err, c.env.Stderr))
 		},
 		Remove: c.removeServices, ReadWhole: c.planWhole,
 	}
@@ -78,7 +78,7 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 // wholeProject returns the project with all profiles enabled if the command may save an override. It falls back to
 // c.project if the profiles were not loaded.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
-	if c.saved != "" || c.selects(c.project) {
+	if c.saved != "" || c.needsOverride(c.project) {
 		_ = c.readWhole(ctx) // A profile that is not in use may have errors.
 	}
 	return cmp.Or(c.whole, c.project)

@@ -1,0 +1,26 @@
+package docker
+
+import (
+	"io"
+	"testing"
+
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// TestServicesFailWithDocker checks that a failed `docker ps` does not look like a project without containers.
+// `up` would then remove services from this machine's record although their containers exist.
+func TestServicesFailWithDocker(t *testing.T) {
+	t.Parallel()
+	c, err := NewCompose(&engine.Env{Stderr: io.Discard}, "false", []string{"ps"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.plan = newPlan(&compose.Project{Name: "shop"}, nil, nil)
+	if err := c.locate(t.Context(), nil, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	if services, err := c.cluster.Services(t.Context()); err == nil {
+		t.Errorf("got the services %v and no error", services)
+	}
+}
