@@ -56,6 +56,9 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 	}
 	r.DryRun, r.Overrides, r.Elsewhere = dryRun, savedOverrides(containers), remoteServices(placements)
 	r.Unlocated = unlocatedProjects(placements, containers)
+	if err := warnDiscoveryReaders(ctx, env, cl, docker); err != nil {
+		env.Warn("cannot tell whether a proxy reads a discovery socket: %v", err)
+	}
 	if dryRun {
 		return r, nil
 	}
