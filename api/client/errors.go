@@ -85,7 +85,7 @@ func fromDial(d *dialError) error {
 	case errors.Is(d.err, syscall.ECONNREFUSED):
 		return api.Errorf(api.CodeUnreachable, "no agent at %s: nothing listens on the socket", d.path).WithHint(hintRunning)
 	case errors.Is(d.err, fs.ErrPermission):
-		return api.Errorf(api.CodeDenied, "no access to %s", d.path).WithHint("run as root or as a member of the group stellar")
+		return api.Errorf(api.CodeDenied, "no access to %s", d.path).WithHint("run as root or as a member of the group stellar; after joining the group, log in again")
 	}
 	return api.Errorf(api.CodeUnreachable, "%w", d).WithHint(hintRunning)
 }

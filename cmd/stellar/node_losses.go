@@ -52,7 +52,7 @@ func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr 
 	var err error
 	warnOfFailure := func(what string) {
 		if err != nil {
-			fmt.Fprintf(stderr, "warning: cannot list the %s that end with node %s: %s\n", what, printable(d.node.Name), printable(err.Error()))
+			fmt.Fprintf(stderr, "warning: cannot list the %s that are removed with node %s: %s\n", what, printable(d.node.Name), printable(err.Error()))
 		}
 	}
 	in.ports, err = cl.PortForwards(ctx, api.PortForwardQuery{})

@@ -49,7 +49,7 @@ func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Net
 			continue
 		}
 		if offered = isShared && operatorMayCreate(networks, spec.Network); offered {
-			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this before the conversion: %s", spec.Name, command)
+			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before the conversion: %s", spec.Name, command)
 		}
 	}
 	return breaks

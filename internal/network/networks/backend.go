@@ -108,8 +108,11 @@ func dockerNotice(members []api.NetworkNode) string {
 // meanwhile, it chooses again.
 func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (notice string, err error) {
 	p.View(func(s *ipam.State) {
-		if _, exists := s.Network(c.Name); !exists {
+		switch n, exists := s.Network(c.Name); {
+		case !exists:
 			err = ipam.CheckNewNetworkName(c.Name)
+		case n.Project.Name != "": // The checks below would suggest other flags, and no flag helps.
+			err = fmt.Errorf("%s belongs to project %s: %w", c.Name, n.Project.Name, ipam.ErrNetworkExists)
 		}
 	})
 	if err != nil {

@@ -20,5 +20,6 @@ func refuseUnknownTarget(s *ipam.State, name string) error {
 		return api.Errorf(api.CodeNotFound, "%s is a record of `stellar dns set`, and no running container has that name", name).WithHint(hintRelay)
 	}
 	return api.Errorf(api.CodeNotFound, "no running container is called %s in a network of the cluster", name).
-		WithHint("`stellar dns ls` lists the names; for a container that starts later, give --network; " + hintRelay)
+		WithHint("`stellar dns ls` lists the names; a project on plain Docker first needs `stellar compose up -d` on its machine; " +
+			"for a container that starts later, give --network; " + hintRelay)
 }
