@@ -69,16 +69,32 @@ func (a *app) main(ctx context.Context, args []string) int {
 	return a.fail(err)
 }
 
+const rootHelp = "Stellar connects the containers of several machines, also behind NATs. The services of a\n" +
+	"compose project find each other by name on any machine. It works with Docker, nerdctl\n" +
+	"and ctr. `stellar agent` runs on every machine, and the other commands talk to it."
+
+const rootExample = `  # Connect a rented server and a machine at home
+  stellar cluster init --network auto         # on the server
+  stellar cluster join --ssh admin@192.0.2.1  # at home
+
+  # Split a compose project, in its directory
+  stellar compose up -d --dry-run             # at home: show what would restart
+  stellar compose up -d db                    # at home
+  stellar compose up -d --join web            # on the server
+  stellar service ls                          # list the services of all machines
+
+  # On the server: forward a public port to a container on any machine
+  stellar port add 443 traefik
+
+  # On the server: let a proxy read the labels of containers on all machines
+  stellar network create public --docker --discovery
+
+  # Attach a container of containerd by a label
+  ctr run -d --label stellar.io/network=true docker.io/library/nginx:alpine web`
+
 func (a *app) root() *cobra.Command {
-	root := group("stellar", "Multi-host networking for containerd",
-		"Stellar connects containerd's containers across machines: each gets an IP address, a DNS\n"+
-			"name and routes to the others. `stellar agent` runs on every node, and the other\n"+
-			"commands talk to the local agent over its socket.")
-	root.Example = "  stellar cluster init                          # once, on the first machine\n" +
-		"  stellar node add user@host                    # add another machine over ssh\n" +
-		"  stellar run -d --name web nginx               # start a container\n" +
-		"  stellar run --rm busybox wget -O- http://web  # reach it by name from any node\n" +
-		"  stellar ps --all-nodes                        # list containers and addresses"
+	root := group("stellar", "Multi-host networking for Docker and containerd", rootHelp)
+	root.Example = rootExample
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
 	root.SilenceErrors, root.SilenceUsage = true, true

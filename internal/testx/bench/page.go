@@ -81,14 +81,16 @@ type headlineRatio struct {
 
 // headlineRatios begin with Docker, on which the README's example runs.
 var headlineRatios = []headlineRatio{
-	againstSwarm("TCP throughput between two machines on a LAN", dockerStream), againstSwarm("small packets a second, the same way", dockerPackets),
-	againstSwarm("requests a second, the same way", dockerRequests), againstSwarm("new connections a second, the same way", dockerConnections),
-	againstBridge("TCP throughput within one machine", dockerStream), againstBridge("small packets a second, the same way", dockerPackets),
-	againstBridge("requests a second, the same way", dockerRequests), againstBridge("new connections a second, the same way", dockerConnections),
+	againstSwarm("TCP throughput between two machines on a LAN", dockerStream),
+	againstSwarm("small packets a second between two machines", dockerPackets),
+	againstSwarm("requests a second between two machines", dockerRequests),
+	againstSwarm("new connections a second between two machines", dockerConnections),
+	againstBridge("TCP throughput within one machine", dockerStream), againstBridge("small packets a second within one machine", dockerPackets),
+	againstBridge("requests a second within one machine", dockerRequests), againstBridge("new connections a second within one machine", dockerConnections),
 	{"time of `compose up` with ten services (less is better)", docker28, inDocker(docker28, dockerUpRatio), "", "plain Docker"},
-	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "dockerd and containerd in their first minutes"},
+	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "freshly started dockerd and containerd"},
 	againstPlugins("TCP throughput between two machines on a LAN", tcpStream+twoNodes, " and VXLAN", "CNI over VXLAN"),
-	againstPlugins("small packets a second, the same way", smallPackets+twoNodes, " and VXLAN", "CNI over VXLAN"),
+	againstPlugins("small packets a second between two machines", smallPackets+twoNodes, " and VXLAN", "CNI over VXLAN"),
 	againstPlugins("TCP throughput within one machine", tcpStream+oneNode, "", "CNI's bridge, which nerdctl uses"),
 	{"TCP throughput over a line of 500 Mbit/s", "containerd", "Tunnel: container to container / host to host, by the tunnel, routed", "", "WireGuard between the hosts"},
 	{"time of `compose up` with ten services (less is better)", "nerdctl", "Compose: compose up, Stellar / nerdctl's bridge", "", "`nerdctl compose`"},
