@@ -46,8 +46,10 @@ func TestComposeExample(t *testing.T) {
 		}
 		return string(text)
 	}
+	_, section, _ := strings.Cut(read("README.md"), "\n## One compose file, two machines")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var steps [][]string
-	for _, m := range regexp.MustCompile(`(?m)^sudo stellar compose (.*?) +#`).FindAllStringSubmatch(read("README.md"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^sudo stellar compose (.*?) +#`).FindAllStringSubmatch(section, -1) {
 		steps = append(steps, strings.Fields(m[1]))
 	}
 	if len(steps) != 2 {

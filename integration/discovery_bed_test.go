@@ -77,20 +77,25 @@ func traefikExample(t testing.TB, name string) string {
 	return string(text)
 }
 
-// startTraefik runs examples/traefik on the server as a non-root user. It edits the example to add a TCP entry point,
-// and to keep Traefik from contacting services on the internet.
-func (b *discoveryBed) startTraefik() {
-	b.t.Helper()
-	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(b.t, "compose.yaml"), "")
+// offlineTraefikExample returns the example's compose file for a machine of the test. Traefik runs as an ordinary user,
+// has an additional TCP entry point, and calls no outside service.
+func offlineTraefikExample(m *dockerBed) string {
+	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(m.t, "compose.yaml"), "")
 	const nextFlag = "\n      - "
-	proxy := b.server.project("traefik", strings.NewReplacer(
+	return strings.NewReplacer(
 		"docker.io/library/traefik:3", testx.BusyboxName+"\n    pull_policy: never\n    entrypoint: [/traefik]\n    user: '1000'\n    stop_signal: SIGKILL",
 		"tls.certresolver=letsencrypt", "tls=true"+nextFlag+"--global.checknewversion=false"+nextFlag+"--entrypoints.raw.address=:7000"+
 			nextFlag+"--providers.providersthrottleduration=10ms",
 		`"80:80"`, `"80:80", "7000:7000"`,
-		"/run/stellar", filepath.Join(b.server.dir, "run"),
-		`"certificates:/data"`, `"`+strings.Join(traefikMounts(b.t), `", "`)+`"`,
-	).Replace(file))
+		"/run/stellar", filepath.Join(m.dir, "run"),
+		`"certificates:/data"`, `"`+strings.Join(traefikMounts(m.t), `", "`)+`"`,
+	).Replace(file)
+}
+
+// startTraefik runs the example on the server.
+func (b *discoveryBed) startTraefik() {
+	b.t.Helper()
+	proxy := b.server.project("traefik", offlineTraefikExample(b.server))
 	proxy.plain("up", "-d")
 	b.t.Cleanup(func() {
 		if b.t.Failed() {

@@ -16,49 +16,6 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// tutorialStep is a block of commands in a guide.
-type tutorialStep struct {
-	where  string // the comment in its first line
-	script string
-	output string // the block of type text that follows it, if any
-}
-
-// inFile is where a block with a language goes, such as YAML.
-const inFile = "in a file"
-
-func readGuide(t testing.TB, name string) (steps []tutorialStep) {
-	t.Helper()
-	page, readErr := os.ReadFile("../docs/" + name)
-	examples, err := filepath.Abs("../examples") // the package has a copy
-	if err := errors.Join(readErr, err); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
-		if m[1] == "text" && len(steps) > 0 {
-			steps[len(steps)-1].output = m[2]
-			continue
-		}
-		if m[1] != "" {
-			steps = append(steps, tutorialStep{where: inFile, script: m[2]})
-			continue
-		}
-		where, script, _ := strings.Cut(strings.ReplaceAll(m[2], "/usr/share/stellar/examples", examples), "\n")
-		steps = append(steps, tutorialStep{where: strings.TrimPrefix(where, "# "), script: script})
-	}
-	return steps
-}
-
-// showsOutput reports whether out has each line of want. Spacing does not count, and … stands for any text.
-func showsOutput(out, want string) bool {
-	for line := range strings.Lines(want) {
-		pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"), "…", ".*")
-		if !regexp.MustCompile("(?m)^" + pattern + "$").MatchString(out) {
-			return false
-		}
-	}
-	return true
-}
-
 // tutorialPrograms returns a directory with stellar, a sudo for root, and an apt that accepts only the
 // packages of the tests' Docker. docker.io brings docker-cli. Its scp copies between the directories of homes,
 // which are named by address.
@@ -267,7 +224,7 @@ func TestGettingStarted(t *testing.T) {
 	for _, u := range []*terminal{home, third} {
 		u.enter(tutorialStep{script: "sudo stellar compose up -d\n"})
 	}
-	uninstall(home, third)
+	uninstall(home, third, third)
 	answersAt(third, "192.0.2.3")
 	if row := third.docker("exec", "blog-db-1", "cat", "/var/lib/mysql/row"); row != "post" {
 		t.Errorf("without Stellar the database has %q", row)
@@ -293,21 +250,25 @@ func traceBlog(server, home *terminal) {
 	home.docker("rm", "-f", "crashing")
 }
 
-// uninstall types that guide. Each terminal is in a project's directory.
-func uninstall(home, server *terminal) {
-	terminals := map[string][]*terminal{"on each machine": {home, server}, "on the server": {server}}
-	for _, step := range readGuide(home.t, "guides/uninstall.md") {
-		switch {
-		case step.where == inFile:
-			if err := os.WriteFile(filepath.Join(server.dir, "Caddyfile"), []byte("{\nlocal_certs\n}\n"+step.script), 0o644); err != nil {
-				server.t.Fatal(err)
-			}
-		case step.script == "sudo apt purge stellar\n":
+// uninstall types the numbered steps of the guide for uninstalling. Each terminal is in a project's directory.
+// keeper is the machine that keeps the project: home or server.
+func uninstall(home, server, keeper *terminal) {
+	const guide = "guides/uninstall.md"
+	t, other := home.t, home
+	if keeper == home {
+		other = server
+	}
+	terminals := map[string][]*terminal{
+		"on each machine": {home, server}, "on the server": {server},
+		"on the machine that keeps the project": {keeper}, "on each machine that gives up the project": {other},
+	}
+	for _, step := range slices.Concat(readSection(t, guide, "2."), readSection(t, guide, "3."), readSection(t, guide, "4.")) {
+		if step.script == "sudo apt purge stellar\n" {
 			home.node.purge()
 			server.node.purge()
-		default:
-			typeSteps(home.t, []tutorialStep{step}, terminals)
+			continue
 		}
+		typeSteps(t, []tutorialStep{step}, terminals)
 	}
 }
 

@@ -37,11 +37,13 @@ func TestGuidesForMoreProjects(t *testing.T) {
 		u.daemon.load(scriptImage(t, "docker.io/library/nginx:alpine",
 			`mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho; echo $REMOTE_ADDR\n' >/tmp/cgi-bin/index.cgi; chmod +x /tmp/cgi-bin/index.cgi; exec httpd -f -p 0.0.0.0:80 -h /tmp`))
 	}
-	steps := readGuide(t, "proxy.md")
+	steps := readSection(t, "proxy.md", "Run the proxy on the server, by names")
 	if len(steps) != 6 {
 		t.Fatalf("the proxy's guide has other steps than this test types: %+v", steps)
 	}
-	start, wiki, startWiki, blog, startBlog, trusted := steps[0], steps[1], steps[2], steps[3], steps[4], steps[5]
+	removeOwnProxy, start, wiki, startWiki, blog, startBlog := steps[0], steps[1], steps[2], steps[3], steps[4], steps[5]
+	trusted := readSection(t, "proxy.md", "Trusted proxies")[0]
+	server.enter(removeOwnProxy)
 	start.script = "export CADDY_OPTION=local_certs\n" + start.script
 	server.enter(start)
 	home.saveProject("wiki", wiki.script)
@@ -61,7 +63,12 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	server.saveProject("wiki", wiki.script)
 	server.enter(startWiki)
 	server.enter(tutorialStep{script: "cd ~/proxy\n"})
-	uninstall(home, server)
+	uninstall(home, server, server)
+	caddy := readSection(t, "guides/uninstall.md", "If you use the example's Caddy")
+	if err := os.WriteFile(filepath.Join(server.dir, "Caddyfile"), []byte("{\nlocal_certs\n}\n"+caddy[0].script), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	server.enter(caddy[1])
 	r.awaitSite(server, "wiki", seesProxy)
 }
 

@@ -29,6 +29,7 @@ func (b *bed) installed() {
 	b.sampled()
 	b.reloaded()
 	b.members()
+	b.joinsGroupAsInGuide()
 	b.manuals()
 	b.settings()
 }

@@ -47,6 +47,22 @@ func TestGuides(t *testing.T) {
 	}
 }
 
+// TestReadmeQuotesGuides checks that the README's commands for proxies are in the guides, which integration tests type.
+func TestReadmeQuotesGuides(t *testing.T) {
+	t.Parallel()
+	var typed []string
+	for _, path := range []string{"docs/guides/compose.md", "docs/proxy.md", "docs/guides/traefik.md"} {
+		typed = append(typed, readDocument(t, path).fenced...)
+	}
+	for _, heading := range []string{"## A port of the server", "## Traefik's labels"} {
+		for _, command := range commandsAfter(t, "README.md", heading) {
+			if !slices.Contains(typed, command) {
+				t.Errorf("no guide has the README's %q", command)
+			}
+		}
+	}
+}
+
 // TestIndex: the index leads to every page. Decisions have an index of their own.
 func TestIndex(t *testing.T) {
 	t.Parallel()

@@ -1,0 +1,217 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+)
+
+// notesProject has PostgreSQL, and an app whose page shows a row of the database, the visitor's address and the proxy's address.
+const notesProject = `
+x-debian: &debian {image: debian, pull_policy: never, entrypoint: [/bin/debian, /bin/sh, -ec], restart: unless-stopped}
+services:
+  app:
+    <<: *debian
+    stop_signal: SIGKILL
+    volumes: ["/usr:/usr:ro"]
+    environment: {PGPASSWORD: "${DB_PASSWORD}", PGCONNECT_TIMEOUT: 3, TRUSTED_PROXIES: 172.16.0.0/12}
+    networks: [default, proxy]
+    expose: [80]
+    depends_on: {db: {condition: service_healthy}}
+    labels:
+      traefik.enable: "true"
+      traefik.http.routers.notes.rule: Host("notes.example.com")
+    command:
+      - |
+        mkdir -p /tmp/cgi-bin
+        cat >/tmp/cgi-bin/index.cgi <<'END'
+        #!/bin/sh
+        echo
+        echo "$$RELEASE$$(psql -At -h db -U postgres -c 'table notes' 2>&1) for $$HTTP_X_FORWARDED_FOR via $$REMOTE_ADDR"
+        END
+        chmod +x /tmp/cgi-bin/index.cgi
+        exec httpd -f -p 0.0.0.0:80 -h /tmp
+  db:
+    <<: *debian
+    stop_signal: SIGINT
+    volumes: ["/usr:/usr:ro", "data:/data"]
+    environment: {PGPASSWORD: "${DB_PASSWORD}"}
+    healthcheck: {test: [CMD, /bin/debian, pg_isready, -h, 127.0.0.1], interval: 2s, retries: 100}
+    command:
+      - |
+        chown postgres /data
+        as="/usr/bin/setpriv --reuid postgres --regid postgres --clear-groups"
+        echo "$$PGPASSWORD" >/password
+        [ -e /data/PG_VERSION ] || $$as initdb --no-sync --no-locale --pwfile /password -D /data
+        echo 'host all all all scram-sha-256' >/data/pg_hba.conf
+        exec $$as postgres -D /data -h '*' -k /data -c fsync=off -c shared_buffers=8MB
+volumes: {data: {}}
+networks: {proxy: {external: true}}
+`
+
+// startNotes puts the project into git, starts it, and stores a row. Its .env lacks the final newline, as some editors save it.
+const startNotes = `cd ~/notes
+printf DB_PASSWORD=secret >.env
+echo .env >.gitignore
+git config --global user.name test
+git config --global user.email test@example.test
+git init -q -b main --bare REPOSITORY
+git init -q -b main
+git add .
+git commit -qm first
+git push -qu REPOSITORY main
+docker compose up -d
+docker exec notes-db-1 debian psql -h 127.0.0.1 -U postgres -c "create table notes as select 'first note'"
+`
+
+// photosProject is an app that is meant for the LAN.
+const photosProject = composeServer + `
+services:
+  photos:
+    <<: *server
+    environment: {WHO: photos}
+    expose: [80]
+    labels:
+      traefik.enable: "true"
+      traefik.http.routers.photos.rule: Host("photos.example.com")
+networks: {default: {name: proxy, external: true}}
+`
+
+// homeTraefikProject returns the compose file of the real Traefik. The caller adds the mount of a socket.
+func homeTraefikProject(t testing.TB) string {
+	return `
+services:
+  traefik:
+    image: ` + testx.BusyboxName + `
+    container_name: traefik
+    entrypoint: [/traefik]
+    stop_signal: SIGKILL
+    command:
+      - --global.checknewversion=false
+      - --providers.docker.network=proxy
+      - --entrypoints.web.address=:80
+      - --entrypoints.websecure.address=:443
+      - --entrypoints.websecure.http.tls=true
+    ports: ["80:80", "443:443"]
+    volumes: ["` + strings.Join(traefikMounts(t), `", "`) + `"]
+    networks: [proxy]
+networks: {proxy: {external: true}}
+`
+}
+
+// homelabVisitor is the address from which the test's internet visits the server.
+const homelabVisitor = "192.0.2.254"
+
+// guideHomelab has the two machines of the guides. At home, the projects of docs/guides/existing-host.md run on plain Docker.
+type guideHomelab struct {
+	t            *testing.T
+	reader       *guideReader
+	server, home *terminal
+	repository   string // The path of the git repository that both machines pull from.
+}
+
+func newGuideHomelab(t *testing.T) *guideHomelab {
+	need.Programs(t, "git")
+	h := &guideHomelab{t: t, repository: t.TempDir()}
+	h.reader, h.server, h.home = newGuideReader(t)
+	image := debianPrograms(t)
+	h.server.daemon.load(image)
+	h.home.daemon.load(image)
+	h.home.docker("network", "create", "proxy")
+	h.startTraefikWithDockerSocket()
+	h.home.saveProject("notes", notesProject)
+	h.follow(tutorialStep{where: "at home", script: startNotes})
+	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
+	return h
+}
+
+func (h *guideHomelab) startTraefikWithDockerSocket() {
+	h.home.saveProject("traefik", homeTraefikProject(h.t))
+	h.home.addToProject("traefik", `services: {traefik: {volumes: ["`+h.home.daemon.socket()+`:/var/run/docker.sock:ro"]}}`)
+	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
+}
+
+// follow types the steps on the machines that they name. As on a terminal, their output includes standard error.
+func (h *guideHomelab) follow(steps ...tutorialStep) {
+	h.t.Helper()
+	terminals := map[string][]*terminal{"on the server": {h.server}, "at home": {h.home}, "on both machines": {h.home, h.server}}
+	for _, step := range steps {
+		step.script = "exec 2>&1\n" + strings.ReplaceAll(step.script, "REPOSITORY", h.repository)
+		typeSteps(h.t, []tutorialStep{step}, terminals)
+	}
+}
+
+// homeContainers inspects the three containers that the homelab begins with.
+func (h *guideHomelab) homeContainers(format string) string {
+	return h.home.docker("inspect", "--format", format, "traefik", "notes-app-1", "notes-db-1")
+}
+
+func (h *guideHomelab) internetGets(site, prefix string) {
+	h.t.Helper()
+	h.awaitPage(h.reader.lan.Outside, "192.0.2.1", site, prefix)
+}
+
+func (h *guideHomelab) lanGets(site, prefix string) {
+	h.t.Helper()
+	h.awaitPage(h.reader.site.router, "192.168.1.12", site, prefix)
+}
+
+// awaitPage requests https://SITE.example.com at an address until the page begins with prefix.
+func (h *guideHomelab) awaitPage(client *testx.NetNS, address, site, prefix string) {
+	h.t.Helper()
+	h.home.eventually(site+" answers at "+address, func() error {
+		page, err := client.Output("curl", "-sSk", "--noproxy", "*", "-m", "10", "--connect-to", "::"+address+":", "https://"+site+".example.com/")
+		if err == nil && !strings.HasPrefix(page, prefix) {
+			return fmt.Errorf("the page is %q, want the prefix %q", page, prefix)
+		}
+		return err
+	})
+}
+
+// addToProject adds the settings of a YAML excerpt to a project's compose file, as a reader of the guide does in an editor.
+func (u *terminal) addToProject(name, excerpt string) {
+	u.t.Helper()
+	var file, addition yaml.Node
+	text, err := os.ReadFile(filepath.Join(u.home, name, "compose.yaml"))
+	if err := errors.Join(err, yaml.Unmarshal(text, &file), yaml.Unmarshal([]byte(excerpt), &addition)); err != nil {
+		u.t.Fatal(err)
+	}
+	mergeYAML(file.Content[0], addition.Content[0])
+	if text, err = yaml.Marshal(&file); err != nil {
+		u.t.Fatal(err)
+	}
+	u.saveProject(name, string(text))
+}
+
+// mergeYAML merges mappings by key, appends to sequences, and replaces scalars.
+func mergeYAML(into, from *yaml.Node) {
+	switch from.Kind {
+	case yaml.MappingNode:
+		values := map[string]*yaml.Node{}
+		for i := 0; i < len(into.Content); i += 2 {
+			values[into.Content[i].Value] = into.Content[i+1]
+		}
+		for i := 0; i < len(from.Content); i += 2 {
+			key, value := from.Content[i], from.Content[i+1]
+			if existing, ok := values[key.Value]; ok {
+				mergeYAML(existing, value)
+			} else {
+				into.Content = append(into.Content, key, value)
+			}
+		}
+	case yaml.SequenceNode:
+		into.Content = append(into.Content, from.Content...)
+	default:
+		*into = *from
+	}
+}

@@ -1,0 +1,79 @@
+//go:build release
+
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// tutorialStep is a block of commands in a guide.
+type tutorialStep struct {
+	where  string // the comment in its first line
+	script string
+	output string // the block of type text that follows it, if any
+}
+
+// inFile is where a block with a language goes, such as YAML.
+const inFile = "in a file"
+
+func readGuide(t testing.TB, name string) []tutorialStep {
+	t.Helper()
+	return parseSteps(t, readPage(t, name))
+}
+
+// readSection returns the steps below the second-level heading that begins with title.
+func readSection(t testing.TB, name, title string) []tutorialStep {
+	t.Helper()
+	_, rest, _ := strings.Cut(readPage(t, name), "\n## "+title)
+	section, _, _ := strings.Cut(rest, "\n## ")
+	steps := parseSteps(t, section)
+	if len(steps) == 0 {
+		t.Fatalf("docs/%s has no steps below the heading %q", name, title)
+	}
+	return steps
+}
+
+func readPage(t testing.TB, name string) string {
+	t.Helper()
+	page, err := os.ReadFile("../docs/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
+func parseSteps(t testing.TB, page string) (steps []tutorialStep) {
+	t.Helper()
+	examples, err := filepath.Abs("../examples") // The package installs a copy of this directory.
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$").FindAllStringSubmatch(page, -1) {
+		if m[1] == "text" && len(steps) > 0 {
+			steps[len(steps)-1].output = m[2]
+			continue
+		}
+		if m[1] != "" {
+			steps = append(steps, tutorialStep{where: inFile, script: m[2]})
+			continue
+		}
+		where, script, _ := strings.Cut(strings.ReplaceAll(m[2], "/usr/share/stellar/examples", examples), "\n")
+		steps = append(steps, tutorialStep{where: strings.TrimPrefix(where, "# "), script: script})
+	}
+	return steps
+}
+
+// showsOutput reports whether out has each line of want. Spacing does not count, and … stands for any text.
+func showsOutput(out, want string) bool {
+	for line := range strings.Lines(want) {
+		pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"), "…", ".*")
+		if !regexp.MustCompile("(?m)^" + pattern + "$").MatchString(out) {
+			return false
+		}
+	}
+	return true
+}
