@@ -57,7 +57,7 @@ func (h *guideHomelab) convertTooEarlyAndUndo() {
 }
 
 func (h *guideHomelab) convert() {
-	h.follow(readSection(h.t, existingHostGuide, "4. Keep settings")...)
+	h.follow(readSection(h.t, existingHostGuide, "4. Check settings")...)
 	h.follow(readSection(h.t, existingHostGuide, "5. Convert the projects")...)
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.16.")
 	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
@@ -130,10 +130,9 @@ func (h *guideHomelab) startTraefikOnServer() {
 
 // removeStellar makes the edits that the guide describes in words, and keeps the project at home.
 func (h *guideHomelab) removeStellar() {
-	const warning = "stellar docker revert --dry-run 2>&1 | grep 'traefik mounts the discovery socket'"
-	h.home.enter(tutorialStep{script: warning + "\n"})
+	h.home.enter(tutorialStep{script: "stellar docker revert --dry-run 2>&1 | grep 'traefik mounts the discovery socket'\n"})
 	h.startTraefikWithDockerSocket()
-	h.home.enter(tutorialStep{script: "if " + warning + "; then false; fi\n"})
+	h.home.enter(tutorialStep{script: "stellar docker revert --dry-run 2>&1 | { ! grep warning; }\n"})
 
 	h.home.enter(tutorialStep{script: "cd ~/notes && sed -i 's/^COMPOSE_PROFILES=home$/&,server/' .env\n"})
 	h.server.enter(tutorialStep{script: "cd ~/notes\n"})

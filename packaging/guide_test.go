@@ -23,4 +23,5 @@ func (b *bed) joinsGroupAsInGuide() {
 	}
 	b.run("env", "USER=nobody", "sh", "-c", string(command[1]))
 	b.run(listAsUser...)
+	b.run("gpasswd", "--delete", "nobody", "stellar")
 }

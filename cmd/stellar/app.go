@@ -69,7 +69,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 	return a.fail(err)
 }
 
-const rootHelp = "Stellar connects the containers of several machines, also behind NATs. The services of a\n" +
+const rootHelp = "Stellar connects the containers of several machines, even behind NATs. The services of a\n" +
 	"compose project find each other by name on any machine. It works with Docker, nerdctl\n" +
 	"and ctr. `stellar agent` runs on every machine, and the other commands talk to it."
 
@@ -78,18 +78,18 @@ const rootExample = `  # Connect a rented server and a machine at home
   stellar cluster join --ssh admin@192.0.2.1  # at home
 
   # Split a compose project, in its directory
-  stellar compose up -d --dry-run             # at home: show what would restart
+  stellar compose up -d --dry-run db          # at home: show what would restart
   stellar compose up -d db                    # at home
   stellar compose up -d --join web            # on the server
   stellar service ls                          # list the services of all machines
 
-  # On the server: forward a public port to a container on any machine
+  # On the server: make a proxy at home public, with all its apps
   stellar port add 443 traefik
 
   # On the server: let a proxy read the labels of containers on all machines
   stellar network create public --docker --discovery
 
-  # Attach a container of containerd by a label
+  # Without Docker: a label gives any container an address
   ctr run -d --label stellar.io/network=true docker.io/library/nginx:alpine web`
 
 func (a *app) root() *cobra.Command {

@@ -47,7 +47,8 @@ func TestGuides(t *testing.T) {
 	}
 }
 
-// TestReadmeQuotesGuides checks that the README's commands for proxies are in the guides, which integration tests type.
+// TestReadmeQuotesGuides checks that the README's commands for proxies also appear in the guides.
+// The integration tests run the guides' commands.
 func TestReadmeQuotesGuides(t *testing.T) {
 	t.Parallel()
 	var typed []string

@@ -41,7 +41,7 @@ var sentinels = []struct {
 	{ipam.ErrNetworkExists, api.CodeConflict, "`stellar network ls` lists the networks"},
 	{ipam.ErrNetworkInUse, api.CodeConflict, hintAttached},
 	{ipam.ErrPrefixInUse, api.CodeConflict, "omit --subnet to get a free range"},
-	{ipam.ErrProjectElsewhere, api.CodeConflict, "add --join to run it on this machine too, or give an unrelated project another name with -p, which also gives it new, empty volumes"},
+	{ipam.ErrProjectElsewhere, api.CodeConflict, "add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes"},
 	{ipam.ErrNodeNotFound, api.CodeNotFound, "`stellar node ls` shows the nodes"},
 	{ipam.ErrNodeExists, api.CodeConflict, "`stellar node ls` shows the names that are taken"},
 	{ipam.ErrNodeRemoved, api.CodeConflict, "on the removed node: `stellar cluster join ADDRESS --token-file FILE`"},

@@ -93,7 +93,7 @@ func (s *Share) requireJoin() error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "%w: %s has services on %s", ipam.ErrProjectElsewhere, s.plan.Project, s.namesakes[i].Node).
-		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p, which also gives it new, empty volumes")
+		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes")
 }
 
 // recordPredatesSplit reports whether the command is this machine's first --join, and the machine's record is left over

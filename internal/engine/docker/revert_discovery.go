@@ -25,8 +25,8 @@ func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Clien
 	containers, err := inspectContainers(ctx, docker, strings.Fields(string(ids)))
 	for _, c := range containers {
 		if i := slices.IndexFunc(sockets, c.mountsSocket); i >= 0 {
-			env.Warn("the container %s mounts the discovery socket %s, which lists none of this machine's Docker containers after the revert; "+
-				"to keep a proxy's routes, give it Docker's socket again", c.name(), sockets[i])
+			env.Warn("the container %s mounts the discovery socket %s, which will list none of this machine's Docker containers after the revert; "+
+				"if the container is a proxy, mount Docker's socket instead, or the proxy loses its routes", c.name(), sockets[i])
 		}
 	}
 	return err
@@ -58,16 +58,24 @@ func discoverySockets(ctx context.Context, cl *client.Client) (paths []string, e
 	return paths, nil
 }
 
-// mountsSocket reports whether the container mounts the socket at path, or the socket's directory.
+// mountsSocket reports whether the container mounts the socket at path, its directory, or the directory with the sockets
+// of all networks. Higher directories do not count, because monitoring tools mount / or /run without reading the socket.
 func (c container) mountsSocket(path string) bool {
+	socket := resolveVarRun(path)
+	sources := []string{socket, filepath.Dir(socket), filepath.Dir(filepath.Dir(socket))}
 	for _, m := range c.Mounts {
-		source := filepath.Clean(m.Source)
-		if strings.HasPrefix(source, "/var/run/") { // /var/run is a symbolic link to /run.
-			source = strings.TrimPrefix(source, "/var")
-		}
-		if source == path || source == filepath.Dir(path) {
+		if slices.Contains(sources, resolveVarRun(m.Source)) {
 			return true
 		}
 	}
 	return false
+}
+
+// resolveVarRun cleans path, and replaces the symbolic link /var/run by its target /run.
+func resolveVarRun(path string) string {
+	path = filepath.Clean(path)
+	if rest, found := strings.CutPrefix(path, "/var/run/"); found {
+		return "/run/" + rest
+	}
+	return path
 }

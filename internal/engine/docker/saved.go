@@ -76,7 +76,7 @@ func (c *Compose) overridePath() string {
 }
 
 // needsOverride reports whether a plain `docker compose up` needs the saved override, either to start only this
-// machine's services or to keep the labels of their links.
+// machine's services or to keep the label stellar.io/links on their containers.
 func (c *Compose) needsOverride(project *compose.Project) bool {
 	return c.selects(project) || c.linksToOtherProfile(project)
 }
@@ -150,8 +150,12 @@ func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) s
 		return ""
 	}
 	if isNew && !compose.IsMissing(path) {
-		c.env.Warn("Stellar does not overwrite your %s, so a plain `docker compose up` here would start the services of other machines too; "+
-			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, compose.ListedOverride)
+		harm := "start the services of other machines too"
+		if c.leavesSelectionToProfiles() {
+			harm = "remove the labels that services need to reach other machines"
+		}
+		c.env.Warn("Stellar does not overwrite your %s, so a plain `docker compose up` here would %s; "+
+			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, harm, compose.ListedOverride)
 		return ""
 	}
 	if old, _ := os.ReadFile(path); !bytes.Equal(old, text) { // A missing file reads as empty, so it is written.

@@ -111,7 +111,7 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (n
 		switch n, exists := s.Network(c.Name); {
 		case !exists:
 			err = ipam.CheckNewNetworkName(c.Name)
-		case n.Project.Name != "": // The checks below would suggest other flags, and no flag helps.
+		case n.Project.Name != "": // Fail early: the name is taken, whatever flags the user has given.
 			err = fmt.Errorf("%s belongs to project %s: %w", c.Name, n.Project.Name, ipam.ErrNetworkExists)
 		}
 	})

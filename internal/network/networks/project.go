@@ -166,7 +166,7 @@ func explainProject(err error) error {
 	}{
 		// UpProject is idempotent, so nobody has to find out first whether it was done.
 		{raftstore.ErrUnknownOutcome, api.CodeNoLeader, "repeat the command when `stellar status` shows a leader; `stellar compose down` removes any network that was created"},
-		{ipam.ErrNetworkExists, api.CodeConflict, "declare the network `external: true`, or give the project another name with -p, which also gives it new, empty volumes"},
+		{ipam.ErrNetworkExists, api.CodeConflict, "declare the network `external: true`, or give the project another name with -p; a renamed project no longer finds its old volumes"},
 		{ipam.ErrNetworkInUse, api.CodeConflict, hintDown},
 		{ipam.ErrSubnetInUse, api.CodeConflict, "a network that spans machines has no `ipam` subnet: leave it out of the compose file"},
 		{ipam.ErrPrefixInUse, api.CodeConflict, hintSubnet},
