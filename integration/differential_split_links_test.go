@@ -15,7 +15,7 @@ services:
 // declares the link. A plain `docker compose up` keeps the alias as long as it reads Stellar's override file.
 func TestDifferentialSplitLinks(t *testing.T) {
 	t.Parallel()
-	groups := [][]string{{"app", "other"}, {"db"}} // With only two groups, every seed separates app from db.
+	groups := [][]string{{"app", "other"}, {"db"}} // With Stellar, each group gets its own machine, whatever the seed.
 	splitDifferential(t, splitSetup{seed: 1}, splitLinksFile, groups, func(s *splitSide) {
 		byNameAndAlias := fetches("db", "database")
 		s.answers("app", byNameAndAlias, "db db")

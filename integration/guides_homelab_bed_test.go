@@ -16,7 +16,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// notesProject has PostgreSQL, and an app whose page shows a row of the database, the visitor's address and the proxy's address.
+// notesProject is a compose file with PostgreSQL and a web app. The app's page shows a database row, the visitor's
+// address and the proxy's address.
 const notesProject = `
 x-debian: &debian {image: debian, pull_policy: never, entrypoint: [/bin/debian, /bin/sh, -ec], restart: unless-stopped}
 services:
@@ -59,7 +60,8 @@ volumes: {data: {}}
 networks: {proxy: {external: true}}
 `
 
-// startNotes puts the project into git, starts it, and stores a row. Its .env lacks the final newline, as some editors save it.
+// startNotes is a script that commits the "notes" project to git, starts the project, and inserts a database row. The
+// script writes .env without a final newline, as some editors do.
 const startNotes = `cd ~/notes
 printf DB_PASSWORD=secret >.env
 echo .env >.gitignore
@@ -74,7 +76,7 @@ docker compose up -d
 docker exec notes-db-1 debian psql -h 127.0.0.1 -U postgres -c "create table notes as select 'first note'"
 `
 
-// photosProject is an app that is meant for the LAN.
+// photosProject is the compose file of an app that should be reachable only from the LAN.
 const photosProject = composeServer + `
 services:
   photos:
@@ -87,7 +89,8 @@ services:
 networks: {default: {name: proxy, external: true}}
 `
 
-// homeTraefikProject returns the compose file of the real Traefik. The caller adds the mount of a socket.
+// homeTraefikProject returns a compose file that runs the real Traefik binary. The caller must add a mount for either
+// Docker's socket or Stellar's discovery socket.
 func homeTraefikProject(t testing.TB) string {
 	return `
 services:
@@ -109,10 +112,11 @@ networks: {proxy: {external: true}}
 `
 }
 
-// homelabVisitor is the address from which the test's internet visits the server.
+// homelabVisitor is the source address of requests from the simulated internet.
 const homelabVisitor = "192.0.2.254"
 
-// guideHomelab has the two machines of the guides. At home, the projects of docs/guides/existing-host.md run on plain Docker.
+// guideHomelab is a test setup with the two machines that the guides use: a public server and a home machine. The home
+// machine initially runs the compose projects of docs/guides/existing-host.md on plain Docker.
 type guideHomelab struct {
 	t            *testing.T
 	reader       *guideReader
@@ -141,7 +145,8 @@ func (h *guideHomelab) startTraefikWithDockerSocket() {
 	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
 }
 
-// follow types the steps on the machines that they name. As on a terminal, their output includes standard error.
+// follow runs each step on the machines that step.where names. Standard error is merged into the step's output, as on a
+// terminal.
 func (h *guideHomelab) follow(steps ...tutorialStep) {
 	h.t.Helper()
 	terminals := map[string][]*terminal{"on the server": {h.server}, "at home": {h.home}, "on both machines": {h.home, h.server}}
@@ -151,7 +156,7 @@ func (h *guideHomelab) follow(steps ...tutorialStep) {
 	}
 }
 
-// homeContainers inspects the three containers that the homelab begins with.
+// homeContainers returns the output of `docker inspect --format` for the home machine's three initial containers.
 func (h *guideHomelab) homeContainers(format string) string {
 	return h.home.docker("inspect", "--format", format, "traefik", "notes-app-1", "notes-db-1")
 }

@@ -9,9 +9,10 @@ import (
 	"testing"
 )
 
-// TestGuidesForExistingHost types the guides for a user whose home already runs Traefik and PostgreSQL. The user joins
-// a cluster, undoes and repeats the conversion, publishes the apps in two ways, splits a project, and removes Stellar.
-// After each guide, the app must show the row that PostgreSQL stored before Stellar was there.
+// TestGuidesForExistingHost runs the guides' commands for a user whose home machine already runs Traefik and
+// PostgreSQL. The user joins a cluster, converts the compose projects to Stellar's networks, undoes the conversion and
+// repeats it. The user then publishes the apps in two ways, splits a project across machines, and removes Stellar.
+// After each guide, the app must still show the database row that was stored at the start.
 func TestGuidesForExistingHost(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)
@@ -28,7 +29,8 @@ func TestGuidesForExistingHost(t *testing.T) {
 
 const existingHostGuide = "guides/existing-host.md"
 
-// joinWithoutRestart leaves out the guide's first step. The tests of packaging install the package and join its group.
+// joinWithoutRestart runs steps 2 and 3 of the guide, and checks that joining the cluster restarts no container. The
+// tests in packaging/ cover step 1, which installs Stellar and adds the user to the "stellar" group.
 func (h *guideHomelab) joinWithoutRestart() {
 	before := h.homeContainers("{{.Id}} {{.State.StartedAt}}")
 	h.follow(readSection(h.t, existingHostGuide, "2. Connect the machines")...)
@@ -40,7 +42,8 @@ func (h *guideHomelab) joinWithoutRestart() {
 	h.server.refuses(4, "stellar compose up -d", "port", "add", "80", "traefik")
 }
 
-// convertTooEarlyAndUndo skips step 4, and then follows the guide's advice for that mistake.
+// convertTooEarlyAndUndo makes a user's mistake: it converts the projects to Stellar's networks (step 5 of the guide)
+// before choosing the proxy network's subnet (step 4). It then follows the guide to undo the conversion.
 func (h *guideHomelab) convertTooEarlyAndUndo() {
 	const gateways = "{{.Id}} {{range .NetworkSettings.Networks}}{{.Gateway}} {{end}}"
 	before := h.homeContainers(gateways)
@@ -63,8 +66,9 @@ func (h *guideHomelab) convert() {
 	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
 }
 
-// forwardProxyPorts shows that a private app becomes public unless it has the guide's labels. It returns the step that
-// closes the ports.
+// forwardProxyPorts forwards the server's public ports to Traefik on the home machine. It checks that this exposes a
+// LAN-only app to the internet until the app gets the access-control labels from the guide. It returns the guide's step
+// that closes the ports again.
 func (h *guideHomelab) forwardProxyPorts() (closePorts tutorialStep) {
 	steps := readSection(h.t, "proxy.md", "Keep the proxy at home")
 	lanOnly, openPorts, closePorts := steps[0], steps[1], steps[2]
@@ -113,7 +117,8 @@ func (h *guideHomelab) splitByProfiles() {
 	h.server.cli("check", "--all-nodes")
 }
 
-// startTraefikOnServer shows that the server's Traefik publishes the network public, and not the labelled apps of the LAN.
+// startTraefikOnServer starts a second Traefik on the server. This Traefik must serve only the apps in the network
+// named "public", even though apps in other networks have Traefik labels too.
 func (h *guideHomelab) startTraefikOnServer() {
 	steps := readSection(h.t, "guides/traefik.md", "A new Traefik on the server")
 	if err := os.WriteFile(filepath.Join(h.server.home, "offline.yaml"), []byte(offlineTraefikExample(h.server.dockerBed)), 0o600); err != nil {
@@ -128,7 +133,8 @@ func (h *guideHomelab) startTraefikOnServer() {
 	h.lanGets("notes", "v2 first note")
 }
 
-// removeStellar makes the edits that the guide describes in words, and keeps the project at home.
+// removeStellar uninstalls Stellar from both machines, and checks that the apps still work on the home machine. It
+// first makes the configuration edits for which the guide gives no commands.
 func (h *guideHomelab) removeStellar() {
 	h.home.enter(tutorialStep{script: "stellar docker revert --dry-run 2>&1 | grep 'traefik mounts the discovery socket'\n"})
 	h.startTraefikWithDockerSocket()

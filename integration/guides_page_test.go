@@ -12,12 +12,12 @@ import (
 
 // tutorialStep is a block of commands in a guide.
 type tutorialStep struct {
-	where  string // the comment in its first line
+	where  string // where to run the script, such as "at home"; read from the comment on the block's first line
 	script string
-	output string // the block of type text that follows it, if any
+	output string // the expected output, if a code block with the language "text" follows the commands
 }
 
-// inFile is where a block with a language goes, such as YAML.
+// inFile is the value of tutorialStep.where for a code block that holds file content, such as YAML, and not commands.
 const inFile = "in a file"
 
 func readGuide(t testing.TB, name string) []tutorialStep {
@@ -48,7 +48,7 @@ func readPage(t testing.TB, name string) string {
 
 func parseSteps(t testing.TB, page string) (steps []tutorialStep) {
 	t.Helper()
-	examples, err := filepath.Abs("../examples") // The package installs a copy of this directory.
+	examples, err := filepath.Abs("../examples") // This directory stands in for /usr/share/stellar/examples.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,8 @@ func parseSteps(t testing.TB, page string) (steps []tutorialStep) {
 	return steps
 }
 
-// showsOutput reports whether out has each line of want. Spacing does not count, and … stands for any text.
+// showsOutput reports whether every expected line (want) appears in the actual output (out). The number of spaces
+// between words is ignored, and … in an expected line matches any text.
 func showsOutput(out, want string) bool {
 	for line := range strings.Lines(want) {
 		pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"), "…", ".*")

@@ -18,8 +18,8 @@ services:
   db: {<<: *server, profiles: [home], environment: {WHO: db}}
 `
 
-// TestLinkBeforeTargetJoins starts the service with the link first. Its alias must resolve once the target's machine has
-// joined the project, with no further command of Stellar on the first machine.
+// TestLinkBeforeTargetJoins starts the service "app", whose `links` entry gives "db" an alias, before db's machine
+// joins the project. After that machine joins, the alias must resolve without another Stellar command on app's machine.
 func TestLinkBeforeTargetJoins(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
@@ -28,7 +28,7 @@ func TestLinkBeforeTargetJoins(t *testing.T) {
 	home.write(".env", "COMPOSE_PROFILES=home\n")
 	server.plain("up", "-d")
 	server.compose("up", "-d")
-	server.compose("up", "-d") // The second run finds the override that the first run saved.
+	server.compose("up", "-d") // The second run finds the compose override file that the first run wrote.
 	home.compose("up", "-d", "--join")
 
 	reachesDatabase := func() error {

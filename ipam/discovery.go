@@ -6,7 +6,8 @@ const DiscoveryLevel = 5
 // settingDiscovery is the prefix of the setting discovery/NETWORK. While discovery is on, its value is "true".
 const settingDiscovery = "discovery/"
 
-// Discovery reports whether the nodes share the network's containers and their labels, for proxies to read.
+// Discovery reports whether discovery is on for the network. With discovery, the nodes exchange lists of the network's
+// containers and their labels, so that a reverse proxy can find containers on every node.
 func (s *State) Discovery(network string) bool { return s.Setting(settingDiscovery+network) != "" }
 
 // setDiscovery turns discovery on or off for the network, and reports whether the setting has changed.
@@ -19,9 +20,9 @@ func (t *tx) setDiscovery(network string, on bool) bool {
 	return was != on
 }
 
-// discovery merges a network's discovery setting during a restore, and keeps the newer of the backup's value and the
-// live value. Discovery discloses container labels, so a restore must not undo a later --discovery=false, or enable
-// discovery for a different network with the same name.
+// discovery merges a network's discovery setting during a restore. If the backup and the live state differ, the newer
+// value wins. Discovery discloses container labels, so a restore must not undo a later --discovery=false. Nor may a
+// restore enable discovery for a different network that reuses the name.
 func (m *merger) discovery(network string) {
 	key := settingDiscovery + network
 	o := object{kindSetting, key}

@@ -8,10 +8,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// DockerAttached reports whether a container whose only endpoint is on a Docker bridge is still attached correctly, so
-// that the much more expensive Attach can be skipped. It checks the endpoint's lease, the Docker-assigned address, and
-// that the container's default route leads to the bridge. With any other default route it returns false, because the
-// container then needs extra routes that only Attach checks.
+// DockerAttached reports whether a container is still attached correctly, so that the caller can skip the much more
+// expensive Attach. The container's only endpoint must be on a Docker bridge.
+//
+// Such a container has both a Stellar address (addr) and a Docker-assigned address. DockerAttached checks both. It also
+// requires the container's default route to lead to the bridge. With any other default route, the container needs extra
+// routes that only Attach checks.
 func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 	s := n.docker.state.Load()
 	p, found := s.port(o)

@@ -35,8 +35,8 @@ func (f *fastPath) syncDocker() {
 }
 
 // attachDockerPorts attaches the fast path's BPF program to the ports of Docker's bridges, and rebuilds f.dockerMACs.
-// It skips the ports in known, which maps the interface index of each port already attached to the container's MAC
-// address.
+// The map argument lists the ports that already have the program, and these ports are not attached again. Its keys are
+// interface indexes, and its values are the containers' MAC addresses.
 func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr) (err error) {
 	f.dockerMACs = map[int]net.HardwareAddr{}
 	for _, p := range f.docker.state.Load().ports {
@@ -51,8 +51,8 @@ func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr
 		case refused == nil:
 			f.dockerMACs[p.HostIndex] = mac
 		case ignoreErrno(refused, unix.ENODEV, unix.EINVAL) != nil:
-			// ENODEV and EINVAL are ignored: they mean that the container has stopped, and its link or namespace is
-			// gone.
+			// Report every error except ENODEV and EINVAL. These two errors only mean that the container has stopped,
+			// so its link or namespace is gone.
 			err = fmt.Errorf("%s: %w", p.HostIfname, refused)
 		}
 	}
@@ -68,8 +68,9 @@ func (f *fastPath) attachDockerPort(c *nlx.Conn, p dockerPort) (net.HardwareAddr
 	return guest.HardwareAddr, f.path.AttachDockerPort(c, p.HostIndex)
 }
 
-// dockerPorts returns the Docker bridge ports that may use the fast path. A port qualifies only if the BPF program is
-// attached to it and the nftables table stellar-docker translates its packets.
+// dockerPorts returns the Docker bridge ports that may use the fast path. A port must have the BPF program attached.
+// The nftables table stellar-docker must also be working. That table translates between a container's Docker-assigned
+// address and its Stellar address.
 func (f *fastPath) dockerPorts() (all []fastpath.DockerPort) {
 	if f.docker.failed.Load() {
 		return nil

@@ -24,10 +24,10 @@ var meshOnB = NetworkSpec{Name: mesh.Name, Prefix: mesh.Prefix, Subnet: netip.Mu
 // that drops packets whose conntrack state is invalid.
 type dockerPair struct {
 	*fastPair
-	// client and near run on node a. Their leases are 172.31.192.2 and .3, and their Docker-assigned addresses are .130
-	// and .131.
+	// client and near run on node a. Their Stellar addresses are 172.31.192.2 and .3, and their Docker-assigned
+	// addresses are .130 and .131.
 	client, near *container
-	// far runs on node b. Its lease is 172.31.193.2, and its Docker-assigned address is 172.31.193.130.
+	// far runs on node b. Its Stellar address is 172.31.193.2, and its Docker-assigned address is 172.31.193.130.
 	far       *container
 	listeners map[*container]*net.TCPListener
 }
@@ -53,8 +53,8 @@ func (p *dockerPair) setUpA() {
 	p.a.routeTo([]PlainSubnet{{Prefix: meshOnB.Subnet}, {Prefix: stagingOnB.Subnet}}, "192.0.2.2")
 }
 
-// dockerServer attaches a new container on the Docker bridge, and starts a server on its port 80. The container's
-// Docker-assigned address is the lease with 128 added to the last octet.
+// dockerServer attaches a new container to the Docker bridge, and starts a server on its port 80. The argument is the
+// container's Stellar address. Adding 128 to the last octet gives the container's Docker-assigned address.
 func (b *bed) dockerServer(lease string) *container {
 	b.t.Helper()
 	own := netip.MustParseAddr(lease).As4()
@@ -80,7 +80,7 @@ func (c *container) computeChecksums() {
 		if err != nil {
 			return err
 		}
-		defer func() { _ = unix.Close(fd) }() // nothing was sent
+		defer func() { _ = unix.Close(fd) }() // The socket sends no data, so an error from Close is harmless.
 		request := struct {
 			name  [unix.IFNAMSIZ]byte
 			value *[2]uint32
@@ -96,8 +96,8 @@ func (c *container) computeChecksums() {
 	}
 }
 
-// expectAnswer sends a request over UDP and over TCP, and checks that each answer equals want. fast says whether the
-// node's fast path must carry some of the packets or none of them.
+// expectAnswer sends a request over UDP and over TCP, and checks that each answer equals want. If fast is true, the
+// node's fast path must carry at least one packet of each exchange. Otherwise it must carry no packet.
 func (b *bed) expectAnswer(fast bool, from *container, to, want string) {
 	b.t.Helper()
 	for _, network := range []string{"udp", "tcp"} {
@@ -142,7 +142,7 @@ func TestFastPathDocker(t *testing.T) {
 
 			p.near.run("ip", "address", "add", "172.31.192.130/32", "dev", "eth0") // Spoof the address of p.client.
 			before := a.settledPackets()
-			_, _ = callClosed(p.near.in, "tcp", "172.31.192.130", "172.31.193.3:81") // only the counter matters
+			_, _ = callClosed(p.near.in, "tcp", "172.31.192.130", "172.31.193.3:81") // Only the packet count matters.
 			if carried := a.settledPackets() - before; carried > 0 {
 				t.Errorf("the fast path has carried %d packets with another port's source", carried)
 			}
@@ -200,7 +200,7 @@ func (p *dockerPair) listener(c *container) *net.TCPListener {
 	return p.listeners[c]
 }
 
-// connect opens a connection to port 7 of a container, at one of its addresses. fromPort may be 0.
+// connect opens a TCP connection between two containers by dialing addr:7. If fromPort is 0, any source port is used.
 func (p *dockerPair) connect(from, to *container, addr string, fromPort int) connection {
 	p.t.Helper()
 	listener := p.listener(to)
@@ -219,14 +219,14 @@ func (p *dockerPair) connect(from, to *container, addr string, fromPort int) con
 	return c
 }
 
-// exchange sends a megabyte in each direction. The server sends first, so that conntrack would mistake the server for
-// the client if it had not seen the connection before.
+// exchange sends a megabyte in each direction. The server sends first, to expose a missing conntrack entry: without an
+// entry, conntrack would mistake the server for the client.
 func (c connection) exchange() {
 	c.t.Helper()
 	for _, way := range [][2]*net.TCPConn{{c.server, c.client}, {c.client, c.server}} {
 		data := make([]byte, 1<<20)
 		_ = way[1].SetReadDeadline(time.Now().Add(wait.Timeout))
-		go func() { _, _ = way[0].Write(make([]byte, len(data))) }() // the reader reports a failure
+		go func() { _, _ = way[0].Write(make([]byte, len(data))) }() // If the write fails, ReadFull below fails too.
 		if _, err := io.ReadFull(way[1], data); err != nil {
 			c.t.Fatalf("from %s to %s: %v", way[0].LocalAddr(), way[1].LocalAddr(), err)
 		}
@@ -242,7 +242,7 @@ func (c connection) reset() {
 }
 
 // TestFastPathDockerSwitch checks that open connections survive an agent restart, a route change, and turning the fast
-// path off and on. It covers connections to a container's lease and to its Docker-assigned address.
+// path off and on. It connects to both addresses of a container: the Stellar address and the Docker-assigned address.
 func TestFastPathDockerSwitch(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	var open []connection
@@ -303,8 +303,8 @@ func TestFastPathDockerLostFIN(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerSamePorts connects from the same source port to a server's lease and to its Docker-assigned
-// address, in both orders. The second attempt must not break the first connection.
+// TestFastPathDockerSamePorts connects from one source port to both addresses of a server (Stellar's and Docker's), in
+// both orders. The second attempt must not break the first connection.
 func TestFastPathDockerSamePorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	direct := p.connect(p.far, p.near, "172.31.192.131", 4000)
@@ -319,7 +319,7 @@ func TestFastPathDockerSamePorts(t *testing.T) {
 	byLease.exchange()
 }
 
-// TestFastPathDockerErrors: an ICMP error ends a connection attempt at once, although conntrack has not seen its SYN.
+// TestFastPathDockerErrors checks that an ICMP error fails a TCP dial at once, even if the SYN bypassed conntrack.
 func TestFastPathDockerErrors(t *testing.T) {
 	p := newDockerPair(t, true, true)
 	p.far.run("nft", "table ip closed { chain input { type filter hook input priority 0; tcp dport 81 reject with icmp type host-unreachable; }; }")

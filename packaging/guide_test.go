@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// joinsGroupAsInGuide types the command of docs/guides/existing-host.md that lets a user call the agent without sudo.
+// joinsGroupAsInGuide runs the usermod command from docs/guides/existing-host.md, and checks that the user can then run
+// `stellar` without sudo.
 func (b *bed) joinsGroupAsInGuide() {
 	b.t.Helper()
 	guide, err := os.ReadFile("../docs/guides/existing-host.md")

@@ -67,7 +67,8 @@ func testReleasedLevel4(t *testing.T) {
 	})
 }
 
-// listLevel4 returns text lines for the state that level 4 introduced: Docker networks, placements and forwarded ports.
+// listLevel4 formats the state that feature level 4 introduced: Docker networks, the assignment of compose services to
+// nodes, and forwarded ports.
 func listLevel4(st *ipam.State) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	c, _ := st.Cluster()

@@ -57,8 +57,8 @@ func TestReachability(t *testing.T) {
 	}
 }
 
-// TestChanges checks that a change to an exposed type removes a line from the output of list exactly if the change is
-// incompatible.
+// TestChanges checks that an incompatible change to an exposed type removes a line from the list function's output, and
+// that a compatible change removes no line.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

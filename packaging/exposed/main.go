@@ -1,6 +1,6 @@
-// Command exposed lists the internal types that the exported API of the module in the current
-// directory exposes, with their fields and methods. Other modules can use those members, but
-// apidiff compares a type of an internal package only by its name.
+// Command exposed lists the internal types that are reachable from the current module's exported API, with their fields
+// and methods. Other modules can use those members. apidiff misses changes to them, because it compares internal types
+// only by name.
 //
 // Each output line states one fact that a program may rely on, so an incompatible change removes a line.
 // packaging/apidiff.sh compares the current output with the output for the released versions.

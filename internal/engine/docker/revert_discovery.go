@@ -58,8 +58,8 @@ func discoverySockets(ctx context.Context, cl *client.Client) (paths []string, e
 	return paths, nil
 }
 
-// mountsSocket reports whether the container mounts the socket at path, its directory, or the directory with the sockets
-// of all networks. Higher directories do not count, because monitoring tools mount / or /run without reading the socket.
+// mountsSocket reports whether the container mounts the socket at path, or the socket's parent or grandparent
+// directory. Higher directories do not count, because monitoring tools mount / or /run without reading the socket.
 func (c container) mountsSocket(path string) bool {
 	socket := resolveVarRun(path)
 	sources := []string{socket, filepath.Dir(socket), filepath.Dir(filepath.Dir(socket))}

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// TestServicesFailWithDocker checks that a failed `docker ps` does not look like a project without containers.
-// `up` would then remove services from this machine's record although their containers exist.
+// TestServicesFailWithDocker checks that a failed `docker ps` is not mistaken for a project without containers. With
+// that mistake, `stellar compose up` would drop services that still have containers from this machine's saved list.
 func TestServicesFailWithDocker(t *testing.T) {
 	t.Parallel()
 	c, err := NewCompose(&engine.Env{Stderr: io.Discard}, "false", []string{"ps"})

@@ -11,9 +11,10 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// A socket is RUNDIR/discovery/NETWORK/docker.sock. Only root can enter RUNDIR/discovery. The network's directory
-// and the socket are open to all users, so a container that mounts that directory may run as any user. The directories
-// are never deleted, because a container's bind mount would still refer to the deleted directory.
+// Each network's discovery socket is at RUNDIR/discovery/NETWORK/docker.sock. On the host, only root can enter
+// RUNDIR/discovery. The NETWORK directory and the socket are open to all users, so a container that mounts the NETWORK
+// directory may run as any user. The directories are never deleted, because a container's bind mount would still refer
+// to the deleted directory.
 const (
 	socketsDir = "discovery"
 	socketName = "docker.sock"
@@ -107,15 +108,17 @@ func (s *sockets) stop() {
 	}
 }
 
-// listen replaces the socket at path. It sets the directories' modes too, because Docker may have created them.
+// listen creates a Unix socket at path, replacing any old socket. It also sets the modes of the two parent directories,
+// because Docker may have created them with other modes for a container's bind mount.
 func listen(path string) (*net.UnixListener, error) {
 	mounted := filepath.Dir(path)
 	private := filepath.Dir(mounted)
 	if err := os.MkdirAll(mounted, 0o755); err != nil {
 		return nil, err
 	}
-	// The socket is created outside the mounted directory, so no container can replace it with a symlink before the
-	// chmod. The temporary path is also short enough for sun_path, whatever the network's name is.
+	// Create the socket at a temporary path outside the directory that containers mount. Otherwise a container could
+	// replace the socket with a symlink before the chmod. The temporary path also omits the network's name, so a long
+	// name cannot exceed the length limit of socket paths.
 	draft := filepath.Join(private, ".new")
 	if err := errors.Join(os.Chmod(private, 0o700), os.Chmod(mounted, 0o755), ignoreMissing(os.Remove(draft))); err != nil {
 		return nil, err
@@ -125,14 +128,15 @@ func listen(path string) (*net.UnixListener, error) {
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	// Docker creates an empty directory at path if a container mounts the missing socket itself.
+	// Remove path before the rename, because path may be an empty directory. Docker creates that directory if a
+	// container bind-mounts the socket file while the file does not exist.
 	if err := errors.Join(os.Chmod(draft, 0o666), ignoreMissing(os.Remove(path)), os.Rename(draft, path)); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
 }
 
-// Clean deletes the sockets and the saved reports of a stopped agent.
+// Clean deletes the discovery sockets and the file with the saved container lists. The agent must be stopped.
 func Clean(runDir, dataDir string) error {
 	networks, err := os.ReadDir(filepath.Join(runDir, socketsDir))
 	errs := []error{ignoreMissing(err), ignoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}

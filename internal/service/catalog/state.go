@@ -47,8 +47,9 @@ func (f *stateFile) load() (s state, err error) {
 	return s, nil
 }
 
-// save writes changed reports at most once per retryInterval, and changed networks at once. It returns false if
-// another round is needed, either to write the file or to clear the warning about a failed write.
+// save writes s to the file. A change to s.Networks is written immediately. A change to s.Reports alone is written at
+// most once per retryInterval. save returns false if the caller must retry: either s is not written yet, or the warning
+// about an earlier failed write must still be cleared.
 func (f *stateFile) save(s state) bool {
 	hadFailed := f.err != nil
 	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {

@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// problems says why a network's list is incomplete or may be out of date.
+// problems returns the reasons why the container list on a network's discovery socket is incomplete or may be stale.
 func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []string) {
 	if socketErr != nil {
 		list = append(list, problem("check that "+k.cfg.RunDir+" is writable; the agent retries by itself", "cannot open the socket: %v", socketErr))

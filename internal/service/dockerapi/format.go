@@ -50,7 +50,7 @@ type containerDetail struct {
 		ExposedPorts map[string]struct{} `json:",omitempty"`
 	}
 	NetworkSettings struct {
-		Ports    map[string][]struct{} // The values are null, because host ports are useless on other machines.
+		Ports    map[string][]struct{} // Host port bindings are left null, because they are useless on other machines.
 		Networks map[string]endpoint
 	}
 }

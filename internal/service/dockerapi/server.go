@@ -31,13 +31,15 @@ const (
 	writeTimeout = 30 * time.Second // how long a client may take to read a response or an event
 	readyTimeout = 15 * time.Second // how long a request waits for the first List.Set
 
-	// A stopping server keeps serving until no request has arrived for drainPause, but no longer than drainTimeout. The
-	// reason is that Traefik drops the routes of a container that it has listed and then cannot inspect.
+	// During shutdown, the server keeps serving until no request has arrived for drainPause, and for drainTimeout at
+	// most. This lets Traefik finish inspecting the containers that it has just listed. If an inspect request fails,
+	// Traefik drops that container's routes.
 	drainPause   = 200 * time.Millisecond
 	drainTimeout = 2 * time.Second
 )
 
-// Server serves one List. It logs nothing, because a request's filters may contain labels.
+// Server serves one List over Docker's API. It logs nothing, because a request's filters may quote container labels,
+// and labels can hold secrets.
 type Server struct {
 	List    *List
 	Node    string // this machine's name
@@ -71,7 +73,7 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	h := &handler{Server: s, stopped: serving.Done()}
 	draining := drainingListener{Listener: l, stopAccepting: sync.OnceValue(l.Close), closed: make(chan struct{})}
 	defer context.AfterFunc(ctx, func() {
-		_ = draining.stopAccepting() // Close returns the same error.
+		_ = draining.stopAccepting() // A later draining.Close returns the same error.
 		h.drain()
 		stop()
 	})()
@@ -94,7 +96,7 @@ type drainingListener struct {
 }
 
 func (l drainingListener) Close() error {
-	close(l.closed) // net/http closes a listener once.
+	close(l.closed) // This cannot panic, because net/http calls Close only once.
 	return l.stopAccepting()
 }
 
@@ -127,7 +129,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	extendDeadline(w)
 	err := h.serve(w, r, r.URL.Path[len(versionPrefix.FindString(r.URL.Path)):])
-	extendDeadline(w) // The deadline may have passed during an event stream, whose end must still be written.
+	extendDeadline(w) // An event stream may outlast the write deadline, and net/http must still end the response.
 	// Only a statusError is sent to the client. Any other error means that the client has disconnected.
 	if refusal, ok := errors.AsType[*statusError](err); ok {
 		w.WriteHeader(refusal.status)

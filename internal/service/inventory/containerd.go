@@ -20,7 +20,9 @@ import (
 // containerdContainers returns the containers of nerdctl, ctr and other direct clients of containerd.
 func (s *scan) containerdContainers(ctx context.Context) (list []Container, err error) {
 	names := s.Agent.Containers()
-	for key, own := range s.endpoints { // A restarted agent knows an endpoint before it has inspected the container.
+	// Add the containers that are known only by their network endpoints. After a restart, the agent knows the endpoints
+	// before it has inspected their containers.
+	for key, own := range s.endpoints {
 		if _, known := names[key]; !known && own[0].Owner.Kind == ipam.OwnerContainer {
 			names[key] = ""
 		}
@@ -43,8 +45,8 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 	return list, nil
 }
 
-// mayCover reports whether a container may belong in the report, so that it has to be looked up in containerd. name is
-// empty unless nerdctl or Docker created the container.
+// mayCover is a cheap filter that saves lookups in containerd. It returns false for a container that
+// containerdContainers need not list. The name argument is empty unless nerdctl or Docker created the container.
 func (s *scan) mayCover(key events.Key, name string) bool {
 	if dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace {
 		return false

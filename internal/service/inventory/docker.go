@@ -78,8 +78,8 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 			continue
 		}
 		details, err := dockerstate.ReadDetails(dataRoot, listed.ID)
-		// If the details are unreadable, guess from the exit code. Either the container was just removed, or its files
-		// cannot be read, which `stellar check` reports.
+		// Without the details, use the exit code to guess whether a user stopped the container. The error is not
+		// returned: either the container was just removed, or its files are unreadable and `stellar check` says so.
 		if err != nil {
 			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
 		}

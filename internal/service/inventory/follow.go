@@ -17,7 +17,8 @@ import (
 const (
 	// After a scan, Follow pauses for as long as the scan took, within these bounds. The pause coalesces events.
 	minScanPause, maxScanPause = 20 * time.Millisecond, 250 * time.Millisecond
-	// exitDelay is how long an engine may take to notice an exit that the agent has seen.
+	// exitDelay is how long Follow waits for Docker or containerd to report a container as exited, after the container
+	// has lost its Stellar addresses.
 	exitDelay = 300 * time.Millisecond
 	// rescanInterval is the time between periodic scans. They detect changes that cause no event, such as
 	// `nerdctl pause`.
@@ -36,11 +37,12 @@ type Snapshot struct {
 	DockerErr, ContainerdErr error
 	// DockerMayStart is set if Docker seems not to be installed but bootTime has not passed, so dockerd may still start.
 	DockerMayStart bool
-	// Leases are the addresses that this node has leased to containers. They are known even if no engine answers.
+	// Leases maps each IP address that this node has allocated to the container that holds the address. The map is
+	// filled even if neither Docker nor containerd answers.
 	Leases map[netip.Addr]Lease
 }
 
-// Lease says which container has an address.
+// Lease identifies the container to which an IP address is allocated.
 type Lease struct {
 	Owner    events.Key
 	Attached bool

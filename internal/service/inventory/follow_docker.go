@@ -27,7 +27,7 @@ type dockerFollower struct {
 
 	session       *dockerstate.Session // nil while not connected
 	pid, dataRoot string               // the PID and data directory of the most recently connected dockerd
-	disconnected  time.Time            // when that dockerd closed a working session
+	disconnected  time.Time            // when the dockerd with this pid closed an established session
 }
 
 func (f *dockerFollower) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {

@@ -32,9 +32,9 @@ type Container struct {
 	Name             string
 	Image            string
 	Created          time.Time
-	Project, Service string // A one-off container has no Service.
-	// Labels can hold secrets. For a nerdctl or ctr container, the labels are complete only in a Snapshot. Elsewhere
-	// the map holds only the labels that the agent itself uses.
+	Project, Service string // Service is empty for a one-off container (`compose run`).
+	// Labels can hold secrets. For a nerdctl or ctr container, Collect returns only the labels that the agent uses,
+	// whereas a Snapshot from Follow includes all labels.
 	Labels map[string]string
 	Stray  bool
 
@@ -42,7 +42,7 @@ type Container struct {
 	Networks    []string              // the container's Stellar networks, sorted; set even while it is stopped
 	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
 	Aliases     []string              // the container's DNS names besides Name and Service
-	PlainEngine bool                  // The container is only in its engine's own networks.
+	PlainEngine bool                  // The container is in a Docker or CNI network, but in no Stellar network.
 
 	ExposedPorts   []string
 	PublishedPorts []api.PublishedPort

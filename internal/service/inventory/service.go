@@ -119,11 +119,12 @@ func forwardedTo(c Container, all []ipam.PortForward) (ports []api.PortForward) 
 	return ports
 }
 
-// withoutContainer returns an instance for each service that p places on a node but the node has not reported.
-// incomplete is the error that made the node's report incomplete, if any. The instances have the state "unknown" after
-// such an error, and "absent" otherwise.
+// withoutContainer returns a placeholder for each service that is assigned to p.Node but is missing from that node's
+// report. The placeholders have the state "absent". If an error made the report incomplete, the caller passes that
+// error, and the state is "unknown" instead.
 func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplete error) (items []api.ServiceInstance) {
-	// An unrecorded placement only infers its services from DNS names, so it cannot prove that a service is absent.
+	// If p.Recorded is false, the node has saved no list of its services, and p.Services is only inferred from DNS
+	// names. An inferred list cannot prove that a service is absent.
 	if !p.Recorded && incomplete == nil {
 		return nil
 	}
@@ -148,8 +149,8 @@ func askPeers(ctx context.Context, p *service.Parts, project string, placements 
 	reports := map[string]report{}
 	monitored := p.Monitored()
 	p.EachPeer(func(node ipam.Node) {
-		// Skip a dead machine unless one of the requested projects is placed on it, so that it does not delay the
-		// command.
+		// Asking a node that seems to be down would delay the command. So ask such a node only if it hosts one of the
+		// requested projects.
 		hasPlacement := slices.ContainsFunc(placements, func(pl api.Placement) bool { return pl.Node == node.Name })
 		r := report{err: errNoAnswer}
 		if hasPlacement || !monitored.Of(node.ID).Down() {
@@ -174,9 +175,9 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 	return list.Items, err
 }
 
-// joinReports merges this node's services and the peers' reports into one sorted list, and has no side effects. It
-// attributes each report to its sender. It generates the findings locally, so that no peer can choose the commands that
-// users are told to type.
+// joinReports merges this node's services and the peers' reports into one sorted list. It overwrites two fields that a
+// peer could forge. Node is set to the peer that sent the report. Problem is recomputed, because it contains a command
+// that the user is told to run. joinReports has no side effects.
 func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
 	list := api.ServiceList{Items: own}
 	for node, r := range reports {

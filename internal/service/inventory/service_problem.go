@@ -50,7 +50,8 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 	return nil
 }
 
-// isInSplitProject reports whether an instance's service is recorded for its node, in a project that has services on other nodes too.
+// isInSplitProject reports whether s belongs to a compose project that is split across nodes. That is the case if
+// s.Service is assigned to s.Node, and the project also has services on another node.
 func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	isRecorded, hasPeer := false, false
 	for _, p := range placements {
@@ -65,8 +66,8 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	return isRecorded && hasPeer
 }
 
-// dataNodes returns, as text for a message, the nodes that hold the real data of the stray instance s. These are the
-// nodes for which the service is recorded.
+// dataNodes names, for a message, the nodes to which s.Service is assigned. These nodes hold the service's data. The
+// instance s is a stray copy: a container that was started on some other node, without that data.
 func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
 	ofProject := slices.DeleteFunc(slices.Clone(placements), func(p api.Placement) bool { return p.Project != s.Project })
 	return cmp.Or(strings.Join(projectfile.NodesOf(ofProject, s.Service), " and "), "another machine")

@@ -41,8 +41,9 @@ func (in inspection) targetFirewall(context.Context) cause.Finding {
 	return in.firewallDrop(in.route.Target.Destination, publish.TargetLabel, client, in.listener.Transit)
 }
 
-// outsideClient returns the client address with which to evaluate the firewall rules. outside is false if the listening
-// node would not forward packets with that source address.
+// outsideClient returns the source address with which to evaluate the firewall rules for a forwarded port. The boolean
+// is false if no forwarded packet would carry the client's address. For example, the listening node rewrites the source
+// address of a client inside the cluster.
 func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	switch client := in.query.Client; {
 	case in.route.Address.IsLoopback():
@@ -55,8 +56,9 @@ func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	return publicClient, true
 }
 
-// firewallDrop returns a finding for the first firewall rule that is certain to drop a client's first packet after DNAT
-// to d. The packet is assumed to arrive on the interface that leads to previousHop.
+// firewallDrop evaluates this node's firewall for a client's first packet, after DNAT to the destination d. The packet
+// is assumed to arrive on the interface that leads to previousHop. The result describes the first rule that is certain
+// to drop the packet.
 func (in inspection) firewallDrop(d portforward.Destination, label int, client, previousHop netip.Addr) cause.Finding {
 	arrival, arrivalErr := egress.HostRoute(previousHop)
 	departure, departureErr := egress.HostRoute(d.Addr)

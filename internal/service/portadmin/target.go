@@ -5,8 +5,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// hintRelay is the hint for a forwarding target that has no address in a cluster network. Stellar's distribution
-// package installs the page that the hint refers to.
+// hintRelay is shown when a user tries to forward a port to a target outside the cluster's networks. The hint suggests
+// a container that proxies the connections. Stellar's distribution package installs the cited page.
 const hintRelay = "a program of a host, a container in host mode or a LAN device needs a relay container: " +
 	"see \"A host or a LAN device\" in /usr/share/doc/stellar/forwarded-ports.md"
 

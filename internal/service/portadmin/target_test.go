@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestTargetOutsideTheNetworks checks that a host or a LAN device is rejected as a forwarding target, however it is
-// named, and that the error suggests a relay container.
+// TestTargetOutsideTheNetworks checks that a port cannot be forwarded to a host or a LAN device, no matter how the user
+// specifies that target. The error must suggest a relay container, which proxies connections to the target.
 func TestTargetOutsideTheNetworks(t *testing.T) {
 	t.Parallel()
 	const id = ipam.NodeID("00112233445566778899aabbccddeeff")
