@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestAwaitDNSPoll checks that the agent polls the DNS server within a second once an internal network exists, and
-// otherwise only after dnsIdleInterval.
+// TestAwaitDNSPoll checks how long the agent waits before it polls the DNS server. The wait normally lasts
+// dnsIdleInterval. If an internal network exists or appears, the wait ends within a second.
 func TestAwaitDNSPoll(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ internalAfter, want time.Duration }{

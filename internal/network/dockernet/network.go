@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// managedLabel marks a managed network. Its value is the name of the Stellar network.
+	// managedLabel marks a Docker network that the agent created for a Stellar network. The label's value is the name
+	// of the Stellar network.
 	managedLabel = "stellar.io/network"
-	// placeholderLabel marks a network that stands in for the ID of a replaced network; see placeholderFor. The label's
-	// value is the name of the replaced network.
+	// placeholderLabel marks an empty network that lets containers start although they still refer to a replaced
+	// network by ID; see placeholderFor. The label's value is the name of the replaced network.
 	placeholderLabel = "stellar.io/placeholder-for"
 	// secondInterfaceLabel is the label that a user sets on a Docker network to prevent its conversion.
 	secondInterfaceLabel = "stellar.io/second-interface"
@@ -44,7 +45,7 @@ type networkFields struct {
 	Driver     string
 	Internal   bool
 	ConfigOnly bool
-	// EnableIPv4 and EnableIPv6 are nil where dockerd's default is to apply.
+	// EnableIPv4 and EnableIPv6 are optional. A nil value selects dockerd's default.
 	EnableIPv4, EnableIPv6 *bool
 	IPAM                   struct {
 		Driver  string
@@ -99,8 +100,9 @@ func (n network) subnet() (subnet netip.Prefix) {
 	return subnet
 }
 
-// satisfies reports whether the existing network n can serve as target. Any plain network satisfies a plain target.
-// A managed network may have more labels and options than its target, because dockerd adds defaults.
+// satisfies reports whether the existing network n already matches the desired network, target. If target is an
+// ordinary Docker network, any network that Stellar does not manage matches. Otherwise the addresses and settings must
+// match. Extra labels and options on n are allowed, because dockerd adds defaults.
 func (n network) satisfies(target network) bool {
 	if !target.isManaged() {
 		return n.exists() && !n.isManaged()
@@ -128,7 +130,8 @@ func (n network) withSpec(s api.DockerNetworkSpec) network {
 func (n network) managedFor(s StellarNetwork) network {
 	n.Internal, n.EnableIPv6 = s.Internal, new(false)
 	n.Options = merged(n.Options, map[string]string{bridgeNameOption: dockerstate.BridgeName(n.Name)})
-	// With these two labels, compose would remove or replace the network, and the project would leave the cluster.
+	// Drop the labels by which compose recognizes its own networks. Otherwise compose would remove or replace this
+	// network, and so disconnect the project's containers from the cluster.
 	n.Labels = without(n.Labels, composeProjectLabel, composeHashLabel)
 	n.Labels[managedLabel] = s.Name
 	_, half := dockerstate.Halves(s.Subnet)
@@ -136,9 +139,11 @@ func (n network) managedFor(s StellarNetwork) network {
 	return n
 }
 
-// plainDefault builds a plain network to replace the managed network n when no original was saved. If a compose file
-// declares the network, the result gets compose's project label. The label's value comes from the network's name if
-// that name has the form PROJECT_KEY, and from the argument project otherwise.
+// plainDefault builds an ordinary Docker network to replace the Stellar-managed network n. It is used when the agent
+// has no saved copy of the original network.
+//
+// If a compose file declares the network, the result gets compose's project label. The project name is taken from a
+// network name of the form <project>_<key>, such as shop_front. For other names, the project parameter is used.
 func (n network) plainDefault(project string) network {
 	plain := defaultNetwork(n.Name)
 	plain.Internal = n.Internal
@@ -159,12 +164,13 @@ func (n network) withAnySubnet() network {
 	return n
 }
 
-// placeholderFor returns a placeholder: a network that is named after the ID of a replaced network, and has no bridge
-// or addresses.
+// placeholderFor returns a placeholder network, which has no bridge or addresses. The placeholder's name is the ID of a
+// network that is being replaced.
 //
-// Some versions of compose store a network's ID as a container's network mode, which Docker cannot change. Docker
-// starts such a container only if some network has that ID or that name. The placeholder passes this check, so the
-// container need not be recreated and keeps its files and logs. `docker network prune` does not remove a placeholder.
+// Some versions of compose store a network's ID as a container's network mode. Docker cannot change that setting, and
+// starts the container only if the stored value matches the ID or the name of some network. The placeholder's name
+// matches, so the container need not be recreated and keeps its files and logs. `docker network prune` does not remove
+// a placeholder.
 func placeholderFor(id, replaced string) network {
 	return network{networkFields: networkFields{Name: id, ConfigOnly: true, Labels: map[string]string{placeholderLabel: replaced}}}
 }

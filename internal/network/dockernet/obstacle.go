@@ -16,7 +16,7 @@ import (
 // portableOptions are the bridge options that keep their meaning in a managed network.
 var portableOptions = []string{"com.docker.network.driver.mtu", "com.docker.network.bridge.host_binding_ipv4", ipv4Option, ipv6Option}
 
-// settingsObstacle names a setting of a plain network that a managed network cannot have.
+// settingsObstacle names a setting of n that Stellar-managed Docker networks do not support, or returns "".
 func settingsObstacle(n network) string {
 	switch {
 	case n.Driver != "bridge":
@@ -44,7 +44,8 @@ func plainObstacle(h host, n network, q request, r record) string {
 	if foreign && n.Labels[secondInterfaceLabel] == "true" {
 		return "it has the label " + secondInterfaceLabel
 	}
-	// A revert passes the original subnet to Docker explicitly, so that subnet does not count as chosen by the user.
+	// A subnet that the user chose prevents the conversion. But the agent also sets an explicit subnet when it undoes a
+	// conversion and restores the original network. Do not mistake that subnet for the user's choice.
 	restored := r.Original.exists() && r.Original.subnet() == n.subnet()
 	hasExplicitSubnet := foreign && h.chosenSubnets[n.ID]
 	chosen := hasExplicitSubnet || !looksPickedByDocker(h, n)
@@ -80,8 +81,8 @@ func daemonObstacle(h host) string {
 	return ""
 }
 
-// addressObstacle names a Docker network or a lease that conflicts with the addresses of the new managed network.
-// current is the network to be replaced.
+// addressObstacle names a Docker network or a container address that conflicts with the addresses that Docker needs in
+// the Stellar network s. The current parameter is the Docker network being replaced, and is not a conflict.
 func addressObstacle(h host, c Cluster, s StellarNetwork, current network) string {
 	for _, name := range slices.Sorted(maps.Keys(h.networks)) {
 		other := h.networks[name]
@@ -94,7 +95,8 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 		if !half.Contains(lease.Addr) {
 			continue
 		}
-		// A Docker container releases its lease when it stops, and the conversion stops all containers of the network.
+		// The address is not a conflict if it will be free in time. A Docker container releases its Stellar address
+		// when the container stops, and the conversion stops all containers of the network.
 		owner := h.container(lease.Container)
 		willBeStopped := !owner.running || h.endpointKey(owner, current) != ""
 		willBeReleased := lease.Docker && willBeStopped
@@ -105,8 +107,8 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 	return ""
 }
 
-// containerObstacle names a container that would be removed or could lose a setting if target replaced the network
-// current.
+// containerObstacle names a container that would be removed, or could lose a setting, if the current network were
+// replaced by the target network.
 func containerObstacle(h host, current, target network) string {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]
@@ -125,8 +127,9 @@ func containerObstacle(h host, current, target network) string {
 }
 
 // temporaryObstacle names a running container that cannot be restarted now, for a reason that is probably temporary.
-// Such an obstacle blocks the request. Falling back to a second interface in each container would be worse, because
-// compose would recreate all services of the network.
+// Such an obstacle blocks the request. With a permanent obstacle, Stellar instead leaves the network unconverted and
+// adds a second interface to each container. That fallback is too costly for a temporary problem, because compose would
+// recreate all services of the network.
 func temporaryObstacle(h host, current network) string {
 	for _, c := range h.affected(current) {
 		if !c.running {

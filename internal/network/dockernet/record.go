@@ -6,11 +6,13 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// record is the state that the agent saves for one Docker network. It embeds the last request, with Obstacle set to the
-// reason why the agent could not convert the network. An empty Obstacle means that the network should be managed.
+// record is the state that the agent saves for one Docker network. The embedded spec is the last request for that
+// network. The spec's Obstacle field says why Stellar cannot manage the network. If Obstacle is empty, Stellar should
+// manage the network.
 type record struct {
 	api.DockerNetworkSpec
-	// ObstacleProject is the project whose compose file causes the obstacle, if any. Other projects cannot lift that obstacle.
+	// ObstacleProject is the project whose compose file prevents the network's conversion, if any. Requests from other
+	// projects do not clear the Obstacle field.
 	ObstacleProject string `json:"obstacleProject,omitempty"`
 	// UsedAsExternal means that some project declares the network as external, so the network must survive
 	// `compose down`.
@@ -24,7 +26,8 @@ type record struct {
 // records are indexed by the name of the Docker network.
 type records map[string]record
 
-// outlastsStellar reports whether a plain network must remain when this node leaves the Stellar network.
+// outlastsStellar reports whether the Docker network is still needed after this node leaves the Stellar network. If so,
+// the agent turns the Docker network into an ordinary network instead of deleting it.
 func (r record) outlastsStellar() bool {
 	createdByUser := r.Original.exists() && r.Original.Labels[composeProjectLabel] == ""
 	return r.External || r.UsedAsExternal || createdByUser
@@ -50,8 +53,9 @@ func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 	return specs
 }
 
-// after returns the record that results from a request. A project that only uses a network does not change
-// what the network's owner has requested. Obstacles that the agent found earlier are dropped, to be evaluated again.
+// after returns the network's record, updated for the request q. A project that only uses the network cannot override
+// the settings requested by the network's owner. If the agent found an obstacle to the conversion earlier, the obstacle
+// is cleared so that the caller checks again.
 func (all records) after(q request, c Cluster) record {
 	s := q.spec
 	r, everywhere := all[s.Name], c.Networks[s.Network].Everywhere
@@ -78,9 +82,9 @@ func (all records) after(q request, c Cluster) record {
 	return r
 }
 
-// withOutcome returns r updated with the result of a finished replacement. now is the resulting Docker network. If that
-// network is managed, the obstacle is cleared. Otherwise the replacement's failure becomes the obstacle, unless r
-// already has an obstacle.
+// withOutcome returns r updated after an attempt to replace its Docker network. The now parameter is the resulting
+// network. If Stellar manages that network, r.Obstacle is cleared. Otherwise an empty r.Obstacle is set to the reason
+// why the attempt failed.
 func (r record) withOutcome(done *replacement, now network) record {
 	switch {
 	case now.isManaged():
@@ -91,8 +95,9 @@ func (r record) withOutcome(done *replacement, now network) record {
 	return r
 }
 
-// prune drops the FailedStarts entries of containers that are now running or removed. It also deletes the records that
-// are no longer needed for a Docker network or a Stellar network on this node.
+// prune drops the FailedStarts entries of containers that are now running or removed. It also deletes obsolete records.
+// A record is kept while this node has a subnet in the record's Stellar network, or while the record describes an
+// existing Docker network that Stellar manages or once converted.
 func (all records) prune(c Cluster, h host) {
 	for name, r := range all {
 		for id := range r.FailedStarts {

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Renumberings returns the address change between each managed network and the plain network that it replaced. Networks
-// without containers are skipped. Renumberings changes nothing, so it does not wait for a running conversion.
+// Renumberings returns the old and new addresses of each Docker network that Stellar manages. Networks without
+// containers are skipped. The method is read-only, so it does not wait for a running conversion.
 func (k *Keeper) Renumberings(ctx context.Context) (changes []firewall.Renumbering, err error) {
 	cluster, err := k.cfg.Cluster()
 	if err != nil || len(cluster.Bridges) == 0 || k.daemon.DaemonPID() == "" {
@@ -69,9 +69,9 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 	return err
 }
 
-// renumbering describes the address change from the network old to a managed network. If old does not exist, Docker's
-// first address pool is used as the old range. If the managed network has no subnet yet, the cluster's range is used as
-// the new range.
+// renumbering describes how addresses change when a Stellar-managed network replaces the old network. If the old
+// network does not exist, Docker's first address pool is used as the old range. If the managed network has no subnet
+// yet, the cluster's range is used as the new range.
 func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
 	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment(), Cluster: c.Networks[ipam.DefaultNetwork].Prefix}
 	if change.New.Subnet == unassigned {

@@ -10,13 +10,14 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// round runs one pass of background maintenance, which never restarts a container. It creates missing managed networks,
-// for example after `docker network prune`, and releases unused managed networks whose Stellar network this node has
-// left. It returns false if another round is needed.
+// round runs one pass of background maintenance, and never restarts a container. It creates the Stellar-managed Docker
+// networks that are missing, for example after `docker network prune`. If this node has left a Stellar network and no
+// container uses the matching Docker network, round deletes that Docker network or makes it an ordinary network. The
+// result is false if another round is needed.
 func (k *Keeper) round(ctx context.Context) (done bool) {
 	cluster, err := k.cfg.Cluster()
 	if err != nil {
-		return true // The node calls Changed when it has started.
+		return true // No retry is needed: once the node has started, it triggers a round by calling Changed.
 	}
 	problems := map[string]string{}
 	defer k.problems.Store(&problems)
@@ -57,8 +58,8 @@ func (m *member) failureText() string {
 func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
 	for name, n := range h.networks {
 		_, isWanted := wanted[name]
-		// Keep a network whose bridge still belongs to a Stellar network even if its record is missing, for example
-		// after a backup was restored.
+		// A network may be missing from the wanted map only because its record was lost, for example after a backup was
+		// restored. So keep the network while its bridge uses addresses of one of this node's Stellar networks.
 		inCluster := c.Bridges[dockerstate.BridgeName(name)] != ""
 		if n.isManaged() && !isWanted && !inCluster {
 			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})

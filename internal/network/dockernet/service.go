@@ -68,7 +68,8 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
 		}
 		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
-		// Create only a missing managed network. The client removes outdated networks and creates plain networks.
+		// The only change that Set makes in Docker is to create a missing Stellar-managed network. The client removes
+		// an outdated network, and creates an ordinary network if Stellar cannot manage the network.
 		if status.Outdated || d.record.Obstacle != "" {
 			d.replacement = nil
 		} else if d.replacement != nil {
@@ -117,8 +118,8 @@ func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (reque
 // a reserved range, so it overlaps no real network.
 var unassigned = netip.MustParsePrefix("240.0.0.0/24")
 
-// completeCluster checks that every Stellar network named in call exists. For a dry run, it instead adds to c the
-// networks that `stellar compose up` would first create or join.
+// completeCluster checks that all requested Stellar networks exist. In a dry run, `stellar compose up` has not created
+// or joined the networks yet, so completeCluster adds them to c with dummy addresses instead.
 func completeCluster(c Cluster, call api.DockerConversion) error {
 	for _, s := range call.Networks {
 		n, exists := c.Networks[s.Network]

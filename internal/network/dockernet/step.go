@@ -114,8 +114,9 @@ func (c *conversion) creations(h host) []step {
 	return nil
 }
 
-// connections returns the steps that move containers from a removed network to its replacement. Connecting a stopped
-// container overwrites its old endpoint of the same name, so the endpoint settings are never lost in between.
+// connections returns the steps that move containers from a removed network to its replacement. The stopped containers
+// are not disconnected first, because Docker's connect call overwrites the old endpoint for the same network name. So a
+// container is never left without its endpoint settings.
 func (c *conversion) connections(h host) (steps []step) {
 	for _, r := range c.Networks {
 		current := h.networks[r.From.Name]

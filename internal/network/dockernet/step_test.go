@@ -39,8 +39,8 @@ func (h *host) simulate(s step, serial int) {
 	}
 }
 
-// transcript runs a conversion, and returns its steps. A step in rejected fails once for each time that it is listed.
-// The conversion is read back from JSON before each step, as after a crash.
+// transcript runs a conversion, and returns its steps as text. Each element of the rejected list makes the matching
+// step fail once. The conversion is read back from JSON before each step, as after a crash.
 func transcript(t *testing.T, s *situation, rejected []string) string {
 	t.Helper()
 	c := conversionOf([]decision{s.decide()}, s.host)
@@ -138,7 +138,8 @@ func TestLateContainer(t *testing.T) {
 	}
 }
 
-// If the user creates the removed network by hand during an interruption, the conversion uses that network.
+// TestLateNetwork simulates a user who recreates a network by hand while its conversion is interrupted. The conversion
+// must continue with the user's network.
 func TestLateNetwork(t *testing.T) {
 	t.Parallel()
 	s := newSituation(t)

@@ -33,7 +33,8 @@ type deliveries struct {
 	net       *netsetup.Network
 	endpoints func() []Endpoint
 	last      portforward.Spec
-	// incomplete is set once a container could not be inspected, as in the first moments after the agent's start.
+	// incomplete is set if a container could not be inspected, for example just after the agent has started. The Keeper
+	// then retries the reconciliation.
 	incomplete bool
 }
 
@@ -41,12 +42,14 @@ func newDeliveries(src Sources, last portforward.Spec) *deliveries {
 	return &deliveries{net: src.Net, endpoints: sync.OnceValue(src.Endpoints), last: last}
 }
 
-// to returns how to deliver packets to the container with the given leases. If the container cannot be inspected, it
-// returns the previous delivery, so that existing connections survive. It implements Planner.Delivery.
+// to chooses the address and interface on which a local container receives forwarded packets. The leases parameter
+// lists the container's Stellar addresses. If the container cannot be inspected, the previous choice is kept, so that
+// existing connections survive. The method implements Planner.Delivery.
 func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Delivery {
 	first, replying := leases[0], d.net.ReplyingAddress(leases)
 	if protocol == unix.IPPROTO_TCP && replying == first {
-		// A routing rule sends TCP replies back through this interface, so the default route need not be inspected.
+		// Stellar created the interface with this address, and a routing rule sends TCP replies back through that
+		// interface. So the container's default route does not matter.
 		return portforward.Delivery{Addr: first, Lease: first}
 	}
 	delivery, err := d.inspect(leases, protocol)
@@ -58,9 +61,10 @@ func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Deliver
 	if kept, ok := d.last.DeliveryTo(first, protocol); ok {
 		return kept
 	}
-	// Docker may reassign its addresses, so delivery to a Docker address normally requires a known bridge port. Make an
-	// exception if the previous Spec already used the address: an earlier release saved no bridge port, and existing
-	// connections must survive the upgrade.
+	// Fall back to the address from which the container replies. An address that Stellar assigned is safe to use. An
+	// address that Docker assigned may pass to another container, so it is normally used only together with the
+	// container's bridge port, which is unknown here. Accept a Docker address anyway if the previous Spec used it: an
+	// earlier release saved no bridge port, and existing connections must survive the upgrade.
 	if slices.Contains(leases, replying) || leadsTo(d.last, replying) {
 		return portforward.Delivery{Addr: replying, Lease: first}
 	}
@@ -75,7 +79,8 @@ func leadsTo(s portforward.Spec, addr netip.Addr) bool {
 	return slices.ContainsFunc(s.Targets, func(t portforward.Target) bool { return t.Addr == addr })
 }
 
-// inspect finds the container that holds the leases, reads its default route, and chooses the delivery accordingly.
+// inspect finds a local container by its Stellar addresses (leases) and reads the container's default route. It then
+// chooses the interface on which the container receives forwarded packets.
 func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.Delivery, error) {
 	all := d.endpoints()
 	var attached []Endpoint
@@ -111,12 +116,14 @@ func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.D
 	return chooseDelivery(attached, link, protocol), nil
 }
 
-// chooseDelivery picks the interface on which a container receives forwarded packets of a protocol. attached lists the
-// container's endpoints, and link is the interface that carries its default route. The function has no side effects.
+// chooseDelivery picks the interface on which a container receives forwarded packets. The attached parameter lists the
+// container's interfaces in Stellar networks, and link is the interface with the container's default route. The
+// function has no side effects.
 //
-// The replies must return by the interface at which the requests arrive. On Stellar's own interfaces a routing rule
-// ensures that for TCP. It cannot do so for UDP, because a socket that listens at all addresses sends from the address
-// of the default route. So the packets go to the interface with the default route, even if it is in no network of Stellar.
+// Replies must leave through the interface on which the requests arrived, so the interface with the default route is
+// preferred. If that interface is outside Stellar's networks, TCP prefers an interface that Stellar created, where a
+// routing rule sends the replies back. The rule does not work for UDP, because a UDP socket bound to 0.0.0.0 takes its
+// source address from the default route.
 func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portforward.Delivery {
 	withDefaultRoute := slices.IndexFunc(attached, func(e Endpoint) bool { return e.HostIfname == link.HostIfname })
 	withRoutingRule := slices.IndexFunc(attached, func(e Endpoint) bool { return !e.DockerAddress.IsValid() })

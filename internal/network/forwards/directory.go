@@ -105,7 +105,7 @@ func (d *Directory) SetHosts(all []zone.Host) {
 
 // Container is one replica of a target.
 type Container struct {
-	zone.Host // the container's DNS entry in the network that the forwarded port names
+	zone.Host // the container's DNS entry in the forwarded port's network
 	// Leases lists the container's addresses in non-internal networks, in the order of the container's networks.
 	Leases []netip.Addr
 }

@@ -50,8 +50,9 @@ type Sources struct {
 	Monitor func() monitor.Snapshot
 	// Endpoints returns this node's attached endpoints.
 	Endpoints func() []Endpoint
-	// Tunnel controls WireGuard. The Keeper calls Changed when the result of the function Outside may have changed.
-	// AdmitsOutside reports whether WireGuard currently accepts source addresses from outside the cluster.
+	// Tunnel controls WireGuard. The Keeper calls Tunnel.Changed when WireGuard may have to accept different source
+	// addresses; see func Outside. AdmitsOutside reports whether WireGuard currently accepts source addresses from
+	// outside the cluster.
 	Tunnel interface {
 		Changed()
 		AdmitsOutside() bool
@@ -120,8 +121,8 @@ func (k *Keeper) TargetsChanged() {
 	}
 }
 
-// Routes returns the forwarded ports for which this node is the listener or runs a target container. It also returns
-// the Directory from which the routes were computed.
+// Routes returns a Route for each forwarded port that this node listens on or runs a target container for. It also
+// returns the Directory from which the routes were computed.
 func (k *Keeper) Routes() ([]Route, Directory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -175,9 +176,10 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	var all []Route
 	deliveries := newDeliveries(src, last.Spec)
 	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
-	// WireGuard may accept source addresses from outside the cluster only while nftables rules filter them. When
-	// forwarding through the tunnel begins, Outside returns no sources until the rules are written. When it ends,
-	// GuardTunnel keeps a filter in place until WireGuard is seen to reject these sources.
+	// Forwarded packets keep the client's source address, so WireGuard has to accept sources outside the cluster. That
+	// is safe only while an nftables filter restricts such packets to forwarded ports. When forwarding through the
+	// tunnel begins, func Outside withholds the sources from WireGuard until the filter is installed. When forwarding
+	// ends, GuardTunnel keeps the filter installed until WireGuard rejects these sources again.
 	mayAdmitOutside := func() bool { return last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside() }
 	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && mayAdmitOutside()
 	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.save(next))
@@ -195,7 +197,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 }
 
 // observe builds the newest Directory available to this node. Where current data is missing, it keeps the containers
-// from last. complete is false if the local replica of the cluster state is older than last.
+// from the previous round's result (last). The complete result is false if this node's copy of the cluster state is
+// older than the state that the previous round used.
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {
@@ -218,7 +221,8 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	} else if !fromZone {
 		others = slices.Clone(last.Directory.Hosts)
 	}
-	// Read the report after setting k.active, so that TargetsChanged schedules a round for any later change.
+	// TargetsChanged does nothing while k.active is false. So read the local containers only after setting k.active, or
+	// a change between the two steps would be missed.
 	own := src.Own.Report()
 	for _, h := range last.Directory.Hosts {
 		if h.Node == k.self && own.Hosts[h.Addr].Owner == h.Owner && src.Own.Unread(h.Addr) {
@@ -261,9 +265,9 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 	}
 }
 
-// Outside returns the listener node that forwards clients to this node through the tunnel, and the outside source
-// prefixes that WireGuard must accept from that listener. state is the configuration applied to the kernel. The result
-// is meant for reach.Config.Outside.
+// Outside tells WireGuard which packets from clients outside the cluster to accept. It returns the address of the node
+// that forwards such clients to this node through the tunnel, and the source prefixes to accept from that node. The
+// state parameter is the configuration applied to the kernel. The result is meant for reach.Config.Outside.
 func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []netip.Prefix) {
 	if listener = state.Spec.TunnelListener(); listener.IsValid() {
 		sources = state.Host.OutsideSources()

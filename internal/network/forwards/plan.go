@@ -22,8 +22,8 @@ type Route struct {
 	Machine   Machine   // the machine that runs Container
 	Path      routes.Path
 	Problem   cause.Finding // why the port cannot work; zero if no problem is known
-	// Standby means that the port is only waiting for the tunnel, which another listening node currently uses to
-	// forward to the same container port.
+	// Standby means that this port is an inactive spare: another node already forwards to the same container port
+	// through the WireGuard tunnel. The container's node accepts tunneled clients from only one node at a time.
 	Standby bool
 	// Target is the kernel configuration for the container's node. It is zero on the listening node.
 	Target portforward.Target
@@ -38,15 +38,17 @@ type Planner struct {
 	Peers []routes.Peer
 	// Monitor returns the results of the probes of the other machines. If it is nil, all machines count as reachable.
 	Monitor func() monitor.Snapshot
-	// Delivery returns how to deliver packets of a protocol to the local container that holds the leases. The result's
-	// Addr is zero if no usable address is known. If Delivery is nil, packets go to the container's first lease.
+	// Delivery chooses the address and interface on which a local container receives forwarded packets. The leases
+	// parameter lists the container's Stellar addresses. The result's Addr is zero if no usable address is known. If
+	// Delivery is nil, packets go to leases[0].
 	Delivery func(leases []netip.Addr, protocol uint8) portforward.Delivery
-	// Last is the currently applied Spec. A port keeps its container from Last unless another container ranks better.
+	// Last is the currently applied Spec. A port keeps forwarding to the same container unless another container ranks
+	// better.
 	Last portforward.Spec
 }
 
-// Plan returns the node's Spec, and a Route for each port for which the node is the listener or runs a target
-// container.
+// Plan returns this node's kernel configuration. It also returns a Route for each forwarded port that this node listens
+// on or runs a target container for.
 func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	self := p.byID(p.Self)
 	for _, f := range p.Ports {
@@ -80,8 +82,8 @@ type candidate struct {
 // rankUnusable is the rank of a container that cannot receive the forwarded traffic.
 const rankUnusable = zone.RankDead + 1
 
-// candidates returns the target containers of f for which keep returns true, best rank first. In a tie, the container
-// that is reached at the address current comes first.
+// candidates returns the target containers of f that pass the keep filter, best rank first. The current parameter is
+// the address to which the port forwards now. A container at that address wins a tie.
 func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
@@ -132,8 +134,8 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	}
 	state := zone.MachineStateOf(peer)
 	state.Draining = m.Draining
-	// A replica that DNS omits as not ready is still used as a last resort, because the forwarded port may differ from
-	// the port that stellar.io/ready probes.
+	// DNS omits a replica that fails its readiness probe (the label stellar.io/ready). A forwarded port still uses such
+	// a replica as a last resort, because the probe may test a different port.
 	if out.rank, _ = zone.RankReplica(&c.Host, state); peer.State == monitor.Dead {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
 	}
@@ -153,9 +155,12 @@ func (p Planner) path(a, b Machine) routes.Peer {
 	return routes.Peer{Path: path, Why: why, Address: b.Link}
 }
 
-// refusePath returns the reason why path cannot carry the forwarded port f to machine m, and a suggested fix. Both are
-// "" if the path works. Two limits apply: replies can be routed back only to a next hop, and WireGuard accepts a given
-// source address from only one peer.
+// refusePath returns the reason why the given path cannot carry the forwarded port f to machine m, and a suggested fix.
+// Both are "" if the path works.
+//
+// Forwarded packets keep the client's source address, which causes two limits. First, the path cannot cross a router,
+// because the router would not send the replies back to the forwarding node. Second, only one node can forward to m
+// through the tunnel, because WireGuard accepts a given source address from only one peer.
 func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
 	switch path {
 	case routes.Direct:
@@ -237,9 +242,10 @@ func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool)
 	return r, true
 }
 
-// ProbeSource returns the source address with which the listening node can probe the path that outside clients take.
-// This is the listener's link address. The result is zero if that address is unusable, for example a private address
-// sent through the tunnel, which could collide with the LAN of the container's node.
+// ProbeSource returns the source address that the listening node uses to probe the forwarded port as if it were a
+// client outside the cluster. The result is the listening node's address on its own LAN, or zero if that address is
+// unusable. For example, a private address is unusable through the tunnel, because the same address could exist on the
+// LAN of the container's node.
 func (r Route) ProbeSource(listener Machine) netip.Addr {
 	if r.Address.IsLoopback() || !listener.Link.Is4() {
 		return netip.Addr{}

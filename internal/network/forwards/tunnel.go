@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// tunnelListener returns the name of the only node that may forward outside clients to m through the tunnel, or "". If
-// several nodes need the tunnel, the node with the oldest forwarded port wins.
+// tunnelListener returns the name of the node that may forward clients from outside the cluster to m through the
+// tunnel, or "". WireGuard can accept such clients from only one peer. If several nodes need the tunnel, the node with
+// the oldest forwarded port wins.
 func (p Planner) tunnelListener(m Machine) string {
 	for _, f := range p.Ports {
 		if p.needsTunnel(f, m) {
@@ -20,7 +21,8 @@ func (p Planner) tunnelListener(m Machine) string {
 	return ""
 }
 
-// needsTunnel reports whether the outside clients of a port would reach a container of m through the tunnel.
+// needsTunnel reports whether the port f would forward clients from outside the cluster through the WireGuard tunnel to
+// a container on machine m.
 func (p Planner) needsTunnel(f ipam.PortForward, m Machine) bool {
 	if f.Node == m.Name || f.Address.IsLoopback() {
 		return false
@@ -29,7 +31,8 @@ func (p Planner) needsTunnel(f ipam.PortForward, m Machine) bool {
 	return slices.ContainsFunc(p.Containers(f), here) && p.path(p.ByName(f.Node), m).Path == routes.Tunnel
 }
 
-// activePorts returns the ports whose outside clients m accepts through the tunnel. They all belong to one listener.
+// activePorts returns the ports that currently forward clients from outside the cluster to m through the tunnel. All
+// these ports listen on the same node, because m accepts tunneled clients from only one node.
 func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 	listener := p.tunnelListener(m)
 	for _, f := range p.Ports {
@@ -40,9 +43,12 @@ func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 	return active
 }
 
-// duplicatesActivePort reports whether an active forwarded port leads to container c with the same protocol and target
-// port as f. If so, f can safely wait on standby: when the container stops, both ports stop needing the tunnel, so the
-// tunnel does not switch to f's node by accident.
+// duplicatesActivePort reports whether another port already forwards through the tunnel to container c, with the same
+// protocol and target port as f.
+//
+// The container's node accepts tunneled clients from only one node, so f has to wait until the tunnel is free. A
+// duplicate can wait safely. If the container stops, both ports lose their target together, so f cannot take over the
+// tunnel by accident.
 func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	isSame := func(other Container) bool { return keyOf(other.Host) == keyOf(c.Host) }
 	return slices.ContainsFunc(p.activePorts(p.byID(c.Node)), func(active ipam.PortForward) bool {
@@ -51,8 +57,8 @@ func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	})
 }
 
-// explainStandby returns a message that says when the standby port f becomes active, and a suggested fix with the
-// commands that activate it now.
+// explainStandby explains to the user that the port f is inactive while another node forwards to m through the tunnel.
+// The suggested fix lists the commands that remove the other node's ports, so that f can take over.
 func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix string) {
 	var commands []string
 	for _, active := range p.activePorts(m) {

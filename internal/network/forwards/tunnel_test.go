@@ -35,8 +35,8 @@ func tcpPort(node string, port uint16, target string) ipam.PortForward {
 	return ipam.PortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: port, Count: 1}, Network: "default", Target: target, TargetPort: port}
 }
 
-// TestStandbyPort checks that a port is on standby only if the active listener forwards to the same container, port and
-// protocol.
+// TestStandbyPort adds a port on a second node while the first node occupies the tunnel to the container's node. The
+// new port may wait as a standby only if the first node forwards to the same container, port and protocol.
 func TestStandbyPort(t *testing.T) {
 	t.Parallel()
 	udp := tcpPort("new", 2222, "git")
@@ -58,8 +58,9 @@ func TestStandbyPort(t *testing.T) {
 	}
 }
 
-// TestStandbyPortsTakeOver checks that the suggested fix removes exactly the ports that occupy the tunnel, and that the
-// tunnel switches to the new listener after the last removal.
+// TestStandbyPortsTakeOver moves forwarded ports from node "old" to node "new". Only one of the two nodes can forward
+// through the tunnel at a time. The suggested fix must remove exactly the ports of "old" that use the tunnel, and "new"
+// must take over after the last removal.
 func TestStandbyPortsTakeOver(t *testing.T) {
 	t.Parallel()
 	bound, local := tcpPort("old", 7000, "game"), tcpPort("old", 3000, "git")

@@ -31,8 +31,8 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 	return b.Docker.Convert(ctx, call, progress)
 }
 
-// DockerView returns the current networks and this node's leases in the form that package dockernet uses. The caller
-// may modify the result.
+// DockerView returns the Stellar networks and the addresses assigned to this node's containers, in the form that
+// package dockernet uses. The caller may modify the result.
 func (m *Manager) DockerView() dockernet.Cluster {
 	view := dockernet.Cluster{Networks: map[string]dockernet.StellarNetwork{}, Bridges: m.cfg.DockerBridges()}
 	for _, n := range m.plan.Load().Networks {
@@ -73,8 +73,8 @@ func (m *Manager) dockerProblem(ctx context.Context, name string) string {
 	return m.cfg.Docker.Await(ctx, name)
 }
 
-// dockerProblemAt calls dockerProblem for the --docker network that was last changed at the given Raft index. It
-// returns "" if there is no such network.
+// dockerProblemAt finds the network that has the --docker option and was last changed at the given Raft index. It
+// returns the result of dockerProblem for that network, or "" if there is no such network.
 func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 	for _, n := range m.plan.Load().Networks {
 		if n.Docker && n.Access.Changed == index {

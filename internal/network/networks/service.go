@@ -9,13 +9,17 @@ import (
 	"stellar.io/stellar/internal/engine/compose/projectfile"
 )
 
-// maxStrays is the maximum number of stray containers (see workload.Stray) that a node remembers. A container that
-// drops off the list is still classified as stray as long as its service is recorded for another machine.
+// maxStrays is the maximum number of stray containers that a node remembers. A stray container runs here with its own
+// data although its compose service belongs to another machine. A container that drops off the list is still classified
+// as stray as long as its service belongs to another machine.
 const maxStrays = 256
 
-// PlaceService decides whether a compose container belongs on this node, before the container gets its DNS names. If
-// the container has started and its service is recorded for no machine, PlaceService records the service for this node.
-// A Stray verdict is saved too. PlaceService is idempotent, and needs no leader.
+// PlaceService decides whether a compose container belongs on this node, before the container gets its DNS names.
+//
+// Each machine records which compose services it runs. If the container has started and no machine has recorded its
+// service, PlaceService adds the service to this node's record of the project. If the service belongs to another
+// machine and the container has its own data, PlaceService saves and returns the verdict Stray. PlaceService is
+// idempotent, and needs no leader.
 func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	plan := *m.plan.Load()
 	file := m.projects.read(plan)
@@ -30,7 +34,9 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	}
 	verdict := classify(c, own, peers)
 	if verdict == workload.Adopted && len(c.WritableMounts) > 0 && file.HasStrayOf(c.Project, c.Service) {
-		verdict = workload.Stray // A recreated stray copy has a new ID and the same empty volume.
+		// An earlier container of this service was rejected because the service's data was on another machine. Reject a
+		// recreated container too: it has a new ID, but mounts the same empty volume.
+		verdict = workload.Stray
 	}
 	hasUnrecordedVolume := slices.ContainsFunc(c.WritableMounts, workload.IsVolume) && !slices.Contains(own.Volumes, c.Service)
 	var err error
@@ -41,7 +47,8 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	case verdict == workload.Placed && hasUnrecordedVolume:
 		err = m.projects.addVolume(plan, c)
 		chans.Notify(m.unpublished)
-	case verdict == workload.Adopted && c.Started && own.Recorded: // Only `stellar compose` creates a project's record.
+	case verdict == workload.Adopted && c.Started && own.Recorded:
+		// Add the service only to an existing project record. Only `stellar compose` may create that record.
 		if err = m.projects.adopt(plan, c); err == nil {
 			m.cfg.Logger.Info("service recorded for this node", "project", c.Project, "service", c.Service)
 			chans.Notify(m.unpublished)
@@ -53,12 +60,14 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	return verdict
 }
 
-// classify returns the verdict for a container, and has no side effects. A container that mounts the storage of a
-// service on another machine is treated as a copy of that service, whatever its own service is called. Otherwise,
-// renaming a database service in the compose file would start an empty database on this machine.
+// classify decides whether a compose container belongs on this machine, and has no side effects. If the container
+// mounts a volume or path that belongs to another machine's service, the container counts as a copy of that service,
+// even under a different service name. Without this rule, renaming a database service in the compose file would start
+// an empty database on this machine.
 func classify(c workload.Container, own api.Placement, peers []api.Placement) workload.Verdict {
-	// If this machine has no record of the project and at most one peer has the project, ignore that peer. This machine
-	// may hold the real data, because an earlier release or Portainer may have deployed the project here first.
+	// An earlier Stellar release or Portainer may have deployed the project here first, without recording it. This
+	// machine may then hold the real data. So if there is no local record and only one peer has recorded the project,
+	// ignore that peer's record.
 	if !own.Recorded && len(peers) < 2 {
 		peers = nil
 	}
@@ -79,7 +88,7 @@ func classify(c workload.Container, own api.Placement, peers []api.Placement) wo
 // Projects returns this node's record of compose projects. The caller must not modify it.
 func (m *Manager) Projects() projectfile.File { return m.projects.read(*m.plan.Load()) }
 
-// adopt records a container's service for this node.
+// adopt records that the container's compose service runs on this node.
 func (r *projectRecord) adopt(plan Plan, c workload.Container) error {
 	change := api.PlacementChange{Project: c.Project, Add: []string{c.Service}}
 	if len(c.WritableMounts) > 0 {
@@ -93,7 +102,8 @@ func (r *projectRecord) adopt(plan Plan, c workload.Container) error {
 	})
 }
 
-// addVolume records that a service uses a volume. `stellar compose` misses a volume that only the image declares.
+// addVolume records that a service uses a volume. This is needed for volumes that only the image declares, because
+// `stellar compose` does not detect them.
 func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
 	return r.update(plan, func(f *projectfile.File) error {
 		if !slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just removed the service.
@@ -103,13 +113,14 @@ func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
 	})
 }
 
-// addStray records a container as a stray copy of its service. If the file cannot be written, the record is still kept
-// in memory, so the container still gets no DNS names.
+// addStray records that a container must get no DNS names, because its service keeps its data on another machine. If
+// the file cannot be written, the record still takes effect in memory.
 func (r *projectRecord) addStray(plan Plan, c workload.Container) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := r.current(plan)
-	if slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just accepted the copy.
+	if slices.Contains(f.Project(c.Project).Services, c.Service) {
+		// The user has just assigned the service to this node, so the container now belongs here.
 		return nil
 	}
 	newest := f.Strays[max(0, len(f.Strays)+1-maxStrays):]

@@ -38,8 +38,9 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// TestStrayLastsUntilAccepted checks that a container stays stray until the user adds its service to this node. The
-// cluster has no other machine, so only the saved verdict prevents the node from adopting the service.
+// TestStrayLastsUntilAccepted starts with a container that is marked as stray, meaning that its service belongs to
+// another machine. The mark must last until the user adds the service to this node. The test cluster has no other
+// machine, so only the saved mark prevents this node from claiming the service.
 func TestStrayLastsUntilAccepted(t *testing.T) {
 	t.Parallel()
 	c, dir := &cluster{t: t, state: state(t)}, t.TempDir()

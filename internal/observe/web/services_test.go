@@ -22,7 +22,8 @@ func (f *fake) serviceRequests() (n int) {
 	return n
 }
 
-// sampleServices are two projects with a crashed service, a stray copy and a silent node.
+// sampleServices returns two projects with three problems: a crashed service, a copy of a service on the wrong node,
+// and a node that does not answer.
 func sampleServices() api.ServiceList {
 	instance := func(project, service, node string, state api.ServiceState) api.ServiceInstance {
 		return api.ServiceInstance{Project: project, Service: service, Node: node, Name: project + "-" + service + "-1", State: state, Since: time.Now().Add(-time.Hour)}

@@ -73,7 +73,9 @@ type Keeper struct {
 	subscriptions map[subscriptionKey]*subscription
 	sockets       *sockets
 	stopFollowing func() // nil while discovery is off
-	reportsLost   bool   // The saved reports could not be read, so a proxy may have routes that this node does not know.
+	// reportsLost is set if the saved reports could not be read. The sockets then wait for a new report from every
+	// reachable peer, because an incomplete container list would make a reverse proxy delete routes.
+	reportsLost bool
 }
 
 // outcome is the immutable result of one call of Keeper.round, published for other goroutines to read.
@@ -176,9 +178,11 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	return k.file.save(k.state) && len(failures) == 0
 }
 
-// isListable reports whether the socket may serve the container list. The first list requires a saved or received
-// report from every member node. A peer without a report is skipped after firstReportTimeout, on the assumption that no
-// proxy has routes to that peer. If the saved reports were lost, a peer is skipped only if it is also unreachable.
+// isListable reports whether the socket may serve the container list. A reverse proxy deletes the routes of unlisted
+// containers, so the first list waits for a saved or received report from every member node.
+//
+// The wait for a peer ends after firstReportTimeout, because a proxy should have no routes to a peer that has never
+// reported. If the saved reports were lost, such routes may exist, so the wait continues while the peer is reachable.
 func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) bool) bool {
 	if chans.Closed(s.list.Ready()) {
 		return true

@@ -49,8 +49,8 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	return newReport(entries)
 }
 
-// unanswered returns the entries of r whose engine (Docker or containerd) did not answer in the snapshot now. It omits
-// an entry whose address has since been leased to another container.
+// unanswered returns the entries to carry over from the previous report r, because their engine (Docker or containerd)
+// did not answer when the new snapshot was taken. It omits an entry whose address now belongs to another container.
 func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
 		isUnanswered := now.ContainerdErr != nil

@@ -61,9 +61,11 @@ func (m member) accept(r *report, unreachable bool) (entries []entry) {
 	return entries
 }
 
-// publish converts a member's entries to containers with unique IDs and the nodeLabel, and adds the IDs to taken. It
-// drops a sidecar that shares the network of a container outside entries, so that a sidecar cannot point a proxy to
-// another node's address.
+// publish converts one node's entries to the containers that the socket lists. Each container gets the nodeLabel and a
+// unique ID, which is added to the taken set.
+//
+// A sidecar shares the network namespace of another container. If that container is not among the given entries, the
+// sidecar is dropped. Otherwise a sidecar could point a reverse proxy to an address on another node.
 func (m member) publish(entries []entry, taken map[string]bool) (list []*dockerapi.Container) {
 	ids, owners := make([]string, len(entries)), make(map[string]string, len(entries))
 	for i, e := range entries {

@@ -32,8 +32,9 @@ type entry struct {
 	dockerapi.Container
 	Service string `json:"service,omitempty"` // PROJECT/SERVICE, which all replicas share
 	Docker  bool   `json:"docker,omitempty"`  // Docker manages the container
-	// Stale is set if the container has lost its address while its engine does not answer, as during a boot.
-	// merge also sets it for the containers of an unreachable node.
+	// Stale marks a container that probably cannot be reached. Either its node is unreachable, or the container has
+	// lost its address while its engine (Docker or containerd) is not answering, as during a boot. The merge function
+	// drops a stale container if another replica of the service can answer.
 	Stale bool `json:"stale,omitempty"`
 }
 
