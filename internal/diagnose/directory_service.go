@@ -10,10 +10,12 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// findWithServices resolves a name that the user has typed. Unlike find, it also finds compose services that have no
-// endpoint, and then sets only the result's name, project and service. Two rules match DNS: a service in the project of
-// the trace's source (d.asker) wins over other containers with the same name, and a service name resolves to the
-// service's most usable containers.
+// findWithServices resolves a name that the user has typed. Unlike d.find, it also finds a compose service that has no
+// network endpoint. For such a service, the result contains only the name, project and service.
+//
+// As in Stellar's DNS, a service in the same project as the trace's source (d.asker) wins over other containers with
+// that name. Also as in DNS, a service name resolves to the containers in the best state, so a healthy replica wins
+// over an unhealthy replica.
 func (d directory) findWithServices(typed string) (place, error) {
 	at, err := d.find(typed)
 	if err == nil && d.needsNoServices(typed, at) {
@@ -58,8 +60,8 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
 }
 
-// needsNoServices reports whether the place that find has returned for the typed name is the final result. If so, the
-// caller can skip asking the nodes for their compose services.
+// needsNoServices reports whether `at`, the result of d.find(typed), cannot be changed by looking at compose services.
+// If so, the caller can skip asking the nodes for their services.
 func (d directory) needsNoServices(typed string, at place) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isContainer := at.ref != api.EndpointRef{}
@@ -120,8 +122,8 @@ func namesService(typed string, s api.ServiceInstance) bool {
 	var dnsName string
 	if labels := strings.Split(strings.ToLower(want.Container), "."); len(labels) > 1 {
 		network := labels[1]
-		// A service without a container reports no networks. In that case, accept any network of its project, which is
-		// recognized by the prefix "PROJECT-".
+		// A service without a container reports no networks. In that case, accept any network of the service's project.
+		// The names of these networks begin with "PROJECT-".
 		wasInNetwork := len(s.Networks) == 0 && strings.HasPrefix(network, s.Project+"-")
 		if wasInNetwork || slices.Contains(s.Networks, network) {
 			dnsName = zone.FullName(s.Service, "", network)
@@ -129,8 +131,8 @@ func namesService(typed string, s api.ServiceInstance) bool {
 	}
 	fit := server.FitOf(want.Container, s.Container, s.Name, dnsName)
 	if fit == server.FitBeginning {
-		// Require a long ID prefix, because a short name such as "db" happens to be a prefix of one in 256 hexadecimal
-		// IDs.
+		// The typed name is a prefix of the container's ID. Accept only a long prefix, because a short name such as
+		// "db" is valid hexadecimal and could match an ID by accident.
 		return len(want.Container) >= shortIDLength
 	}
 	return fit != server.NoFit

@@ -15,7 +15,8 @@ import (
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
-// parseTCPPort parses the PORT or PORT/tcp suffix of a trace destination. It is not used if the destination is a node.
+// parseTCPPort parses the PORT or PORT/tcp suffix of a trace destination. For a destination of the form NODE:PORT,
+// tracePort handles the suffix instead.
 func parseTCPPort(text string) (uint16, error) {
 	if strings.HasSuffix(text, "/udp") {
 		return 0, api.Errorf(api.CodeInvalid, "cannot test port %.48s, because UDP has no handshake", text).
@@ -29,7 +30,7 @@ func parseTCPPort(text string) (uint16, error) {
 }
 
 // withConnection tests the destination's TCP port and adds the result to the trace. It skips the test if no port was
-// given or the path is already known to be broken. The parameter there is the report of the destination's node, and may
+// given or the path is already known to be broken. `there` holds the trace results from the destination's node, and may
 // be nil.
 func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.TraceSide) api.Trace {
 	if w.port == 0 || t.Cause != nil {
@@ -69,8 +70,8 @@ func connectionHop(node string, port uint16, side api.TraceSide, err error) api.
 
 // connect opens a TCP connection from the local end to the remote end's port, and closes it without sending data.
 func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHop {
-	// Name the address family. With "tcp", package net could probe for IPv6 support inside the container's namespace, and
-	// cache the result for the whole process.
+	// Dial "tcp4" or "tcp6" explicitly. With plain "tcp", Go's net package could probe for IPv6 support inside the
+	// container's network namespace, and cache that result for the whole process.
 	network := "tcp4"
 	if f.Remote.Address.Is6() {
 		network = "tcp6"
@@ -82,7 +83,7 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 	dial := func() api.TraceHop {
 		c, err := (&net.Dialer{Timeout: tcpProbeTimeout}).DialTCP(ctx, network, source, netip.AddrPortFrom(f.Remote.Address, f.Port))
 		if err == nil {
-			_ = c.Close() // nothing was written
+			_ = c.Close() // Nothing was written, so a close error does not matter.
 		}
 		return trace.Connection(f, err)
 	}

@@ -18,7 +18,8 @@ func isUnavailable(s api.ServiceInstance) bool {
 // For such a service there is no network path to trace.
 func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 	for _, end := range ends {
-		// Skip an end whose endpoint was rejected, because the rejection already explains why the container has failed.
+		// A rejectCode means that the agent refused to attach the container to the network. Skip such a container: the
+		// trace reports the refusal, which explains the failure better than the service's state does.
 		if end.service == nil || end.rejectCode != "" {
 			continue
 		}

@@ -73,8 +73,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 // takesFastPath reports whether this node's fast path carries the traffic between the two ends of a trace.
 func (p *parts) takesFastPath(s api.TraceSideSpec, f *trace.Facts, ipv6 bool) bool {
 	local, remote := s.Local.Address, s.Remote.Address
-	// Between containers on the same Docker bridge, names resolve to the Docker-assigned addresses instead of the
-	// leases.
+	// A Docker container has both a Docker-assigned address (f.Local.Address) and a Stellar address (f.Lease).
+	// Containers on the same bridge (f.Switched) resolve each other's names to the Docker-assigned addresses, so check
+	// the fast path for these addresses.
 	if f.Switched && f.Lease.IsValid() {
 		local, remote = f.Local.Address, f.Remote.Address
 	}
@@ -161,5 +162,5 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		return done
 	}
 	place.NS, place.PID = ns.FD(), e.PID
-	return func() { _ = ns.Close() } // The namespace was only read.
+	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
 }

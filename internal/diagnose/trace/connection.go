@@ -103,10 +103,13 @@ func socketList(sockets []netip.AddrPort) string {
 	return strings.Join(names, ", ")
 }
 
-// WithConnection adds the hop for the traced TCP port. The connection attempt determines the hop's state, and the
-// destination's listening sockets explain a refusal. If no attempt was possible, a missing listener makes the hop
-// broken. listener is nil if the sockets are unknown, and service is nil if the destination is not a compose service.
-// WithConnection has no side effects.
+// WithConnection adds the hop for the traced TCP port to t. It has no side effects.
+//
+// The hop combines two results. `connection` is the result of the connection attempt, and determines the hop's state.
+// `listener` says whether the destination has a socket listening on the port, and is used to explain a refusal. If no
+// attempt was possible and no socket listens, the hop is marked as broken.
+//
+// `listener` is nil if the sockets are unknown. `service` is nil if the destination is not a compose service.
 func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop, service *api.ServiceInstance) api.Trace {
 	h := connection
 	refused := connection.Code == cause.PortClosed

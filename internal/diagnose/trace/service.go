@@ -23,12 +23,12 @@ func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Tra
 	return t
 }
 
-// WithServices adds a hop for each running service at the trace's source or destination that has a problem. from and to
-// may be nil. WithServices has no side effects.
+// WithServices checks the running services at the trace's source (`from`) and destination (`to`), and adds a hop for
+// each service that has a problem. Either service may be nil. WithServices has no side effects.
 //
-// The destination's problem becomes the cause of the failure only if the trace has no cause yet, because a broken
-// network path can itself make health checks fail. The source's problem is always just a warning, because the source
-// can still send packets.
+// The destination's problem becomes the cause of the failure only if the trace has no cause yet, because a failed
+// health check may be just a symptom of a broken network path. The source's problem is always just a warning, because
+// the source can still send packets.
 func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	for _, s := range []*api.ServiceInstance{to, from} {
 		if s == nil || s.Problem == nil {

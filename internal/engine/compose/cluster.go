@@ -23,7 +23,7 @@ type Cluster struct {
 	Plan      *Plan
 	Namespace string // the containerd namespace of the project's containers
 	Line      *Line
-	// Containers lists the ids of the project's containers that may have addresses.
+	// Containers lists the IDs of the project's local containers that may still hold a Stellar IP address.
 	Containers func(context.Context) ([]string, error)
 	// Services lists the services that have containers on this machine. It ignores the containers of `compose run`.
 	Services func(context.Context) ([]string, error)
@@ -34,11 +34,12 @@ type Cluster struct {
 	// enabled profiles select.
 	ReadWhole func(context.Context) (whole *Plan, enabled []string, err error)
 
-	Keep  []string // the networks in which this node remains after Down
+	Keep  []string // the networks that Down must not take this node out of
 	Share *Share   // which services belong to which machine; set by Locate
 
-	change api.PlacementChange // the placement change that Select computes and Record saves
-	// dockerAllowFrom is the agent's default for the sources that a Docker project's network accepts. Leave sets it.
+	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
+	// dockerAllowFrom is the default allow-from setting (the permitted source addresses) for a new network of a Docker
+	// project. Cluster.Leave copies the value from the agent's response.
 	dockerAllowFrom ipam.AllowFrom
 }
 
@@ -81,7 +82,9 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
 	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Share.Split()}
 	if c.Namespace == dockerstate.Namespace {
-		own.Namespace = nerdctlNamespace // This lets machines that run nerdctl join the project.
+		// Register the project under nerdctl's namespace, so that machines that run nerdctl can join the project. A
+		// project network that allows this namespace also allows Docker's containers.
+		own.Namespace = nerdctlNamespace
 		own.Docker = true
 	}
 	var shared []api.ProjectSpec
@@ -89,7 +92,8 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 		have, exists := NetworkNamed(existing, n.Name)
 		switch {
 		case n.Owner != "" && !exists:
-			// Create the network on behalf of its owner, whose `up` would fail if this project owned the network.
+			// The network belongs to another project, n.Owner, but does not exist yet. Create the network in that
+			// project's name. If the current project owned the network, a later `up` of n.Owner would fail.
 			c.change.Uses = append(c.change.Uses, n.Owner)
 			shared = append(shared, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
 			continue
@@ -110,9 +114,11 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.Namespace, n.Name).
 				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace " + strings.Join(append(have.Namespaces, c.Namespace), ",") + "`")
 		}
-		// Join the project that owns the network, unless the network has an ipam subnet, which lies entirely on one
-		// node. Join is set only if the user asked for it, so that an accidental name match does not connect two
-		// machines.
+		// To get a subnet of the network, this node must join the project that owns the network. Skip a network with a
+		// fixed `ipam` subnet, because its whole address range belongs to one node.
+		//
+		// The Join field permits joining a project that runs on another machine. An accidental name match must not
+		// connect two machines, so Join requires --join, an `external` network, or earlier use of the owner's networks.
 		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
 			if have.Project != own.Name {
 				c.change.Uses = append(c.change.Uses, have.Project)
@@ -177,8 +183,8 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	return left
 }
 
-// endedSettings returns a warning for each grant, allow-from setting and discovery setting that was deleted together
-// with its network. Each warning includes the command that restores the setting.
+// endedSettings returns a warning for each setting that was lost because its network was deleted. It covers access
+// grants between networks, --allow-from and --discovery. Each warning includes the command that restores the setting.
 func (c *Cluster) endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list []string) {
 	gone := func(name string) bool { _, exists := NetworkNamed(after, name); return !exists }
 	for _, g := range grants {
@@ -201,7 +207,8 @@ func (c *Cluster) endedSettings(before, after []api.Network, grants []api.Networ
 	return list
 }
 
-// defaultAllowFrom returns the sources that a network would accept if the next `up` created it again.
+// defaultAllowFrom returns the allow-from setting (the permitted source addresses) that network n would get if the next
+// `up` created the network again.
 func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
 	if c.Namespace == dockerstate.Namespace && !n.Internal {
 		return cmp.Or(c.dockerAllowFrom, ipam.AllowPrivate)
@@ -210,10 +217,14 @@ func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
 }
 
 // leaveAll takes this node out of the project's networks, and out of other projects' networks that the compose file
-// uses. left lists the networks that the node is no longer in, and kept lists the project's networks that are still in
-// use. A network that does not allow c.Namespace is skipped: it belongs to an unrelated project of the same name.
+// uses. The result `left` lists the networks that the node is no longer in, and `kept` lists the project's networks
+// that are still in use.
+//
+// leaveAll skips a network that does not allow the containerd namespace c.Namespace. Such a network belongs to an
+// unrelated project of the same name.
 func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
-	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // `down` must work even if the compose file has errors.
+	// Ignore the error, because `down` must work even if the compose file has errors.
+	need, _ := c.Plan.Select(c.Plan.Services(nil, false))
 	byProject := map[string][]string{}
 	for _, have := range existing {
 		shared := slices.ContainsFunc(need.Networks, func(n Network) bool {

@@ -12,17 +12,19 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// verdict classifies a service that is about to start on this machine, according to the table below. The agent applies
-// the same table to the containers that other tools start.
+// verdict classifies a service that is about to start on this machine. Each machine records which services it runs, and
+// the verdict depends on these records. The agent applies the same rules to containers that other tools start. In the
+// table, "named" means named on the command line.
 //
-//	the service is recorded                verdict  `up` starts it, and records it for this machine,
-//	for this machine                       Placed   always
-//	for no machine                         Adopted  if it is named, a named service needs it, or the profiles select it
-//	only elsewhere, no writable mount      Replica  if it is named, or the profiles select it
-//	only elsewhere, with a writable mount  Stray    if it is named, after a warning and a question
+//	Service is recorded for          Verdict  When `up` starts and records the service here
+//	this machine                     Placed   always
+//	no machine                       Adopted  if named, needed by a named service, or selected by the profiles
+//	others only; no writable mount   Replica  if named, or selected by the profiles
+//	others only; has writable mount  Stray    if named, after a warning and a confirmation prompt
 //
-// A renamed service counts as recorded elsewhere if only other machines have its former name. The first --join without
-// service names starts all services, unless the profiles place the services.
+// A renamed service counts as another machine's service if its former name is recorded only for other machines. As an
+// exception to the table, the first --join without service names starts all services, unless the user assigns services
+// to machines with compose profiles.
 func (s *Share) verdict(service string) workload.Verdict {
 	// Another machine's placement record may list a volume that the image declares and the compose file does not.
 	hasVolumeElsewhere := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
@@ -49,7 +51,7 @@ type decision struct {
 	change   api.PlacementChange
 	notes    []string
 	warnings []string
-	copies   []string // the services that are new here although their volume is on another machine
+	copies   []string // the services that this command duplicates here while their data is on another machine
 }
 
 func (d *decision) note(format string, args ...any) {
@@ -66,7 +68,7 @@ func (s *Share) decide() (d decision, err error) {
 		return d, err
 	}
 	named := s.inFile(s.line.Services())
-	if len(named) < len(s.line.Services()) { // The engine reports the unknown service.
+	if len(named) < len(s.line.Services()) { // A named service does not exist. Let Docker or nerdctl report it.
 		return decision{services: named}, nil
 	}
 	if len(named) > 0 && s.recordPredatesSplit() {
@@ -96,16 +98,16 @@ func (s *Share) requireJoin() error {
 		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes")
 }
 
-// recordPredatesSplit reports whether the command is this machine's first --join, and the machine's record is left over
-// from a standalone run of the project that is now down.
+// recordPredatesSplit reports whether this machine's recorded list of services is out of date. That is the case if the
+// machine once ran the project alone, has taken the project down, and is now running its first --join.
 func (s *Share) recordPredatesSplit() bool {
 	joinsNow := s.line.Switch("join") && !s.own.Joined && s.Split()
 	isDown := !s.own.Up && len(s.own.Running) == 0
 	return joinsNow && s.own.Recorded && isDown
 }
 
-// choose returns the services to start on this machine. candidates are services that the command might have started if
-// the project were not split; the caller explains why any of them is skipped.
+// choose returns the services to start on this machine. The second result lists services that the command might have
+// started if the project ran on only one machine. The caller uses that list to tell the user about skipped services.
 func (s *Share) choose(named []string) (services, candidates []string, err error) {
 	joinsNow := !s.own.Joined && (s.line.Switch("join") || !s.hasOwnNetworks())
 	switch {
@@ -127,8 +129,8 @@ func (s *Share) choose(named []string) (services, candidates []string, err error
 	return services, all, err
 }
 
-// succeedsLocal reports whether service is the new name of one of this machine's services, and can replace that service:
-// no machine has recorded the new name, and the old container is gone or this command removes it.
+// succeedsLocal reports whether the given service is a renamed local service that can now replace its predecessor. That
+// requires two things: no machine has recorded the new name, and the old container is gone or this command removes it.
 func (s *Share) succeedsLocal(service string) bool {
 	former := s.formerName(service)
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
@@ -161,8 +163,9 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 
 // mayAdoptUnasked reports whether a dependency that is recorded for no machine may start here.
 func (s *Share) mayAdoptUnasked(service string) bool {
-	// This service may be the new name of a service that was deleted from the compose file and still keeps data on a
-	// peer. formerName cannot detect that rename if this machine has never read a compose file with the old name.
+	// Another machine may still hold data of a service that is no longer in the compose file. The given service could
+	// be that service under a new name, so do not start it here with an empty volume. s.formerName is not enough to
+	// rule this out: it misses a rename if this machine has never read a compose file with the old name.
 	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false

@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// A user may delete a service from the compose file while the service is still recorded for this machine. The engines
-// then reject the service's name, and DNS reserves the name until the record is removed.
+// This file handles services that the user has deleted from the compose file, but that are still in this machine's
+// recorded list of services. Docker and nerdctl reject the name of such a service. Stellar's DNS reserves the name
+// until the service is removed from the list.
 
 func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 

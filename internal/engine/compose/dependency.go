@@ -15,8 +15,8 @@ type remoteDependency struct {
 	dependent string
 }
 
-// remoteDependencies returns the dependencies of the given services that do not run on this machine. The local engine
-// cannot wait for these dependencies.
+// remoteDependencies looks through the depends_on entries of the given services, and returns the entries whose target
+// does not run on this machine. The local engine cannot wait for these targets.
 func (s *Share) remoteDependencies(services []string) (list []remoteDependency) {
 	notHere := without(s.whole.Services(nil, false), union(services, s.inFile(s.Here())))
 	for _, name := range filter(services, s.whole.Has) {
@@ -88,8 +88,9 @@ func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessme
 	return a
 }
 
-// blockerOf takes the assessment of a service that has not started. If a required dependency of that service is pending
-// or has failed, blockerOf returns the dependency's assessment. Otherwise it returns unstarted.
+// blockerOf looks for the reason why a service has not started. `unstarted` is that service's assessment. If a required
+// dependency of the service is pending or has failed, blockerOf returns the dependency's assessment. Otherwise it
+// returns its first argument unchanged.
 func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
 	// Omit this service's instances, so that a dependency cycle cannot cause endless recursion.
@@ -130,13 +131,16 @@ func assessInstance(i api.ServiceInstance, condition string) assessment {
 		}
 		return assessment{outcome: failed, grace: startGrace, state: "is restarting"}
 	case api.ServiceStopped, api.ServicePaused:
-		if condition == Completed && i.Reason != "" { // After a reboot, nerdctl cannot tell whether a job has succeeded.
+		// The job may have succeeded: after a reboot, nerdctl cannot tell how a job ended. i.Reason is set in that
+		// case.
+		if condition == Completed && i.Reason != "" {
 			return assessment{outcome: uncertain, state: "has ended, and " + i.Reason}
 		}
 		if onlyStart {
 			return assessment{outcome: uncertain, state: "is " + string(i.State)}
 		}
-		// An update on the other machine stops the old container shortly before it starts the new one.
+		// Allow a grace period, because the other machine may be updating the service. An update stops the old
+		// container shortly before it starts the new container.
 		return assessment{outcome: failed, grace: creationGrace, state: "is " + string(i.State)}
 	}
 	return assessment{outcome: uncertain, state: "is in an unknown state (" + cmp.Or(i.Reason, "no report") + ")"}

@@ -19,7 +19,8 @@ import (
 // services on other machines: shared data, volumes_from and fixed addresses.
 func (s *Share) fileHazards(local []string) []string {
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
-	// The service of `compose run` is local even if it is recorded only for another machine.
+	// `compose run SERVICE` starts a container here even if SERVICE belongs to another machine. Such a service is in
+	// both lists, so treat it as local only.
 	remote = without(remote, local)
 	var hazards []string
 	for _, here := range local {
@@ -74,15 +75,16 @@ func (s *Share) borrowedVolumes(borrower, lender string) []string {
 	return nil
 }
 
-// fixedAddresses returns a warning for each fixed address of service in a network that any of clients also uses.
-// clients are services on a different machine, which cannot reach such an address.
+// fixedAddresses warns about the service's fixed IP addresses that other machines cannot reach. `clients` lists
+// services that run on a different machine than this service. An address gets a warning only if a client is in the same
+// network.
 func (s *Share) fixedAddresses(service string, clients []string) (hazards []string) {
 	planned := s.whole.services[service]
 	for _, n := range planned.Networks {
 		options := planned.Config.Networks[n.Key]
 		address := cmp.Or(options.IPv4Address, options.IPv6Address)
-		// With nerdctl, Stellar assigns the fixed address in an external network, so other machines can reach the
-		// address.
+		// One kind of fixed address is reachable from other machines: a nerdctl container's address in an `external`
+		// network. Stellar assigns that address, as requested by the IP label.
 		isRouted := n.External && planned.Labels[labels.IP+"."+n.Name] != ""
 		var affected []string
 		for _, name := range clients {
@@ -105,8 +107,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 	if c.Line.Switch("join") && !s.Split() && !s.offline {
 		return s.nothingToJoin(c.networks(ctx, cl))
 	}
-	// Running lists the services that have a Stellar address. If it covers all services of every peer, no service runs
-	// on plain Docker, and the query below is unnecessary.
+	// p.Running lists the peer's services that have a Stellar address. If every service of every peer has such an
+	// address, no service runs outside Stellar's networks, and the query below is unnecessary.
 	if !slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(without(p.Services, p.Running)) > 0 }) {
 		return nil
 	}
@@ -116,7 +118,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 		for _, i := range instances {
 			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
 			isPlain := i.PlainEngine && i.State == api.ServiceRunning
-			// Skip stray copies of a service, because the command suggested below would record them permanently.
+			// A non-empty i.Copy marks a container whose service is not recorded for that machine. Skip such a
+			// container, because the command suggested below would assign the service to that machine permanently.
 			isRecordedThere := i.Node == peer.Node && i.Copy == ""
 			if isPlain && needsNetwork && isRecordedThere {
 				plain = append(plain, i.Service)
@@ -133,7 +136,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 // nothingToJoin returns the warning for a --join that found the project on no other machine. It returns nil if the user
 // may have passed --join to join another project's network.
 func (s *Share) nothingToJoin(existing []api.Network) []string {
-	need, _ := s.plan.Select(s.plan.Services(nil, false)) // The engine reports the errors of the selected services.
+	// Ignore the error here. Errors are reported later, and only for the services that the command starts.
+	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	for _, n := range need.Networks {
 		have, _ := NetworkNamed(existing, n.Name)
 		isForeign := have.Project != "" && have.Project != s.plan.Project

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// OverrideVerb is Stellar's own verb, which saves the override for Docker.
+// OverrideVerb is the subcommand `stellar compose override`, which Docker and nerdctl do not have. It saves Stellar's
+// settings in a compose override file for Docker.
 const OverrideVerb = "override"
 
 // OwnFlagsHelp describes the flags that Stellar adds with both engines.
@@ -42,9 +43,11 @@ type Flag struct {
 // Own reports whether Stellar handles the flag itself, instead of passing it to the engine.
 func (f Flag) Own() bool { return f.Name == "engine" || f.Name == "join" }
 
-// FlagTable returns the flags that an engine accepts after verb, or the global flags if verb is "". long is true if the
-// flag being parsed begins with "--". The result is a space-separated list such as "detach/d timeout/t= pull=": "/"
-// introduces the short form, and "=" marks a flag that takes a value. An unlisted flag is treated as boolean.
+// FlagTable returns the flags that an engine accepts after the given verb, or the global flags if the verb is "". The
+// parameter `long` is true if the flag being parsed begins with "--".
+//
+// The result is a space-separated list such as "detach/d timeout/t= pull=". A "/" introduces the short form, and "="
+// marks a flag that takes a value. An unlisted flag is treated as boolean.
 type FlagTable func(verb string, long bool) string
 
 // ParseLine parses the arguments of `stellar compose`. It fails only if a flag lacks its value.
@@ -104,8 +107,9 @@ func (l *Line) parseFlag(args []string, table string) error {
 	}
 }
 
-// Lookup finds a flag in table, the result of a FlagTable. name is the flag's short form if letter is true. Lookup
-// returns the flag's long name, or "" if the flag is not listed, and whether the flag takes a value.
+// Lookup finds a flag in a table that a FlagTable function returned. If `letter` is true, Lookup searches the
+// one-letter names instead of the long names. It returns the flag's long name and whether the flag takes a value. The
+// long name is "" if the flag is not listed.
 func Lookup(table, name string, letter bool) (long string, valued bool) {
 	for entry := range strings.FieldsSeq(table) {
 		entry, valued := strings.CutSuffix(entry, "=")

@@ -24,15 +24,16 @@ type Network struct {
 	External bool   // the project uses the network but does not create it
 	Named    bool   // the compose file sets an explicit name, so other projects may declare the same network
 	IPv6     bool   // enable_ipv6: its services get AAAA records
-	// Owner is set for an external network whose name compose generated for another project. It is that project's name,
-	// or "" if unknown.
+	// Owner is the project that an external network belongs to, such as "shop" for the network shop_default. Owner is
+	// set only if compose generated the network's name, and is "" if the project is unknown.
 	Owner string
 
 	mode string // "host", "none" or "bridge" for a built-in network of the engine; otherwise ""
 	findings
 }
 
-// findings collects the warnings and errors about a service or network. They are reported when a command starts it.
+// findings collects the warnings and errors about a service or network. They are reported only when a command starts
+// that service or needs that network.
 type findings struct {
 	subject  string
 	warnings []string
@@ -52,9 +53,10 @@ func (f *findings) Fail(format string, args ...any) {
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // NetworkName returns Stellar's name for a compose network, such as shop-default for shop_default. A name that is
-// already valid is returned unchanged. The result depends only on name, so projects that share a network agree on it.
-// If replacing the underscore would give an invalid or ambiguous name, a hash is appended. For example, a-b_c and a_b-c
-// must not both become a-b-c.
+// already valid is returned unchanged. If replacing the underscore would give an invalid or ambiguous name, a hash is
+// appended. For example, a-b_c and a_b-c must not both become a-b-c.
+//
+// The result depends only on the argument, so all projects that share a network compute the same name.
 func NetworkName(name string) string {
 	plain := name
 	if project, key, ok := strings.Cut(name, "_"); ok && !strings.ContainsAny(key, "_-") {

@@ -23,9 +23,10 @@ type Plan struct {
 	run      *OneOff
 }
 
-// NewPlan translates a compose project into a Plan. run is nil unless the verb is `run`. Two callbacks apply the
-// engine-specific settings: network, which may be nil, is called for each network that the project creates, and service
-// is called for each service.
+// NewPlan translates a compose project into a Plan. `run` is nil unless the command is `compose run`.
+//
+// Two callbacks apply the engine-specific settings. The `network` callback is called for each network that the project
+// creates, and may be nil. The `service` callback is called for each service.
 func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), service func(*Service)) *Plan {
 	plan := &Plan{Project: p.Name, services: map[string]*Service{}, volumes: p.Volumes, run: run}
 	networks := planNetworks(p, network)
@@ -45,9 +46,9 @@ func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), ser
 	return plan
 }
 
-// Services returns the named services that exist, or all services if names is empty. The result is sorted. If deps is
-// true, it includes their transitive dependencies. It always includes a service whose network namespace a returned
-// service shares.
+// Services returns the named services that exist, or all services if no names are given. The result is sorted. If deps
+// is true, the result includes transitive dependencies. If a returned service runs in another service's network
+// namespace, that other service is always included.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
 		return slices.Sorted(maps.Keys(p.services))
@@ -151,7 +152,8 @@ func (p *Plan) ServiceOf(container string) string {
 // Has reports whether the service exists and its profile is enabled.
 func (p *Plan) Has(service string) bool { return p.services[service] != nil }
 
-// Owner returns the service whose network namespace a service shares, "" for none.
+// Owner returns the service that owns the given service's network namespace, as with `network_mode: service:OWNER`. It
+// returns "" if the given service does not use another service's namespace.
 func (p *Plan) Owner(service string) string {
 	if s := p.services[service]; s != nil {
 		return s.Owner
@@ -159,7 +161,8 @@ func (p *Plan) Owner(service string) string {
 	return ""
 }
 
-// Dependencies returns the depends_on entries of service that refer to a service listed in among, sorted by name.
+// Dependencies returns the service's depends_on entries, sorted by name. It includes only the entries whose target is
+// in the list `among`.
 func (p *Plan) Dependencies(service string, among []string) (list []Dependency) {
 	all := p.services[service].Config.DependsOn
 	for _, name := range slices.Sorted(maps.Keys(all)) {

@@ -54,7 +54,8 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 			return nil, api.Errorf(api.CodeConflict, "the enabled profiles select %s, which keeps its data on %s; nothing was changed", name, s.homeOf(name)).
 				WithHint(s.profilesHint() + "; to start a copy on an empty or old volume, type `stellar compose up -d " + name + "`")
 		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name):
-		// Skip the service: its data may be on a machine whose services are unknown.
+		// Skip the service. No machine is known to run it, but the service list of some machine is unavailable, and
+		// that machine may hold the service's data.
 		default:
 			services = append(services, name)
 		}
@@ -90,8 +91,9 @@ func (s *Share) profilesHint() string {
 	return "set COMPOSE_PROFILES in .env to this machine's profile"
 }
 
-// isRequired reports whether the failure of a dependency keeps a service from starting. A dependency in another
-// machine's profile always counts as required, because compose forces the user to mark it `required: false`.
+// isRequired reports whether the failure of a dependency keeps a service from starting. It ignores `required: false` on
+// a dependency in another machine's profile. Compose demands that setting for a dependency whose profile is disabled,
+// so the setting does not show that the user considers the dependency optional.
 func (s *Share) isRequired(service string, dep Dependency) bool {
 	if dep.Required || !s.whole.hasProfile(dep.Service) {
 		return dep.Required

@@ -23,7 +23,8 @@ type Project struct {
 	Volumes  map[string]SourceConfig  `yaml:"volumes"`
 	Secrets  map[string]SourceConfig  `yaml:"secrets"`
 	Configs  map[string]SourceConfig  `yaml:"configs"`
-	// Profiles is the value of COMPOSE_PROFILES, if a compose file interpolates that variable into x-stellar-profiles.
+	// Profiles is the value of COMPOSE_PROFILES, which may come from .env. To read the variable with nerdctl, Stellar
+	// adds a compose file that sets x-stellar-profiles to the variable's value.
 	Profiles string `yaml:"x-stellar-profiles"`
 }
 
@@ -157,7 +158,8 @@ type HealthConfig struct {
 	StartInterval time.Duration `yaml:"start_interval"`
 }
 
-// PortConfig is one item of `ports`. nerdctl has expanded ranges of container ports.
+// PortConfig is one item of `ports`. Target is a single port, because `nerdctl compose config` turns a range of
+// container ports into one item per port.
 type PortConfig struct {
 	HostIP    string `yaml:"host_ip"`
 	Published string `yaml:"published"` // the host port, a range of host ports to choose from, or "" for any port

@@ -17,8 +17,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Placements asks the agent which services are recorded for each machine. If the agent does not answer, Placements sets
-// offline and reads only this machine's placements from the agent's data directory. err is set only if that read fails.
+// Placements asks the agent which services are recorded for each machine. If the agent does not answer, Placements
+// reads only this machine's records from the agent's data directory, and returns true for `offline`. It returns an
+// error only if that read fails.
 func Placements(ctx context.Context, env *engine.Env, cl *client.Client) (all []api.Placement, offline bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
@@ -75,7 +76,8 @@ func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
 	if c.Share.Split() {
 		return true
 	}
-	// Docker prints only the named services and their dependencies, while nerdctl prints all enabled services.
+	// c.Plan comes from `compose config`, whose output may omit services. If the command names services, Docker prints
+	// only these services and their dependencies. nerdctl prints all services of the enabled profiles.
 	seesOnlyNamed := len(c.Line.Services()) > 0 && c.Namespace == dockerstate.Namespace
 	seesPart := seesOnlyNamed || slices.ContainsFunc(c.Share.enabled, c.Plan.hasProfile)
 	return seesPart && !IsAlone(c.networks(ctx, cl))
@@ -118,7 +120,8 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
 	source := c.Source()
-	// After a move from Docker to nerdctl, `stellar check` must stop checking the compose files with Docker.
+	// source.Docker lists the compose files that `stellar check` checks with Docker. Clear it when nerdctl runs the
+	// project, because Docker may have run the project before.
 	if c.Namespace != dockerstate.Namespace {
 		source.Docker = nil
 	}
@@ -133,8 +136,9 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	return d.services, c.acceptExisting(ctx, cl, d.copies)
 }
 
-// announce prints the decision's messages and the hazard warnings. It asks for confirmation if the decision starts a
-// second copy of a service, or if a hazard is not yet in accepted.
+// announce prints the decision's messages and the hazards, which are warnings about settings that do not work across
+// machines. It asks for confirmation if the decision starts a second copy of a service, or if the user has not accepted
+// one of the hazards before.
 func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	for _, note := range d.notes {
 		c.Env.Say("%s", note)
@@ -152,9 +156,10 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	return nil
 }
 
-// acceptExisting calls Record early if every service in copies already has a container on this machine. This lets the
-// user accept such duplicate containers while the cluster has no leader: the steps that normally precede Record may
-// need a leader.
+// acceptExisting lets the user keep duplicate containers even while the cluster has no Raft leader. `copies` lists the
+// services to be added to this machine although their data is on another machine. If all of these services already have
+// a local container, acceptExisting calls c.Record right away. Normally c.Record runs only after steps that may need a
+// leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
 	if len(copies) == 0 || !c.Share.own.Joined || c.Line.Switch("dry-run") {
 		return nil

@@ -41,8 +41,8 @@ func (s *Service) Join(addOptions func(*Network, ServiceNetwork)) bool {
 		return false
 	}
 	if len(s.Config.DNS) > 0 && s.Setting(labels.DNS) == "" {
-		// Pass the servers to Stellar in a label. If the engine applied `dns` itself, the container could not resolve
-		// the other services.
+		// Pass the service's `dns` servers to Stellar in a label. If the engine made the container query these servers
+		// directly, the container could not resolve the names of the other services.
 		s.Labels[labels.DNS] = strings.Join(s.Config.DNS, ",")
 	}
 	s.addAAAA()
@@ -76,9 +76,9 @@ func (s *Service) Extend(key string, more []string) {
 	}
 }
 
-// joinNetworks sets s.Networks and the network label. As in Docker, the networks are sorted by gw_priority, priority
-// and name. The first network provides the default route, and the service's mac_address applies to the network with the
-// highest priority.
+// joinNetworks sets s.Networks and the network label. As in Docker, the networks are sorted by the compose options
+// `gw_priority` and `priority`, and then by name. The first network provides the default route. The service's
+// mac_address applies to the network with the highest `priority`, regardless of `gw_priority`.
 func (s *Service) joinNetworks(networks map[string]*Network, addOptions func(*Network, ServiceNetwork)) {
 	of := s.Config.Networks
 	order := slices.Sorted(maps.Keys(of))

@@ -20,8 +20,8 @@ type Share struct {
 	leftovers  []string // recorded services that were deleted from the compose file but keep their containers
 
 	own api.Placement
-	// namesakes are the placements of all other machines that have a project of this name. peers is the subset that
-	// belongs to this project, and not to an unrelated project.
+	// namesakes holds the service records of all other machines that have a project of this name. Some of these
+	// projects may be unrelated. peers holds only the records of the machines that take part in this project.
 	namesakes, peers []api.Placement
 	all              []api.Placement // the placements of all projects in the cluster
 	offline          bool            // no agent has answered, so the other machines are not known
@@ -46,8 +46,9 @@ func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
 // ShareOf returns the Share of a project for a caller that runs no compose command.
 func ShareOf(plan *Plan, all []api.Placement) *Share { return newShare(plan, &Line{}, all) }
 
-// isPeer reports whether another machine's project of the same name is part of this project. A stopped project that was
-// never joined may be unrelated, so it counts for --join only if no other namesake is running or joined.
+// isPeer reports whether p, another machine's project of the same name, is part of this machine's project. If p is
+// stopped and has never spanned several machines, the names may match by accident. --join then picks p only if all
+// other machines' projects of that name are in the same state.
 func (s *Share) isPeer(p api.Placement) bool {
 	takesPart := func(p api.Placement) bool { return p.Joined || p.Up || len(p.Running) > 0 }
 	switch {
@@ -60,8 +61,8 @@ func (s *Share) isPeer(p api.Placement) bool {
 	return s.own.Up && isActive
 }
 
-// sharesExternal reports whether this project uses only external networks, and placement p uses one of them too. The
-// two machines then count as running the same project, even without --join.
+// sharesExternal reports whether this project uses only external networks, and shares one of them with p, another
+// machine's project of the same name. The two machines then count as running the same project, even without --join.
 func (s *Share) sharesExternal(p api.Placement) bool {
 	// Errors are reported later, and only for the services that the command starts.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
@@ -89,9 +90,10 @@ func (s *Share) OnlyElsewhere(service string) bool {
 	return !s.has(service) && s.machinesOf(service) != ""
 }
 
-// inherits reports whether a service with a local container belongs to this machine, when the machine has no placement
-// record yet. If the service is recorded for another machine, the container may be a leftover of a plain `docker
-// compose up`. It then counts only if the project already uses Stellar's networks here.
+// inherits reports whether a service with a local container belongs to this machine. It is used when this machine has
+// not recorded its services yet. If another machine has recorded the service, the local container may be left over from
+// running Docker without Stellar. The service then belongs here only if the project already uses Stellar's networks on
+// this machine.
 func (s *Share) inherits(service string) bool {
 	return s.machinesOf(service) == "" || s.own.Up || slices.Contains(s.own.Running, service)
 }

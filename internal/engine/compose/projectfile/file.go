@@ -25,8 +25,9 @@ type File struct {
 	// Adopted lists the services that the agent recorded automatically when their containers started on this node. A
 	// service is dropped from the list when a user names it in a command.
 	Adopted []Service `json:"adopted,omitempty"`
-	// Strays lists the containers that started here although their service keeps its data on another machine. Removing
-	// the service from the other machine does not clear an entry; a user must accept the copy.
+	// Strays lists the containers that started here although their service keeps its data on another machine. An entry
+	// stays even if the service is removed from the other machine. To clear the entry, the user must assign the service
+	// to this machine, as with `stellar compose up SERVICE`.
 	Strays []Stray `json:"strays,omitempty"`
 	// Unrelated lists the local projects that are independent of a multi-machine project with the same name.
 	Unrelated []string `json:"unrelated,omitempty"`
@@ -49,7 +50,8 @@ func (f File) Clone() File {
 	return File{slices.Clone(f.Projects), slices.Clone(f.Former), slices.Clone(f.Adopted), slices.Clone(f.Strays), slices.Clone(f.Unrelated)}
 }
 
-// Project returns this node's placement of a project. If there is none, only the field Project is set.
+// Project returns the record of which services of the named project belong to this node. If there is no record, the
+// result contains only the project's name.
 func (f File) Project(name string) api.Placement {
 	if i := slices.IndexFunc(f.Projects, func(p api.Placement) bool { return p.Project == name }); i >= 0 {
 		return f.Projects[i]
@@ -62,7 +64,8 @@ func (f File) HasStrayOf(project, service string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Project == project && s.Name == service })
 }
 
-// IsStray reports whether the container with this ID is a stray copy.
+// IsStray reports whether the container with this ID is listed as having started here although its service keeps its
+// data on another machine.
 func (f File) IsStray(container string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Container == container })
 }

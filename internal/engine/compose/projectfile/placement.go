@@ -28,8 +28,9 @@ func Classify(s Start) workload.Verdict {
 	}
 }
 
-// Peers returns the placements of the other machines that run the same project as own, this machine's placement. It
-// omits unrelated projects of the same name. The parameter all holds the placements of the whole cluster.
+// Peers finds the other machines that run the same project as this machine, and returns their placements. A placement
+// lists one machine's services of one project. `own` is this machine's placement, and `all` holds every placement in
+// the cluster. Peers omits unrelated projects of the same name.
 func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	var namesakes, members []api.Placement
 	isSplit, isConnected := own.Joined, false
@@ -50,7 +51,8 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	case !isSplit:
 		return nil
 	case own.Joined && len(members) == 0:
-		// This machine joined a stopped project, and the other machine has not noticed the join yet.
+		// This machine ran --join while the project was stopped on the other machine. That machine has not marked its
+		// project as joined yet, so accept every project with the same name.
 		return namesakes
 	case own.Joined, own.Up, isConnected, wasJoined:
 		return members
@@ -58,17 +60,18 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	return nil
 }
 
-// PeersOf looks up this node's placement of a project, and returns its Peers. The optional networks are treated as in
-// use by the project; pass them for a container that has no address yet.
+// PeersOf returns the records of the other machines that run the named project together with this node. Sharing a
+// network is one sign of such a machine. If a local container has no address yet, pass its networks, so that they count
+// as used by the project.
 func (f File) PeersOf(project string, all []api.Placement, networks ...string) []api.Placement {
 	own := f.Project(project)
 	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == project }); i >= 0 {
 		own = all[i]
 	}
 	own.Networks = slices.Concat(own.Networks, networks)
-	// If exactly one other machine has joined a project of this name, Peers assumes that it joined this machine's
-	// project. That is wrong for a project in f.Unrelated, where the join was with a third machine. Clearing Recorded
-	// disables the assumption.
+	// If only one other machine has a project of this name, Peers assumes that a --join there meant this machine's
+	// project. For a project in f.Unrelated, that --join meant a third machine's project. Clear own.Recorded to disable
+	// the assumption.
 	own.Recorded = own.Recorded && !slices.Contains(f.Unrelated, project)
 	return Peers(own, all)
 }
@@ -77,7 +80,7 @@ func sharesNetwork(a, b api.Placement) bool {
 	return slices.ContainsFunc(a.Networks, func(network string) bool { return slices.Contains(b.Networks, network) })
 }
 
-// NodesOf returns the names of the nodes whose placements have a service.
+// NodesOf returns the names of the nodes for which the given service is recorded.
 func NodesOf(placements []api.Placement, service string) (nodes []string) {
 	for _, p := range placements {
 		if slices.Contains(p.Services, service) {
