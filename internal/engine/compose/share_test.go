@@ -19,8 +19,8 @@ services:
   db: {networks: {default: {}}, volumes: [{type: volume, source: data}]}
 `
 
-// TestDecide checks which services a command starts. The fields here and there list the services of this machine and of
-// another machine, in the notation of the helper placement.
+// TestDecide checks which services a command starts. The field `here` lists this machine's services, and the field
+// `there` lists another machine's services. The function placement documents the syntax of both lists.
 func TestDecide(t *testing.T) {
 	t.Parallel()
 	plan := mustPlan(t, blogConfig)
@@ -49,9 +49,11 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// placement builds a node's placement from a space-separated list of services. In the list, "+" marks the project as
-// joined, "-db" means that `down db` removed db, and "?" means that the services are unknown. The node "" is this
-// machine.
+// placement builds the record of a node's services from a space-separated list of service names. An empty node name
+// means this machine. The list may also contain these special words:
+//   - "+" means that the project is, or was, on other machines too.
+//   - "-db" means that `down db` removed the service db.
+//   - "?" means that the node's services are unknown.
 func placement(node, list string) []api.Placement {
 	p := api.Placement{Project: "blog", Node: node, Local: node == "", Up: true, Recorded: list != "?"}
 	for word := range strings.FieldsSeq(list) {
@@ -67,7 +69,7 @@ func placement(node, list string) []api.Placement {
 	return []api.Placement{p}
 }
 
-// mustPlan plans the output of `compose config`, without the disabled services.
+// mustPlan builds a Plan from config, which is output of `compose config`. It omits the services listed in `disabled`.
 func mustPlan(t *testing.T, config string, disabled ...string) *Plan {
 	t.Helper()
 	project, err := Parse([]byte(config))
@@ -87,8 +89,9 @@ func mustLine(t *testing.T, text string) *Line {
 	return line
 }
 
-// mustShare returns a Share with all profiles loaded. here and there list the services of this machine and of another
-// machine, in the notation of the helper placement.
+// mustShare returns a Share (the assignment of services to machines) with all profiles loaded. The parameter `here`
+// lists this machine's services, and `there` lists another machine's services. The function placement documents the
+// syntax of both lists.
 func mustShare(t *testing.T, config, line, here, there string, disabled ...string) *Share {
 	t.Helper()
 	s := newShare(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))

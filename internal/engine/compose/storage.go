@@ -72,9 +72,10 @@ func (s *Share) recordedStorage() map[string]string {
 	return s.own.Source.Storage
 }
 
-// formerName returns the name that a service had before a rename, or "". It assumes a rename if the service mounts the
-// volume or directory of a recorded service that was deleted from the compose file. If several services match, it
-// prefers a service of another machine, because that service's data is not here.
+// formerName returns the name that a service had before it was renamed in the compose file, or "". This machine records
+// which service mounts each volume or host directory. If one of the service's mounts is recorded under a name that is
+// no longer in the compose file, that name counts as the former name. If several names qualify, a name that is assigned
+// only to other machines wins, because the data is then not on this machine.
 func (s *Share) formerName(service string) (name string) {
 	for _, source := range s.whole.storageOf(service) {
 		switch former := s.recordedStorage()[source]; {
@@ -88,9 +89,10 @@ func (s *Share) formerName(service string) (name string) {
 	return name
 }
 
-// storage returns the updated map from each volume or host directory to a service that mounts it. If several services
-// qualify, a service of this machine is preferred, and then a service of another machine. A renamed service therefore
-// stays under its old name until some machine records the new name.
+// storage returns the new value for api.ProjectSource.Storage, which maps each volume or host directory to one service
+// that mounts it. A service assigned to this machine takes priority, then a service assigned to another machine, and
+// last an unassigned service. After a service is renamed, the map therefore keeps the old name as long as the old name
+// is assigned to a machine and the new name is not.
 func (s *Share) storage() map[string]string {
 	rank := func(service string) int {
 		switch {

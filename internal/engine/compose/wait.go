@@ -20,14 +20,15 @@ var ErrDependency = errors.New("dependency failed")
 const (
 	pollInterval     = 500 * time.Millisecond
 	progressInterval = 10 * time.Second
-	// silenceGrace is how long to keep waiting after the state of a pending dependency becomes unknown. It prevents one
-	// lost status report from ending the wait.
+	// silenceGrace is how long to keep waiting for a dependency that was not ready and whose state is now unknown. An
+	// unknown state normally ends the wait, so without this delay one lost status report would start a service too
+	// early.
 	silenceGrace = 15 * time.Second
 )
 
-// AwaitDependencies blocks until the remote dependencies of the given local services meet their conditions. If a remote
-// dependency itself depends on some of the local services, AwaitDependencies calls startFirst to start those services.
-// Otherwise the two machines would wait for each other.
+// AwaitDependencies blocks until the given local services' dependencies on other machines meet their depends_on
+// conditions. A remote dependency may in turn depend on some of the local services. AwaitDependencies passes those
+// services to startFirst, so that the two machines do not wait for each other.
 func (c *Cluster) AwaitDependencies(ctx context.Context, cl *client.Client, services []string, startFirst func([]string) error) error {
 	starts := c.Line.Verb != "create" && !c.Line.Switch("no-start") && !c.Line.Switch("dry-run")
 	hasOtherMachines := c.Share.Split() || c.Share.ByProfiles()
@@ -60,9 +61,9 @@ type waiter struct {
 
 	began       time.Time
 	started     []string             // the services that were passed to startFirst
-	firstSeen   map[string]time.Time // when each assessment first occurred, keyed by its text
-	lastShown   map[string]time.Time // when each assessment was last printed, keyed by its text
-	lastPending map[string]time.Time // when each service was last seen pending
+	firstSeen   map[string]time.Time // when each status text, such as "db on node2 is unhealthy", first occurred
+	lastShown   map[string]time.Time // when each status text of a dependency was last printed
+	lastPending map[string]time.Time // when each dependency was last reported as not ready yet, keyed by service
 }
 
 func newWaiter(env *engine.Env, share *Share, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
@@ -120,7 +121,8 @@ func (w *waiter) prerequisites(open []remoteDependency, services []string, insta
 // settle reports whether the wait for a dependency is over, and prints progress or a warning. It returns an error if a
 // required dependency has failed or timed out.
 func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err error) {
-	seconds, _ := strconv.Atoi(w.share.line.Value("wait-timeout")) // The engine reports a bad value.
+	// A parse error is ignored here, because the container engine reports an invalid --wait-timeout.
+	seconds, _ := strconv.Atoi(w.share.line.Value("wait-timeout"))
 	timedOut := seconds > 0 && time.Since(w.began).Seconds() >= float64(seconds)
 	switch result := w.withGrace(dep, a); {
 	case result == met:
@@ -141,7 +143,8 @@ func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err e
 	return true, nil
 }
 
-// withGrace returns the outcome of an assessment, or pending while the state may still be transient.
+// withGrace returns a.outcome, which says whether the dependency is ready. During a grace period it returns the outcome
+// `pending` instead, so that a short failure or a lost status report does not end the wait.
 func (w *waiter) withGrace(dep remoteDependency, a assessment) outcome {
 	if _, seen := w.firstSeen[a.String()]; !seen {
 		w.firstSeen[a.String()] = time.Now()

@@ -20,10 +20,11 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// CheckProjects checks that the saved overrides and the networks still match this machine's compose files, and adds the
-// results to report. The agent cannot run this check, because it has no access to home directories. An unreadable
-// project produces a note instead of a finding. docker is the path of the docker program, or "" if Docker is not
-// installed.
+// CheckProjects checks that each local project's networks, and the override file that Stellar saved for the project,
+// still match the compose files. It adds the results to report. An unreadable project produces a note instead of a
+// finding. The parameter docker is the path of the docker program, or "" if Docker is not installed.
+//
+// The agent cannot run this check, because the agent cannot read compose files in home directories.
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
 	all, _ := cl.Placements(ctx) // An agent that is too old, or in no cluster, has no projects.
 	var checks []*projectCheck
@@ -73,7 +74,8 @@ type projectCheck struct {
 
 func (k *projectCheck) report(code, subject, format string, args ...any) {
 	fix := k.files.Command + " up -d"
-	// Name the services, because a bare `up` would start all services of a project that is not split.
+	// The user has started selected services of a project that runs only on this machine. List the services in the
+	// suggested command, because `up` without arguments would start all services.
 	if !k.own.Joined && len(k.own.Named) > 0 {
 		fix += " " + strings.Join(k.own.Services, " ")
 	}
@@ -123,8 +125,8 @@ func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, err
 	return text, nil
 }
 
-// overrideDefect returns the reason why the saved override at path is wrong for this machine, or "" if it finds no
-// defect.
+// overrideDefect checks the compose override file that Stellar saved at path. It returns the reason why the file is
+// wrong for this machine, or "" if it finds no defect.
 func overrideDefect(path string, project *compose.Project, share *compose.Share) string {
 	if !compose.IsOverride(path) {
 		return ""
@@ -190,7 +192,8 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
 		case n.External || inDocker[n.Source].id == "":
 		case !exists && k.own.Joined:
-			// Plain `docker compose` created this network without Stellar, so other machines cannot reach it.
+			// The project spans several machines, but this network exists only in Docker, so the other machines cannot
+			// reach it. A plain `docker compose` has created the network without Stellar.
 			changed = append(changed, n)
 		case have.Project != k.own.Project:
 		case have.Internal != n.Internal:

@@ -16,8 +16,8 @@ var verbFlags = map[string]string{
 	compose.OverrideVerb: "output/o=",
 }
 
-// command is a command line of `docker compose`. It keeps each argument as it was typed, except
-// Stellar's own flags, so that flags of any version pass through.
+// command is a parsed command line of `docker compose`. Stellar's own flags are removed. All other arguments are kept
+// as typed, so that Docker also receives the flags that Stellar does not know.
 type command struct {
 	*compose.Line
 	// Files and EnvFiles are the values of --file and --env-file. The caller may replace them.
@@ -59,7 +59,7 @@ func (c *command) Argv() []string {
 	return c.With(append([]string{c.Verb}, c.Rest...)...)
 }
 
-// With returns Docker's arguments for another verb on the same project.
+// With returns the docker arguments that run the given compose subcommand with c's global flags and files.
 func (c *command) With(verb ...string) []string {
 	args := append([]string{"compose"}, c.project...)
 	for _, file := range c.EnvFiles {

@@ -32,15 +32,15 @@ type Compose struct {
 	// found lists the project's compose files when the command line has no --file. They are passed to Docker in
 	// COMPOSE_FILE, because --file would change which .env file Docker reads.
 	found  []string
-	saved  string // the path of Stellar's saved override, even if the file was deleted; "" for none
+	saved  string // the path of the override file that Stellar saved, even if it was since deleted; "" for none
 	listed bool   // the user listed the compose files with --file or COMPOSE_FILE
 
-	userFiles []string // the project's files without any override of Stellar
+	userFiles []string // the project's compose files, without the override files that Stellar generates
 	typed     string   // the shell command that runs `stellar compose` on this project, for hints
 
 	project   *compose.Project // the project with the services that compose loaded for this command
 	whole     *compose.Project // the project with all profiles enabled; nil until readWhole succeeds
-	loadedBy  []string         // the compose arguments whose output was parsed into project
+	loadedBy  []string         // the arguments of the `docker compose config` call that produced the field project
 	plan      *compose.Plan
 	cluster   *compose.Cluster
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
@@ -158,13 +158,15 @@ func (c *Compose) copyPipes() (err error) {
 		}
 	}
 	if len(c.line.Files) > 0 && strings.HasPrefix(c.line.Files[0], engine.MemoryFiles) {
-		c.line.DefaultDirectory(".") // Compose uses the same default for a file on standard input.
+		// Compose would take the project directory from the path of the in-memory copy. Use the working directory
+		// instead, as compose does for a file on standard input.
+		c.line.DefaultDirectory(".")
 	}
 	return nil
 }
 
-// dropSaved removes Stellar's saved override from the list of compose files, because the override may be outdated. It
-// stores the override's path in c.saved. A second call does nothing.
+// dropSaved excludes the override file that an earlier Stellar command saved from the list of compose files, because
+// that file may be outdated. It stores the file's path in c.saved. A second call does nothing.
 func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	if c.found != nil || c.listed {
 		return nil
@@ -190,8 +192,8 @@ func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	return c.setFound(slices.DeleteFunc(found, drop))
 }
 
-// load runs `docker compose config` without the saved override, and sets c.project and c.plan. Naming a service on the
-// command line enables that service's profiles.
+// load sets c.project and c.plan from the output of `docker compose config`, ignoring the override file that Stellar
+// saved earlier. It passes the services from the command line to `config`, so that compose enables their profiles.
 func (c *Compose) load(ctx context.Context) (err error) {
 	if err := c.dropSaved(ctx); err != nil {
 		return err
@@ -211,8 +213,8 @@ func (c *Compose) load(ctx context.Context) (err error) {
 	return err
 }
 
-// allProfiles holds the compose arguments that print the services of all profiles. An override must cover all of these
-// services.
+// allProfiles holds the compose arguments that print the project with all profiles enabled. Stellar needs this output
+// to generate an override file that also covers the services of inactive profiles.
 var allProfiles = []string{"--profile", "*", "config"}
 
 // findFiles returns the compose files that Docker reads when the command line has no --file. If an env file may set
@@ -234,7 +236,7 @@ func (c *Compose) findFiles(ctx context.Context) ([]string, error) {
 	return compose.DefaultFiles(dir, list, separator), nil
 }
 
-// addOverride adds the override to the project's files.
+// addOverride stores the given YAML in an in-memory file, and appends that file to the compose files that Docker reads.
 func (c *Compose) addOverride(override []byte) error {
 	path, err := engine.MemoryFile(override)
 	if err == nil && len(c.line.Files) == 0 {

@@ -12,14 +12,15 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// The agent converts Docker's networks to Stellar's addresses. This file builds the conversion request for a project,
-// and prints the agent's progress and results.
+// In a conversion, the agent recreates a Docker network with the addresses of a Stellar network. This file builds the
+// conversion request for a project, and prints the agent's progress and results.
 
 // conversionFor returns the request that moves a project's networks into Stellar.
 func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[string]listedNetwork) (call api.DockerConversion, err error) {
 	call = api.DockerConversion{Action: api.DockerManage, Declared: map[string]string{}, HostNetworkID: inDocker["host"].id}
 	for _, n := range networks {
-		// The network appears only in a stellar.io/network label, so there is no Docker network to convert.
+		// Source is empty if only a stellar.io/network label names the network. There is then no Docker network to
+		// convert.
 		if n.Source == "" {
 			continue
 		}
@@ -48,7 +49,8 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
 		return result, engine.ErrInterrupted
 	case api.CodeOf(err) == api.CodeUnreachable:
-		// The error must not have CodeUnreachable, or `up` would continue offline with half-converted networks.
+		// Replace the error code. On CodeUnreachable, `up` would continue without the agent, although the networks may
+		// be only half converted.
 		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was converting Docker's networks").
 			WithHint("when the agent runs again, it completes the conversion and starts the containers; then repeat this command")
 	}
@@ -58,9 +60,11 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 // blockedHint is the hint for an error that reports a blocked network conversion.
 const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
 
-// approve previews a conversion, and returns the request to send. It tells the user which containers will restart, and
-// which settings refer to the old addresses. On a terminal it asks for confirmation if the conversion restarts
-// containers of other projects or breaks such a setting. With --dry-run, it stores the predicted networks in c.managed.
+// approve previews the conversion of Docker networks to Stellar's addresses, and returns the request to send to the
+// agent. It tells the user which containers will restart, and which settings refer to the old addresses. On a terminal,
+// it asks for confirmation if such a setting would break, or if containers of other projects would restart.
+//
+// With --dry-run, approve updates c.managed as if the conversion had happened.
 func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []compose.Network, call api.DockerConversion) (api.DockerConversion, error) {
 	plan, err := preview(ctx, c.env, cl, call)
 	if err != nil {
@@ -169,8 +173,8 @@ func containerNames(containers []api.DockerContainer) string {
 	return cmp.Or(strings.Join(slices.Compact(names), ", "), "no container")
 }
 
-// RefuseOtherDaemon returns an error if the docker program at path talks to a daemon whose containers the agent does not see.
-// It returns nil if this command cannot reach Docker or the agent, which the caller's next step reports.
+// RefuseOtherDaemon returns an error if the docker program at path and the agent use different Docker daemons. If
+// Docker or the agent is unreachable, it returns nil and leaves that failure for the caller's next step to report.
 func RefuseOtherDaemon(ctx context.Context, env *engine.Env, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// down runs `docker compose down`, and then takes this node out of the project's networks that no container uses.
+// down runs `docker compose down`. This node then leaves the project's Stellar networks that no local container uses.
 func (c *Compose) down(ctx context.Context) error {
 	loaded := c.load(ctx) == nil
 	if !loaded { // Docker can take a project down by its name alone, without a compose file.
@@ -49,8 +49,9 @@ func (c *Compose) down(ctx context.Context) error {
 	return nil
 }
 
-// removeContainers removes the containers for `down`. It returns the services to remove from this machine's record: the
-// named services and, in a split project, their sidecars.
+// removeContainers removes the containers for `down`, and returns the services to unassign from this machine. These are
+// the services named on the command line. If the project spans several machines, the result also includes their
+// sidecars (services that share their network namespace).
 func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	services := c.line.Args
 	isPlainDown := len(services) == 0 && c.saved == ""
@@ -61,7 +62,8 @@ func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
 		return services, err
 	}
-	// The services may be moving to another machine, so keep their dependents running, except for sidecars.
+	// The user may be moving the named services to another machine, so services that depend on them must keep running.
+	// Only their sidecars, which share their network namespace, are removed too.
 	if len(services) > 0 && c.cluster.Share.Split() {
 		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))
 		if err := c.addOverride(override(c.project, nil, nil, withoutDependencies)); err != nil {
@@ -91,9 +93,10 @@ func (c *Compose) removeServices(ctx context.Context, services []string) error {
 	return nil
 }
 
-// saveRemaining updates the saved override after `down`. The user may be moving a removed service to another machine,
-// so a plain `docker compose up` must not restart that service here on its old volume. The override also stops
-// declaring the removed networks as external, so that compose can create them again.
+// saveRemaining runs after `down`, and updates the override file that Stellar saves for plain `docker compose`:
+//   - The file disables the removed services. The user may be moving such a service to another machine, so
+//     `docker compose up` must not restart it here on its old volume.
+//   - The file no longer declares the removed networks as external, so that compose can create them again.
 func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	if !c.cluster.Share.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
@@ -104,9 +107,9 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 
-// keepForPlainUp prevents `down` from leaving the networks of the services that remain recorded for this machine,
-// because a plain `docker compose up` could not rejoin those networks. It applies only if other machines run services
-// of the project too.
+// keepForPlainUp makes this node stay in the Stellar networks of the services that are still assigned to it after
+// `down`. The user may restart those services with a plain `docker compose up`, which cannot rejoin a Stellar network.
+// keepForPlainUp does nothing unless the project also runs on other machines.
 func (c *Compose) keepForPlainUp(removed []string) {
 	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return slices.Contains(removed, name) })
 	if len(remaining) == 0 || !c.cluster.Share.HasPeers() {
@@ -116,7 +119,7 @@ func (c *Compose) keepForPlainUp(removed []string) {
 	for _, n := range need.Networks {
 		c.cluster.Keep = append(c.cluster.Keep, n.Name)
 	}
-	if c.project == nil { // Without the file, any network may be needed.
+	if c.project == nil { // The compose file could not be loaded, so keep every network that the agent manages.
 		c.cluster.Keep = slices.AppendSeq(c.cluster.Keep, maps.Values(c.managed))
 	}
 	if len(removed) == 0 {
@@ -125,8 +128,9 @@ func (c *Compose) keepForPlainUp(removed []string) {
 }
 
 // leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to release the
-// corresponding Docker networks, and deletes them from c.inDocker. An external network gets its original settings back,
-// because other projects may use it. leaveNetworks reports whether any network was released.
+// corresponding Docker networks, and deletes them from c.inDocker. Releasing normally removes a Docker network. A
+// network that the compose file declares as external gets its original settings back instead, because other projects
+// may use it. The result `released` is true if the agent was asked to release any network.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err
@@ -165,7 +169,7 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 	return true, err
 }
 
-// isExternal reports whether the file declares the Docker network with this name as external.
+// isExternal reports whether the compose file declares the named Docker network as external.
 func (c *Compose) isExternal(name string) bool {
 	if c.project == nil {
 		return false

@@ -11,8 +11,9 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// writeProjectFile replaces a file in a project's directory. Even under sudo, the file belongs to the directory's owner.
-// It is renamed into place, so it is never written through a symbolic link.
+// writeProjectFile replaces a file in a project's directory. Even under sudo, the file belongs to the directory's
+// owner. The text goes to a temporary file that is then renamed to path, so the write never follows a symbolic link at
+// path.
 func writeProjectFile(path string, text []byte) error {
 	if err := refuseSymlink(path); err != nil {
 		return err
@@ -26,7 +27,7 @@ func writeProjectFile(path string, text []byte) error {
 		return err
 	}
 	if uid, gid, err := ownerOf(filepath.Dir(path)); err == nil {
-		_ = f.Chown(uid, gid) // Only root may give a file away, and some file systems have no owners.
+		_ = f.Chown(uid, gid) // Best effort: only root may change the owner, and some file systems have no owners.
 	}
 	if _, err := f.Write(text); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 // errTracked is returned when git tracks a file, so that no pattern can exclude it.
 var errTracked = errors.New("git tracks the file")
 
-// hideFromGit makes git ignore the saved override, so that the file is neither committed nor deleted by a plain `git
-// clean`.
+// hideFromGit makes git ignore the compose override file that Stellar saved at path. The file is then not committed,
+// and a plain `git clean` does not delete it.
 func (c *Compose) hideFromGit(ctx context.Context, path string) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()

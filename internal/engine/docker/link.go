@@ -10,9 +10,10 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// leaveLinksToDocker removes from project the `links` that Docker already resolves for an existing container. Otherwise
-// the override would add the label stellar.io/links, and the new label would make compose recreate the container. The
-// label is needed only if a link's target may be on another machine.
+// leaveLinksToDocker avoids recreating containers whose `links` Docker already resolves. Stellar normally copies a
+// service's links into the label stellar.io/links, and adding a label makes compose recreate the container. The label
+// is needed only if a link's target may be on another machine. So if an existing container lacks the label and all its
+// targets are local, leaveLinksToDocker deletes the service's links from the parsed project.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
 	hasLinks := func(s compose.ServiceConfig) bool { return len(s.Links)+len(s.ExternalLinks) > 0 }
 	if c.needsOverride(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
@@ -37,9 +38,9 @@ func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Proje
 	}
 }
 
-// linksToOtherProfile reports whether profiles place the project, and one of this machine's services links to a service
-// that this machine does not run. Another machine may start that target at any time, so the link needs its label even
-// before the project is split.
+// linksToOtherProfile reports whether a service of this machine links to a service that this machine does not run. It
+// returns false unless the project uses compose profiles to assign services to machines. Another machine may start the
+// link's target at any time, so the linking service needs the label stellar.io/links in advance.
 func (c *Compose) linksToOtherProfile(project *compose.Project) bool {
 	share := c.cluster.Share
 	if c.alone || !share.ByProfiles() {

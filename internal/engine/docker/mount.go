@@ -22,7 +22,7 @@ import (
 // mountPoint identifies a mount by its service and its target path inside the container.
 type mountPoint struct{ service, target string }
 
-// mountSources returns the host path or the volume name of each mount that the file declares.
+// mountSources returns the host path or the volume name of each mount that the compose file declares.
 func mountSources(p *compose.Project) map[mountPoint]string {
 	sources := map[mountPoint]string{}
 	for name, s := range p.Services {
@@ -74,8 +74,9 @@ func sameSource(a, b string) bool {
 	return path.Clean(a) == path.Clean(b) || sameHostPath
 }
 
-// guardMounts returns an error if root's environment would change a mount of an existing container of the services.
-// Under sudo it also warns of a new mount in root's home directory.
+// guardMounts protects the given services' data when the command runs as root. It returns an error if root's
+// environment variables, such as HOME, would make compose recreate a container with a different mount source. Under
+// sudo it also warns of new mounts in root's home directory.
 func (c *Compose) guardMounts(ctx context.Context, services []string) error {
 	sources := mountSources(c.project)
 	maps.DeleteFunc(sources, func(p mountPoint, _ string) bool { return !slices.Contains(services, p.service) })
@@ -102,7 +103,8 @@ func (c *Compose) guardMounts(ctx context.Context, services []string) error {
 	return ctx.Err()
 }
 
-// refuseChangesBy returns an error for the first change that a variable of the environment may have caused.
+// refuseChangesBy returns an error for the first changed mount whose source depends on the given environment variable.
+// It skips a mount if the user, and not sudo, chose the variable's value.
 func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes []mountChange) error {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(m mountChange) bool { return c.isIntended(variable, m) })
 	if len(changes) == 0 {
@@ -121,10 +123,11 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 	return nil
 }
 
-// identityVariables are the variables to which sudo and su give root's values.
+// identityVariables lists the environment variables that describe the current user. sudo and su set them for root.
 var identityVariables = []string{"HOME", "USER", "LOGNAME", "USERNAME", "MAIL", "XDG_RUNTIME_DIR"}
 
-// isIntended reports whether the present value of a variable is the user's choice for a mount, and not an effect of sudo.
+// isIntended reports whether the user chose the current value of an environment variable. It returns false if sudo may
+// have replaced or dropped the value, and so caused the mount change m.
 func (c *Compose) isIntended(variable string, m mountChange) bool {
 	value := c.env.Getenv(variable)
 	switch {
@@ -162,7 +165,7 @@ func (c *Compose) sourcesWithOtherValue(ctx context.Context, variable string) ma
 func (c *Compose) warnOfRootHome(ctx context.Context, sources map[mountPoint]string) {
 	user, home := c.env.Getenv("SUDO_USER"), c.env.Getenv("HOME")
 	maps.DeleteFunc(sources, func(_ mountPoint, source string) bool { return !isBelow(source, home) })
-	homeOwner, _, _ := ownerOf(home) // A missing directory counts as root's.
+	homeOwner, _, _ := ownerOf(home) // On an error the UID is 0, so a missing directory counts as owned by root.
 	underSudo := user != "" && user != "root"
 	if !underSudo || homeOwner != 0 || len(sources) == 0 {
 		return

@@ -7,22 +7,24 @@ import (
 	"strings"
 )
 
-// The agent can manage a Docker network as the local segment of a Stellar network. The Docker network then uses the
-// Stellar network's prefix as its subnet. The agent and the packet filter recognize its bridge by the bridge's name.
+// A managed Docker network is a Docker network that the agent has set up as this machine's segment of a Stellar
+// network. Its subnet in Docker is the prefix of the whole Stellar network. The agent and the packet filter recognize
+// the bridge of a managed network by its interface name.
 
-// BridgePrefix is the name prefix of the bridges of managed Docker networks. Firewall rules for Docker's "br-+" also
-// match these bridges. The names cannot collide with Docker's own bridge names, in which hexadecimal digits follow
-// "br-".
+// BridgePrefix starts the bridge name of each Docker network that the agent manages. It begins with "br-", so firewall
+// rules that select Docker's bridges with the wildcard "br-+" match these bridges too. The names cannot collide,
+// because Docker puts only hexadecimal digits after "br-".
 const BridgePrefix = "br-st"
 
-// MaxSubnetBits is the longest prefix length at which a node's subnet can still be split between Stellar and Docker.
+// MaxSubnetBits is the prefix length of the smallest node subnet that can be used with Docker. The subnet must be large
+// enough to split: Stellar assigns addresses from one half, and Docker from the other half.
 const MaxSubnetBits = 25
 
-// bridgeDigits is the number of hash digits after BridgePrefix. Together they reach the 15-byte limit of an interface
-// name.
+// bridgeDigits is the number of hash digits after BridgePrefix. The resulting bridge name is 15 bytes long, the maximum
+// for an interface name.
 const bridgeDigits = 10
 
-// BridgeName returns the name of the bridge for Docker's network with this name.
+// BridgeName returns the bridge name that the agent uses for the named Docker network.
 func BridgeName(network string) string {
 	return fmt.Sprintf("%s%x", BridgePrefix, sha256.Sum256([]byte(network)))[:len(BridgePrefix)+bridgeDigits]
 }
@@ -33,8 +35,8 @@ func IsBridgeName(name string) bool {
 	return ok && len(digits) == bridgeDigits && strings.Trim(digits, "0123456789abcdef") == ""
 }
 
-// Halves splits a node's subnet. Stellar's leases come from the lower half, and Docker picks its containers'
-// addresses from the upper one. The first address of the upper half is the bridge's.
+// Halves splits a node's subnet in two. Stellar assigns addresses from the lower half, and Docker assigns addresses
+// from the upper half. The Docker network's bridge takes the first address of the upper half.
 func Halves(subnet netip.Prefix) (leases, docker netip.Prefix) {
 	bits, upper := subnet.Bits(), subnet.Addr().As4()
 	upper[bits/8] |= 0x80 >> (bits % 8)

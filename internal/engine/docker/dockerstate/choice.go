@@ -31,8 +31,10 @@ func FixedMACs(dataRoot, id string) (map[string]string, error) {
 var chosenSubnet = regexp.MustCompile(`"id":"([0-9a-f]{64})"(?:,"i\w+":(?:\w+|"[^"]*"|\{[^{}]*\}))*,"ipamV4Config":"\[\{\\"PreferredPool\\":\\"\d`)
 
 // ChosenSubnets returns the IDs of the networks that were created with an explicit IPv4 subnet. The result is empty if
-// Docker's network database cannot be read. dockerd locks that database, so this function searches its bytes. Deleted
-// records that it finds there do no harm, because Docker never reuses an ID.
+// Docker's network database cannot be read.
+//
+// dockerd holds the database's lock, so ChosenSubnets searches the file's raw bytes instead of querying it. The search
+// may also return deleted networks. That is harmless, because Docker never reuses a network ID.
 func ChosenSubnets(dataRoot string) map[string]bool {
 	data, _ := os.ReadFile(filepath.Join(dataRoot, "network", "files", "local-kv.db"))
 	ids := map[string]bool{}

@@ -1,7 +1,9 @@
 // Package dockerstate reads the configuration of Docker's containers. dockerd passes only the OCI spec to containerd,
-// and keeps the name, the labels and the DNS settings in two JSON files in the container's directory. The agent must
-// read these files directly: it needs them while it delays the container's start, and Docker's API blocks until that
-// start completes. The API is used for the health status and to list stopped containers.
+// and keeps the name, the labels and the DNS settings in two JSON files in the container's directory.
+//
+// The agent delays a container's start to set up its network, and needs the configuration during that delay. Docker's
+// API would block until the start completes, so this package reads the files directly. It uses the API for the health
+// status and to list stopped containers.
 package dockerstate
 
 import (
@@ -25,7 +27,8 @@ const Namespace = "moby"
 // remapped root user.
 var remappedNamespace = regexp.MustCompile(`^` + Namespace + `-\d+\.\d+$`)
 
-// PlainNamespace returns Namespace for any containerd namespace of dockerd, and other namespaces as they are.
+// PlainNamespace maps dockerd's containerd namespace under userns-remap, "moby-UID.GID", to "moby". It returns any
+// other namespace unchanged.
 func PlainNamespace(namespace string) string {
 	if strings.HasPrefix(namespace, Namespace+"-") && remappedNamespace.MatchString(namespace) {
 		return Namespace
@@ -47,7 +50,7 @@ type Container struct {
 	// ResolvConf and Hosts report whether /etc/resolv.conf and /etc/hosts are Docker's generated files, and not files
 	// that the user has mounted.
 	ResolvConf, Hosts bool
-	// Err says why the files could not be read. The remaining fields are zero then.
+	// Err is the error from reading Docker's state files for the container. If Err is set, the fields below are zero.
 	Err error
 
 	// Revision is a digest of the names, networks and ports of all containers of the same dockerd. As long as
@@ -81,7 +84,8 @@ type Container struct {
 	// Servers, Search and Options are --dns, --dns-search and --dns-option.
 	Servers, Search, Options []string
 	ExtraHosts               []string // --add-host, as NAME:ADDRESS
-	// OwnServers reports whether --dns has set any Servers. Other modules read it through events.Container.
+	// OwnServers reports whether the user set DNS servers with --dns. It duplicates len(Servers) > 0, because other Go
+	// modules use this field through events.Container.
 	OwnServers bool
 }
 
@@ -152,10 +156,12 @@ func (c *config) ownLabels() (own map[string]string) {
 	return own
 }
 
-// createdByCompose reports whether compose created the container. The presence of compose's labels is no proof, because
-// `docker compose build` and `docker commit` put these labels on images. The labels are trusted if they match the
-// image's digest or the container's name, which an image cannot know. They are also trusted if the container's
-// config-hash label differs from the image's config-hash label.
+// createdByCompose reports whether compose created the container. Compose's labels alone are no proof, because a
+// container also inherits them from an image made by `docker compose build` or `docker commit`. One of these signs must
+// show that the labels were not inherited:
+//   - The label com.docker.compose.image equals the image's digest. An image cannot contain its own digest.
+//   - The container's name is PROJECT-SERVICE-NUMBER, with the values from the labels.
+//   - The container's config-hash label differs from the image's config-hash label.
 func (c *config) createdByCompose(image func() (map[string]string, error)) bool {
 	l := c.Config.Labels
 	digest := l[composeImage]

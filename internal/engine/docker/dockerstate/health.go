@@ -14,10 +14,10 @@ import (
 type Health uint8
 
 const (
-	// Healthy means that the check passes. It is also assumed if every attempt to reach Docker's API has failed;
-	// HealthWatcher.Err then returns the reason.
+	// Healthy means that the health check passes. Containers also count as Healthy if every attempt to reach Docker's
+	// API has failed. HealthWatcher.Err then returns the connection error.
 	Healthy Health = iota
-	// Unhealthy includes Docker's "starting".
+	// Unhealthy means that Docker reports the container as "unhealthy" or as still "starting".
 	Unhealthy
 	// HealthUnknown means that Docker has not answered yet.
 	HealthUnknown
@@ -47,8 +47,8 @@ type HealthWatcher struct {
 	newest   time.Time // the latest container start time that was passed to Health
 }
 
-// NewHealthWatcher returns a watcher for the dockerd at a socket. It calls changed, which must not
-// block, when a result may have changed.
+// NewHealthWatcher returns a watcher for the dockerd that listens on socket. The watcher runs the callback `changed`
+// whenever a container's health or pause state may have changed. The callback must not block.
 func NewHealthWatcher(socket string, changed func()) *HealthWatcher {
 	return &HealthWatcher{api: NewAPI(socket), changed: changed, asked: make(chan struct{}, 1), resumed: map[string]time.Time{}}
 }

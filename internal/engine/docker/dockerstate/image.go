@@ -12,13 +12,13 @@ import (
 // ErrNoImage is returned by an ImageStore that does not have the image.
 var ErrNoImage = errors.New("no such image")
 
-// ImageStore returns the labels of the image with this digest from containerd, where Docker keeps its images by default
-// since version 29. The parameter container holds the container's labels, which are used to pick the right platform of
-// a multi-platform image.
+// ImageStore looks up an image in containerd by its digest, and returns the image's labels. Since version 29, Docker
+// keeps its images in containerd by default. The second parameter holds the container's labels, which are used to pick
+// the right platform of a multi-platform image.
 type ImageStore func(digest string, container map[string]string) (map[string]string, error)
 
-// imageLabels returns the labels of the container's image, filtered by Matters. It first searches Docker's own image
-// store, which has one directory per storage driver, and then calls store.
+// imageLabels returns the labels of the container's image for which Matters is true. It first searches Docker's own
+// image directories, one per storage driver. If the image is not there, it asks containerd through the function store.
 func (c *config) imageLabels(dataRoot string, store ImageStore) (map[string]string, error) {
 	algorithm, hex, _ := strings.Cut(c.Image, ":")
 	// The directory may be missing if Docker uses the containerd image store.
@@ -35,7 +35,8 @@ func (c *config) imageLabels(dataRoot string, store ImageStore) (map[string]stri
 			return image.Config.Labels, err
 		}
 		if _, statErr := os.Stat(dir); statErr == nil {
-			missing = err // The store exists, so the image was removed, as by `docker rmi --force`.
+			// Docker's image directory exists but lacks this image, for example after `docker rmi --force`.
+			missing = err
 		}
 	}
 	labels, err := store(c.Image, c.Config.Labels)

@@ -7,10 +7,10 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// ImageMemory caches the image labels of each container that has Stellar labels. The agent needs them to distinguish
-// labels that the user set from labels inherited from the image. The image itself may disappear: with the containerd
-// image store, Docker drops an image when its tag moves, even if a container still uses the image. The zero value is
-// ready, and safe for concurrent use.
+// ImageMemory caches the image labels of each container that has Stellar labels. The agent needs the image labels to
+// distinguish labels that the user set from inherited labels. They are cached because the image may disappear while the
+// container exists: with the containerd image store, Docker deletes an image when its tag moves to another image. The
+// zero value is ready, and safe for concurrent use.
 type ImageMemory struct {
 	// File is the path at which the cache persists across restarts, or "" for no persistence. Do not change it after
 	// the first use.

@@ -14,7 +14,7 @@ import (
 // Listed is a container in dockerd's listing, which includes stopped containers.
 type Listed struct {
 	ID              string
-	Names           []string // with leading slashes; the names of legacy links have a second slash
+	Names           []string // "/NAME", and "/OTHER/ALIAS" for each legacy --link to this container
 	Image           string
 	Created         int64  // in seconds since 1970
 	State           string // created, running, paused, restarting, removing, exited or dead
@@ -24,7 +24,7 @@ type Listed struct {
 	NetworkSettings struct{ Networks map[string]struct{} }
 }
 
-// List returns all containers. Unlike an inspection, it does not wait for a container that is starting.
+// List returns all containers. Unlike `docker inspect`, it does not block while a container is starting.
 func (a *API) List(ctx context.Context) (list []Listed, err error) {
 	err = a.Get(ctx, "/containers/json", "{}", &list)
 	return list, err
@@ -37,7 +37,7 @@ func (a *API) DataRoot(ctx context.Context) (string, error) {
 	return info.DockerRootDir, err
 }
 
-// Name returns the container's own name.
+// Name returns the container's name without the leading slash. It skips the aliases that a legacy --link adds to Names.
 func (l Listed) Name() string {
 	for _, name := range l.Names {
 		if strings.LastIndexByte(name, '/') == 0 {
@@ -47,9 +47,9 @@ func (l Listed) Name() string {
 	return l.ID
 }
 
-// Compose returns the container's compose project and service. service is "" for a one-off container. Both are ""
-// without the config-hash label, because the project and service labels alone may be inherited from an image that
-// `docker compose build` made.
+// Compose returns the container's compose project and service. service is "" for a container of `compose run`. Both
+// results are "" if the container lacks compose's config-hash label. Such a container may only have inherited its
+// project and service labels from an image made by `docker compose build`.
 func (l Listed) Compose() (project, service string) {
 	switch {
 	case l.Labels[composeHash] == "":

@@ -17,11 +17,12 @@ func (a *API) DaemonPID() string {
 	return findDaemon("/proc") // Ubuntu's snap, for example, keeps the pid file in another directory.
 }
 
-// findDaemon returns the ID of a dockerd in this process's network and user namespaces, or "". The namespaces
-// exclude a rootless dockerd, and a dockerd in a container.
+// findDaemon returns the PID of a dockerd that shares this process's network and user namespaces, or "". Comparing the
+// namespaces rules out a rootless dockerd and a dockerd in a container.
 func findDaemon(proc string) string {
 	namespaces := func(pid string) string {
-		network, _ := os.Readlink(filepath.Join(proc, pid, "ns/net")) // A process that has ended matches nothing.
+		// If the process has exited, both reads fail, and the empty result matches no live process.
+		network, _ := os.Readlink(filepath.Join(proc, pid, "ns/net"))
 		user, _ := os.Readlink(filepath.Join(proc, pid, "ns/user"))
 		return network + user
 	}

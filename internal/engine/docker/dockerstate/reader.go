@@ -35,7 +35,7 @@ var digestSeed = maphash.MakeSeed()
 type cachedConfig struct {
 	file fs.FileInfo
 	*membership
-	digest uint64 // a hash of the file's path and of membership
+	digest uint64 // a hash of the file's path and of the container's name, networks and ports
 }
 
 // Read reads a container from Docker's state files, which it locates through the mounts m. It returns nil if the mounts
@@ -54,7 +54,9 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	if owner != id {
 		c.NetworkOf = owner
 	}
-	all := r.scan(root) // Scan first, so that c.Revision is never newer than the files read below.
+	// Compute the revision before reading the container's files. If a file changes in between, c.Revision is outdated,
+	// so the caller will read the container again.
+	all := r.scan(root)
 	var conf config
 	var host hostConfig
 	if c.Err = readJSON(filepath.Join(c.Dir, configFile), &conf); c.Err != nil {
@@ -134,8 +136,8 @@ func (s *scan) namesIn(networks []string) (names []string) {
 	return slices.Compact(names)
 }
 
-// readConfig parses the config.v2.json at path, or returns cached if the file is unchanged. Docker replaces the file at
-// every change.
+// readConfig parses the config.v2.json at path. It returns the cached value instead if the file's inode, modification
+// time and size are unchanged. That test is enough, because Docker replaces the file at every change.
 func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	file, err := os.Stat(path)
 	if err != nil {

@@ -21,7 +21,7 @@ type store struct {
 
 func newStore(t *testing.T) store { return store{t, filepath.Join(t.TempDir(), "containers")} }
 
-// add writes a container's files, and returns the container's ID, which is digit repeated 64 times.
+// add writes a container's files, and returns the container's ID. The ID is the given digit, repeated 64 times.
 func (s store) add(digit, config, host string) string {
 	s.t.Helper()
 	id := strings.Repeat(digit, 64)

@@ -21,8 +21,9 @@ var ErrSessionPending = errors.New("dockerd does not answer yet")
 const listEvents = `{"type":["container","network"],"event":["create","start","die","destroy","rename","pause","unpause","health_status","connect","disconnect"]}`
 
 // Session holds two connections to dockerd: one for events, and one for listing the containers after each event.
-// It never reconnects. A stopping dockerd still sends events and has its pid file, and a new connection at that time
-// would make systemd's docker.socket restart dockerd.
+//
+// A Session never reconnects, because a new connection during dockerd's shutdown would make systemd's docker.socket
+// restart dockerd. A shutdown is hard to detect: dockerd still sends events, and its pid file still exists.
 type Session struct {
 	// API sends its requests over a single connection, so make only one call at a time.
 	*API
@@ -31,9 +32,11 @@ type Session struct {
 	reader sync.WaitGroup
 }
 
-// OpenSession subscribes to dockerd's events until ctx ends or Close is called. It calls changed, which must not block,
-// after each event and when the stream ends. The caller has checked DaemonPID. If dockerd does not answer within
-// timeout, the session stays pending, and calls changed when the answer arrives.
+// OpenSession subscribes to dockerd's events until ctx ends or Close is called. The caller must first check with
+// DaemonPID that dockerd is running, because a connection would make systemd start a stopped dockerd.
+//
+// The callback `changed` runs after each event and when dockerd ends the stream. It must not block. If dockerd does not
+// answer within timeout, OpenSession returns a pending session, and the callback also runs when the answer arrives.
 func (a *API) OpenSession(ctx context.Context, timeout time.Duration, changed func()) *Session {
 	var dialed atomic.Bool
 	dialOnce := func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -27,8 +27,8 @@ type watch struct {
 	seen           *membership // the state last read, nil before the first change; used only by the reader goroutine
 }
 
-// Start enables the Watcher. It calls changed whenever a container that was registered with Add changes, until stop
-// returns.
+// Start enables the Watcher. The callback `changed` then runs after each change to a container that was registered with
+// Add. The returned function stops the Watcher; no callback runs after that function returns.
 func (w *Watcher) Start(changed func(namespace, id string)) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
