@@ -6,8 +6,9 @@ import "net/netip"
 type Cluster struct {
 	Networks map[string]StellarNetwork // by name
 	Leases   []Lease
-	// Bridges maps the bridge of each managed Docker network on this host to the name of the Stellar network whose
-	// addresses the bridge uses. The value is "" if this node has no such Stellar network.
+	// Bridges has an entry for each Docker network that the agent has created with Stellar addresses on this host. The
+	// key is the name of the Linux bridge. The value is the name of the Stellar network that provides the addresses, or
+	// "" if this node has no such network.
 	Bridges map[string]string
 }
 
@@ -16,8 +17,9 @@ type StellarNetwork struct {
 	Name    string
 	Project string       // the compose project that owns the network, if any
 	Subnet  netip.Prefix // this node's subnet; invalid if the node has none
-	Prefix  netip.Prefix // the network's prefix that contains Subnet
-	// Everywhere is set by `stellar network create --docker`: each node keeps a managed network of the same name.
+	Prefix  netip.Prefix // the cluster-wide address range from which Subnet was allocated
+	// Everywhere means that every node maintains a Docker network with this network's name and addresses. It is set by
+	// `stellar network create --docker`.
 	Everywhere bool
 	Internal   bool
 	// Obstacle says why this node cannot create a managed Docker network for the Stellar network. It is empty if

@@ -25,8 +25,8 @@ type replacement struct {
 	// Abandoned means that the current network is kept, because a step has failed or because removing the network would
 	// harm a container.
 	Abandoned bool `json:"abandoned,omitempty"`
-	// Automatic means that background maintenance (Keeper.round) started the replacement. A failure is then not
-	// recorded as an obstacle, because the next round retries the replacement.
+	// Automatic means that background maintenance (Keeper.round) started the replacement. If such a replacement fails,
+	// the failure is not saved in record.Obstacle, so the next maintenance round tries again.
 	Automatic bool `json:"automatic,omitempty"`
 
 	// stalled holds Docker's error if the old network is already removed and Docker has refused to create every target.
@@ -40,7 +40,8 @@ type member struct {
 	Name   string `json:"name"`
 	Ran    bool   `json:"ran,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
-	// Networks are the names of the replaced networks that the container uses, either directly or as a sidecar.
+	// Networks names the replaced networks that the container uses. The container is either connected to them, or
+	// shares a namespace with a connected container.
 	Networks []string `json:"networks"`
 	// Endpoints are the container's endpoint settings in the replaced networks, by network name.
 	Endpoints map[string]endpointSettings `json:"endpoints,omitempty"`
@@ -57,8 +58,8 @@ type member struct {
 	started bool
 }
 
-// replace returns a replacement that tries the targets in order. If the network from exists and there are targets,
-// restoring that network is added as the last fallback.
+// replace plans the replacement of a Docker network by the first target that Docker can create. If the old network
+// exists and at least one target is given, the last fallback is to recreate the old network.
 func replace(from network, targets ...network) *replacement {
 	if from.exists() && len(targets) > 0 {
 		targets = append(targets, restorationsOf(from)...)
@@ -182,9 +183,10 @@ func (c *conversion) addMember(h host, affected container, n network) {
 	}
 }
 
-// reviewNewNetworks checks the networks that have been created since the conversion began. It abandons a replacement if
-// another program has created the network, and falls back if Docker has enabled IPv6 in a managed network. It reports
-// whether it has changed the conversion.
+// reviewNewNetworks checks the Docker networks that have been created since the conversion began. If another program
+// has created a network, the replacement of that network is abandoned. If the agent has created the network and Docker
+// has enabled IPv6 in it by default, the replacement moves on to its next target. The result reports whether c has
+// changed.
 func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	for _, r := range c.Networks {
 		created := h.networks[r.From.Name]
@@ -195,7 +197,9 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 		case !created.isManaged() && r.mustRemove(h):
 			r.abandon("another program has created it during the conversion")
 		case usesDefault && created.isManaged() && created.hasIPv6():
-			r.fallBack("Docker gives each new network IPv6") // Compose then creates a plain network, in which IPv6 works.
+			// Give up the Stellar-managed network. Compose then creates an ordinary Docker network, in which IPv6
+			// works.
+			r.fallBack("Docker gives each new network IPv6")
 		default:
 			continue
 		}

@@ -152,7 +152,7 @@ func (d daemon) perform(ctx context.Context, s step) error {
 
 // creationOf returns the request that creates n.
 func creationOf(n network) network {
-	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error for an empty name.
+	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error if the driver name is empty.
 	// If a request sets both an enable_ipv4 or enable_ipv6 option and the matching EnableIPv4 or EnableIPv6 field,
 	// dockerd drops the option. Omit the field to preserve the option.
 	if n.Options[ipv4Option] == "true" {

@@ -28,7 +28,7 @@ type decision struct {
 	blocked string
 }
 
-// revertedObstacle is recorded for a network that the user has taken out of Stellar.
+// revertedObstacle is the reason saved in record.Obstacle when the user takes a Docker network out of Stellar.
 const revertedObstacle = "it was returned to Docker"
 
 // decide determines whether a request requires replacing a Docker network, and what to record about the network. It has
@@ -74,7 +74,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	case isPlain:
 		r.Original = current
 	case !current.exists() && !wasManaged:
-		r.Original = network{} // The saved original describes an earlier network of this name.
+		r.Original = network{} // Forget the saved settings: they describe a deleted network that had the same name.
 	}
 	if r.Original.exists() {
 		requested = r.Original.withSpec(r.DockerNetworkSpec)
@@ -85,16 +85,16 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	case q.spec.External:
 		targets = append(targets, targets[0].plainDefault(""))
 	case q.declared.Name != "":
-		// Docker's API does not tell whether daemon.json gives new networks IPv6. So the agent creates the network
-		// with dockerd's default, and reviewNewNetworks checks the result.
+		// Docker's API does not tell whether daemon.json enables IPv6 for new networks. So leave EnableIPv6 unset
+		// unless the compose file sets it. reviewNewNetworks later checks whether dockerd has enabled IPv6.
 		targets[0].EnableIPv6 = q.declared.EnableIPv6
 	}
 	return decision{record: r, replacement: replace(current, targets...)}
 }
 
-// toPlain returns the replacement that provides a plain Docker network when an obstacle rules out a managed network. It
-// returns nil if the network is already plain, or if compose will create it. Compose creates every missing network that
-// is not external.
+// toPlain plans an ordinary (plain) Docker network for a request that Stellar cannot serve with its own addresses. It
+// returns nil if the existing network is already plain. It also returns nil if the network is missing and not declared
+// as external, because compose then creates the network.
 func toPlain(q request, r record, c Cluster, h host, current network) *replacement {
 	fileHasObstacle := q.spec.Obstacle != "" || settingsObstacle(q.declared) != ""
 	switch {
@@ -110,10 +110,11 @@ func toPlain(q request, r record, c Cluster, h host, current network) *replaceme
 	return nil
 }
 
-// decideLeave decides the actions DockerRelease and DockerRevert, which remove a managed network or make it plain
-// again.
+// decideLeave handles the actions DockerRelease and DockerRevert. They remove a Stellar-managed Docker network, or
+// convert it back to an ordinary Docker network.
 func decideLeave(q request, r record, c Cluster, h host, current network) decision {
-	// Recreate a missing external network. Keeper.round removes an unused network if no record marks it as external.
+	// Compose does not create a network that is declared as external, so recreate the network if it is missing.
+	// Background maintenance (Keeper.round) may have removed the unused network without knowing that it is external.
 	if !current.exists() && q.spec.External {
 		return decision{record: r, replacement: replace(current, defaultNetwork(current.Name))}
 	}
@@ -131,8 +132,8 @@ func decideLeave(q request, r record, c Cluster, h host, current network) decisi
 	return decision{record: r, replacement: replace(current, originalTargets(r, c, h, current)...)}
 }
 
-// originalTargets returns the plain networks that may replace a managed network, starting with the closest match to the
-// original network.
+// originalTargets returns the candidates for converting a Stellar-managed network back to an ordinary Docker network.
+// The first candidate is the closest match to the network as it was before Stellar converted it.
 func originalTargets(r record, c Cluster, h host, managed network) []network {
 	if !r.Original.exists() {
 		project := c.Networks[managed.Labels[managedLabel]].Project

@@ -44,7 +44,7 @@ type container struct {
 
 	// daemon.inspect fills in the remaining fields.
 	autoRemove bool
-	otherModes []string // the PID mode and the IPC mode
+	otherModes []string // the values of --pid and --ipc, such as "container:ID"
 	unreadable error    // why the container's details are incomplete
 }
 
@@ -109,8 +109,8 @@ func (c container) sharesNamespaceOf(owner container) bool {
 	})
 }
 
-// dependencyOn returns the depends_on condition, such as "service_healthy", with which c depends on the service of
-// other. It returns "" if there is no such dependency.
+// dependencyOn returns the condition, such as "service_healthy", that c's depends_on setting gives for the other
+// container's compose service. It returns "" if c does not depend on that service.
 func (c container) dependencyOn(other container) string {
 	if c.labels[composeProjectLabel] != other.labels[composeProjectLabel] {
 		return ""
@@ -124,7 +124,7 @@ func (c container) dependencyOn(other container) string {
 	return ""
 }
 
-// container returns the container with an ID, or the zero value if it was removed.
+// container returns the container with the given ID, or the zero value if that container no longer exists.
 func (h host) container(id string) container {
 	if i := indexOf(h.containers, id); i >= 0 {
 		return h.containers[i]
@@ -136,8 +136,8 @@ func indexOf(list []container, id string) int {
 	return slices.IndexFunc(list, func(c container) bool { return c.id == id })
 }
 
-// needsPlaceholder reports whether the placeholder network p is still needed, because a container's network mode refers
-// to the ID of the network that was replaced.
+// needsPlaceholder reports whether the placeholder network p is still needed. A placeholder is an empty network that is
+// named after the ID of a replaced network. It lets Docker start containers whose network mode is still the old ID.
 func (h host) needsPlaceholder(p network) bool {
 	notReplaced := strings.HasPrefix(h.networks[p.Labels[placeholderLabel]].ID, p.Name)
 	usesPlaceholder := func(c container) bool { return c.networkMode == p.Name }

@@ -226,7 +226,7 @@ func (k *Keeper) Problems() []string {
 func (k *Keeper) Await(ctx context.Context, name string) string {
 	problem, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
 		if !k.round(ctx) {
-			k.Changed() // Run schedules the retries.
+			k.Changed() // The round has left work undone. Wake Run, which keeps retrying.
 		}
 		return (*k.problems.Load())[name], nil
 	})

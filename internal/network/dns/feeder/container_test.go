@@ -60,8 +60,9 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 	} {
 		b.endpoints = nil
 		b.sync()
-		// Simulate a late query from the previous container at this address. The synctest clock is in the past, so the
-		// timeout that this query starts has already expired.
+		// Simulate a late query from the previous container at this address. The query starts a timeout, which the new
+		// container must not inherit. The synctest clock is in the past, so on the real clock that timeout has already
+		// expired.
 		synctest.Test(t, func(*testing.T) { b.server.Zone().AwaitsHost(addr(at)) })
 
 		b.endpoints = []Endpoint{endpointAt("app", at)}
@@ -98,8 +99,8 @@ func TestParseLinks(t *testing.T) {
 	}
 }
 
-// TestViewFollowsLeases checks that a container's networks and links in the zone follow its leases, even without a
-// leader and across a restart of the agent.
+// TestViewFollowsLeases checks that the zone's Host.Networks and Host.Links for a container are updated when the
+// container's endpoints change. This must work without a Raft leader and after a restart of the agent.
 func TestViewFollowsLeases(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false

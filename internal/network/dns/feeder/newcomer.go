@@ -7,8 +7,9 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// isPlain reports whether a container that has not started yet will get the same DNS answers as any other client in its
-// network. A Docker container never qualifies, because its fallback names are unknown until it is attached.
+// isPlain reports whether the DNS answers for a container that has not started yet depend only on its network. The DNS
+// server can answer such a container before the container is in the zone. A Docker container never qualifies: the names
+// that Docker resolves for it (Host.FallbackNames) are unknown until the container is attached.
 func isPlain(h zone.Host, e Endpoint) bool {
 	if !e.Known || e.Unusable || e.Multihomed {
 		return false
@@ -18,8 +19,9 @@ func isPlain(h zone.Host, e Endpoint) bool {
 	return !isDocker && h.Project == "" && !hasDNSSettings
 }
 
-// pendingSince returns the entries of o.pending that changed since the earlier observation, for use as Update.Plain. A
-// removed entry maps to false. If earlier is nil, all entries are returned.
+// pendingSince returns the entries of o.pending that differ from earlier.pending, for use as Update.Plain. Each key is
+// the address of a container that is not attached, and the value is the result of isPlain. An address that has left
+// o.pending is returned with the value false. If earlier is nil, all entries are returned.
 func (o *observation) pendingSince(earlier *observation) map[netip.Addr]bool {
 	if earlier == nil {
 		return o.pending

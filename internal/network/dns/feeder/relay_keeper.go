@@ -34,11 +34,11 @@ type RelayKeeper struct {
 
 	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
-	unsent  map[string]bool // the containers, by Relay.Owner, whose relays Run still has to send
+	unsent  map[string]bool // the containers (by Relay.Owner) that Run still has to register with the DNS server
 }
 
-// keptRelay holds a container's relay configuration and identifies a process in the container's network namespace. It
-// is immutable once stored.
+// keptRelay holds what is needed to register a Docker container with the DNS server: the container's DNS configuration,
+// and a process in its network namespace. A keptRelay is immutable once stored.
 type keptRelay struct {
 	config control.Relay
 	pid    int
@@ -50,16 +50,17 @@ func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
 	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
 }
 
-// Set makes the DNS server answer the queries of the container in which process pid runs. Set fills in
-// config.Namespace. exited must report whether the process has exited, after which pid may be reused.
+// Set makes the DNS server answer a Docker container's queries. pid identifies a process in the container. The callback
+// exited must report whether that process has ended, because its PID may then be reused. Set fills in config.Namespace.
 //
-// If the server is not running, Set returns nil, and the server gets the sockets after the next Resend. If Set returns
-// an error, Run retries the handover.
+// If the server is not running, Set returns nil, and the server gets the container's DNS sockets after the next Resend.
+// If Set returns an error, Run retries in the background.
 func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, exited func() bool) error {
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
 	maps.DeleteFunc(k.byOwner, func(_ string, old *keptRelay) bool { return old.exited() })
-	// Keep the known process, because the new pid may belong to a sidecar that exits before the container does.
+	// If a process of this container is already known, keep using that process. The new pid may belong to a sidecar,
+	// which shares the container's network namespace but may exit first.
 	if old := k.byOwner[config.Owner]; old != nil {
 		r.pid, r.exited = old.pid, old.exited
 	}
@@ -81,7 +82,8 @@ func (k *RelayKeeper) sendLater(owners ...string) {
 	chans.Notify(k.wake)
 }
 
-// send sends the current relay configuration of the container owner to the DNS server.
+// send registers one container with the DNS server, using the container's latest configuration. The parameter owner is
+// the container's Relay.Owner.
 func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	k.sending.Lock()
 	defer k.sending.Unlock()
@@ -119,7 +121,9 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 		return err
 	}
 	return k.client.SetRelayTCP(ctx, config, func() ([]int, error) {
-		if !rulesWritten { // rules that an earlier release wrote do not redirect TCP
+		// The server already had the UDP socket if rulesWritten is false. The container's nftables rules may then come
+		// from an earlier release, which did not redirect TCP queries.
+		if !rulesWritten {
 			if err := dnsrelay.WriteRules(namespace, config.Failover); err != nil {
 				return nil, err
 			}
@@ -128,7 +132,7 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 	})
 }
 
-// Resend asks Run to send all relays to the DNS server again. It never blocks.
+// Resend asks Run to register all known containers with the DNS server again. It never blocks.
 func (k *RelayKeeper) Resend() {
 	k.mu.Lock()
 	owners := slices.Collect(maps.Keys(k.byOwner))
@@ -136,7 +140,8 @@ func (k *RelayKeeper) Resend() {
 	k.sendLater(owners...)
 }
 
-// Run sends the relays that Resend has queued, and retries failed handovers, until ctx ends.
+// Run registers containers with the DNS server in the background until ctx ends. It handles the containers that Resend
+// has queued, and retries failed registrations.
 func (k *RelayKeeper) Run(ctx context.Context) error {
 	var retry <-chan time.Time
 	for failures := 0; ; {
@@ -159,7 +164,8 @@ func (k *RelayKeeper) Run(ctx context.Context) error {
 	}
 }
 
-// sendUnsent tries each unsent relay once. It stops at a timeout, so that a frozen server does not keep Set waiting.
+// sendUnsent tries once to register each container in k.unsent with the DNS server. It stops after the first timeout:
+// each further attempt on a frozen server would hold k.sending, and so delay calls of Set.
 func (k *RelayKeeper) sendUnsent(ctx context.Context) (failed error) {
 	k.mu.Lock()
 	owners := k.unsent

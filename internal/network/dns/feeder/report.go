@@ -12,7 +12,7 @@ import (
 
 // Report lists a node's own endpoints. Peers fetch it directly from the node.
 type Report struct {
-	// Subnets are the subnets whose hosts are all listed in Hosts.
+	// Subnets are the subnets that the report covers. Hosts lists every container in these subnets.
 	Subnets []netip.Prefix           `json:"subnets"`
 	Hosts   map[netip.Addr]zone.Host `json:"hosts"`
 }
@@ -33,8 +33,9 @@ func (r Report) covers(addr netip.Addr) bool {
 	return slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// decodeReport parses a peer's report. It keeps only the subnets that the peer holds, and the valid hosts in these
-// subnets. Each host's node and network are taken from p, not from the report.
+// decodeReport parses the list of containers that the peer p has sent. It drops subnets that are not allocated to p,
+// and keeps only the well-formed hosts in the remaining subnets. Each host's node and network are taken from p, not
+// from the report.
 func decodeReport(data []byte, p zone.Peer) (Report, error) {
 	var in Report
 	if err := json.Unmarshal(data, &in); err != nil {

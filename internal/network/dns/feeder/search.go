@@ -8,11 +8,12 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// maxSearchDomains is the maximum number of search domains outside the cluster that are recorded for one container.
+// maxSearchDomains limits how many DNS search domains are recorded for one container. Stellar's own search domains do
+// not count.
 const maxSearchDomains = 6
 
-// SetSearch records the DNS search domains of the container at addr. The valid domains outside the cluster become the
-// container's Host.Search.
+// SetSearch records the DNS search domains of the container at addr, for its Host.Search. It skips invalid domains and
+// Stellar's own domains (zone.Domain and its subdomains).
 func (a *Announcer) SetSearch(addr netip.Addr, domains []string) {
 	var outside []string
 	for _, d := range domains {

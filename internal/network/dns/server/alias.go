@@ -37,8 +37,8 @@ func (s *Server) follow(ctx context.Context, q *query, a *zone.Answer) {
 	}
 }
 
-// reenter reports whether an upstream reply contains a CNAME that points into the zone. If so, it extends the answer a
-// with the reply's records up to that CNAME, followed by the zone's records for the CNAME's target.
+// reenter reports whether an upstream resolver's reply contains a CNAME whose target is in the cluster's zone. If so,
+// reenter appends to a.RRs the reply's records up to that CNAME, and then the zone's records for the target.
 func (s *Server) reenter(q *query, a *zone.Answer, reply *dns.Msg) bool {
 	question := q.msg.Question[0]
 	for i, rr := range reply.Answer {

@@ -46,7 +46,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 			return context.WithValue(ctx, peerKey{}, mayChange(c))
 		},
 	}
-	done := context.AfterFunc(ctx, func() { _ = h.Close() }) // Serve returns the result
+	done := context.AfterFunc(ctx, func() { _ = h.Close() }) // h.Serve below reports how the server ended
 	defer done()
 	if err := h.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -54,7 +54,8 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	return nil
 }
 
-// mayChange reports whether the peer is root or the server's own user.
+// mayChange reports whether the process at the other end of c may change the server's state. The process must run as
+// root or as the same user as the server.
 func mayChange(c net.Conn) (yes bool) {
 	u, ok := c.(syscall.Conn)
 	if !ok {

@@ -11,20 +11,25 @@ import (
 type policy int
 
 const (
-	clusterOnly policy = iota // The client has only internal networks, or the settings omit its subnet.
+	// clusterOnly means that the client may resolve only the cluster's names. Either all its networks are internal (cut
+	// off from the outside), or the server's settings do not list its subnet.
+	clusterOnly policy = iota
 	forwarded
-	undecided // The settings come from an agent of protocol 0, which does not say which networks are internal.
+	// undecided means that the server cannot tell yet. Its settings come from an old agent (control.Protocol 0), which
+	// does not send the list of subnets that may use the host's resolver.
+	undecided
 )
 
 const (
-	// handoverTimeout bounds how long after an upgrade queries wait for the new agent's settings.
+	// handoverTimeout is the period after an upgrade during which a query may wait for the new agent's settings.
 	handoverTimeout  = 3 * time.Second
 	handoverInterval = 10 * time.Millisecond
 )
 
-// policyOf returns the forwarding policy for a client. It relies on the settings, because they change together with the
-// list of subnets that may query the server. The zone is less reliable: it treats an address in a network that it does
-// not know yet as part of the default network.
+// policyOf decides whether a client's queries may go to the host's resolver. It relies mainly on Settings.Forwarded.
+// That list arrives together with the list of subnets that may query the server, so the two lists always agree. The
+// zone can lag behind: until it learns of a new network, it treats the network's addresses as part of the default
+// network.
 func (s *Server) policyOf(client netip.Addr) policy {
 	subnets := s.settings.Load().Forwarded
 	if s.zone.HasOutboundNetwork(client, subnets) {
@@ -35,7 +40,7 @@ func (s *Server) policyOf(client netip.Addr) policy {
 		return forwarded
 	case subnets != nil:
 		return clusterOnly
-	case s.zone.InDefault(client): // the default network cannot be internal
+	case s.zone.InDefault(client): // the default network is always allowed to resolve external names
 		return forwarded
 	}
 	return undecided

@@ -11,9 +11,10 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answerInDocker answers a question from a container that uses Docker's embedded DNS server. It returns false if the
-// question should go to Docker instead. Docker gets the question if it already knows every container that the zone has
-// for the name, unless zone.Zone.HidesFromDocker forbids that.
+// answerInDocker answers a question that a container has addressed to Docker's embedded DNS server. ours is false if
+// the question should be passed on to Docker. In particular, a name is left to Docker if Docker knows every container
+// with that name. The exception is a name that Docker could resolve to the wrong compose project; see
+// zone.Zone.HidesFromDocker.
 func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ours bool) {
 	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
@@ -26,7 +27,7 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		return a, true
 	}
 	full, network := q.Name, ""
-	for _, link := range r.Links { // Docker resolves NAME.NETWORK
+	for _, link := range r.Links { // like Docker, accept names of the form CONTAINER.NETWORK
 		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
 			name, full, network = short+".", zone.HostName(short, link.Network), link.Network
 		}
@@ -41,15 +42,16 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	}
 	dockerHas := r.DockerHas(name)
 	unknownToDocker := func(addr netip.Addr) bool {
-		// Check the peer's DockerNames too, because the client's DockerNames may predate the peer's start.
+		// Each container has a snapshot of the names that Docker resolves. The client's snapshot may have been taken
+		// before the container at addr started, so check that container's snapshot too.
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil {
 			return !dockerHas && !peer.DockerHas(name)
 		}
 		if !dockerHas {
 			return true
 		}
-		// The address is not always in the queried network: a query in the client's first network can return a
-		// container of the client's project from another network.
+		// For a query NAME.NETWORK, ignore an address from a different network. The zone can return such an address if
+		// NETWORK is the client's first network, because it prefers containers of the client's own compose project.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
 		return inAskedNetwork && isDockerNetwork(found)

@@ -73,7 +73,7 @@ func (b *relayBed) ServeDNS(w dns.ResponseWriter, m *dns.Msg) {
 		<-b.t.Context().Done()
 		return
 	}
-	_ = w.WriteMsg(says("CNAME " + w.RemoteAddr().Network() + ".")(m)) // the client reports a lost answer
+	_ = w.WriteMsg(says("CNAME " + w.RemoteAddr().Network() + ".")(m)) // if the write fails, the test's query times out
 }
 
 func (b *relayBed) must(err error) {
@@ -102,22 +102,24 @@ func (b *relayBed) ask(network, name string) *dns.Msg {
 func TestRelayOverTCP(t *testing.T) {
 	t.Parallel()
 	b := newRelayBed(t)
-	wait.Until(t, "the zone answers", func() error { // on a busy machine a heartbeat may be late
+	// Retry, because queries bypass the server and go to Docker while the server's heartbeat is late. That can happen
+	// on a busy machine.
+	wait.Until(t, "the zone answers", func() error {
 		truncated, replicas := b.ask("udp", "web.").Truncated, len(b.ask("tcp", "web.").Answer)
 		if !truncated || replicas != relayReplicas {
 			return fmt.Errorf("UDP is marked as truncated: %t; TCP has %d of %d replicas", truncated, replicas, relayReplicas)
 		}
 		return nil
 	})
-	for i := range 3 * dnsrelay.Dialers { // each dialer is reused
+	for i := range 3 * dnsrelay.Dialers { // more queries than the server has outgoing sockets, to force their reuse
 		if reply := b.ask("tcp", "www.test."); dnstest.Values(reply.Answer) != "tcp." {
 			t.Fatalf("query %d did not reach Docker by TCP: %v", i, reply)
 		}
 	}
 }
 
-// TestRelayOutlastsHeartbeat checks that the server keeps sending heartbeats, so that it still receives the container's
-// queries after the initial heartbeats have expired.
+// TestRelayOutlastsHeartbeat checks that the server keeps sending heartbeats. A container's queries are redirected to
+// the server only for dnsrelay.Timeout after each heartbeat.
 func TestRelayOutlastsHeartbeat(t *testing.T) {
 	t.Parallel()
 	b := newRelayBed(t)

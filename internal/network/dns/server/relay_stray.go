@@ -13,13 +13,16 @@ import (
 // but Docker on the copy's machine still resolves them. The relay therefore removes the copy's addresses from Docker's
 // answers.
 
-// strayAddrs returns Docker's addresses of the running stray copies, except the client's own addresses.
+// strayAddrs returns the Docker-assigned addresses to hide from the client. They belong to stray copies: containers
+// that run on this machine although their compose service has its data on another machine. The client's own addresses
+// are never hidden.
 func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
 	s.relays.mu.RLock()
 	strays := slices.Clone(s.relays.strays)
 	s.relays.mu.RUnlock()
 	for _, stray := range strays {
-		// A relay outlives its container for some seconds, in which Docker can give the addresses to another container.
+		// Skip stopped containers. Their entries stay in the list for some seconds, and Docker may already have given
+		// their addresses to other containers.
 		isRunning := s.zone.Host(stray.Client).Owner == stray.Owner
 		if isRunning && stray.Owner != client.Owner {
 			addrs = append(addrs, stray.StrayAddrs...)

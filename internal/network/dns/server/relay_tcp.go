@@ -16,12 +16,14 @@ import (
 // maxRelayConns bounds the TCP connections of one container.
 const maxRelayConns = 256
 
-// relayTCP holds the TCP sockets of a relay. Clients use TCP after a truncated answer, or with the option use-vc.
+// relayTCP holds the sockets that serve one Docker container's DNS queries over TCP. A resolver uses TCP after a
+// truncated UDP answer, or if resolv.conf has the option use-vc.
 type relayTCP struct {
 	listener net.Listener
 	dialers  []*os.File
-	// These two pools hold the idle dialers. forContainers is reserved for queries for container names, so that these
-	// queries are not delayed when all other dialers are waiting for an unresponsive upstream resolver.
+	// These two pools hold the idle sockets for connections to Docker's DNS server. Any query may use forAll. Only
+	// lookups of container names may use forContainers, so these lookups proceed even while every socket of forAll is
+	// waiting for an unresponsive upstream resolver.
 	forContainers, forAll chan dnsrelay.Dialer
 }
 

@@ -118,8 +118,8 @@ func TestOwnServiceInDocker(t *testing.T) {
 	}
 }
 
-// TestNamesakeByNetwork checks that a client can reach another project's db as db.NETWORK although its own project has
-// a db too, even if NETWORK is the client's first network.
+// TestNamesakeByNetwork uses two compose projects that each have a service db. It checks that a client can reach the
+// other project's db as db.NETWORK, even if NETWORK is the first of the client's networks.
 func TestNamesakeByNetwork(t *testing.T) {
 	t.Parallel()
 	db, shop := ipam.Service{Name: "db", Ready: true}, ipam.LeaseNames{Project: "shop"}

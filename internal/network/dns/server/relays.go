@@ -18,25 +18,27 @@ import (
 )
 
 const (
-	// relayGrace is how long a relay stays open while its container is missing from the zone. A new container's socket
-	// may arrive shortly before the zone update that adds the container.
+	// relayGrace is how long the server keeps the DNS sockets of a container that is missing from the zone. A new
+	// container's socket may arrive shortly before the zone update that adds the container.
 	relayGrace = 3 * time.Second
-	// relaySweepInterval is the least time between two checks of all relays against the zone.
+	// relaySweepInterval is the minimum time between two scans for the sockets of containers that have left the zone.
 	relaySweepInterval = time.Second
 )
 
-// relays is the set of a server's DNS relays, one for each Docker container.
+// relays is the set of a server's DNS relays. A relay serves one Docker container: it answers queries for the cluster's
+// names, and passes other queries to Docker's DNS server.
 type relays struct {
-	added chan struct{} // wakes run
+	added chan struct{} // tells the run method that a relay was added
 
 	mu      sync.RWMutex // guards the fields below
 	byOwner map[string]*relay
-	byLease map[netip.Addr]*control.Relay // indexed by the Lease of each entry in Relay.Links
-	strays  []*control.Relay              // the relays with StrayAddrs
+	byLease map[netip.Addr]*control.Relay // each container's configuration, by each Stellar address in Relay.Links
+	strays  []*control.Relay              // the containers whose addresses (StrayAddrs) are hidden from DNS answers
 }
 
-// neighbor returns the relay configuration and the Docker-assigned address of the container whose Stellar address is
-// lease. It returns nil unless that address is on one of the client's Docker networks.
+// neighbor finds a local Docker container by its Stellar address, given in the parameter lease. A container can have
+// both a Stellar address and an address that Docker assigned. neighbor returns the container's configuration and its
+// Docker-assigned address. It returns nil if the client is not on the Docker network of that address.
 func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Relay, netip.Addr) {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
@@ -77,7 +79,7 @@ func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, soc
 	rs.byOwner[config.Owner] = r
 	rs.link(r, config)
 	rs.mu.Unlock()
-	go r.serve(context.WithoutCancel(ctx)) // until run closes the socket
+	go r.serve(context.WithoutCancel(ctx)) // the goroutine ends when the socket is closed
 	r.heartbeat()
 	chans.Notify(rs.added)
 }
@@ -100,7 +102,7 @@ func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *re
 		sockets.close()
 		return errors.New("no relay needs the TCP sockets")
 	}
-	go r.serveTCP(context.WithoutCancel(ctx), sockets) // until run closes the sockets
+	go r.serveTCP(context.WithoutCancel(ctx), sockets) // the goroutine ends when the sockets are closed
 	r.heartbeat()
 	return nil
 }
@@ -150,7 +152,8 @@ func (rs *relays) drop(r *relay) {
 	}
 }
 
-// run sends the heartbeats until ctx ends, and then closes the relays.
+// run sends the periodic heartbeats that keep each container's DNS queries redirected to this server. When ctx ends, it
+// closes all relays.
 func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 	var swept time.Time
 	beat := func() (none bool) {
@@ -176,7 +179,8 @@ func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 	}
 }
 
-// sweep closes the relays of containers that have left the zone, because a socket keeps its namespace alive.
+// sweep closes the DNS sockets of containers that have left the zone. An open socket would prevent the kernel from
+// freeing the container's network namespace.
 func (rs *relays) sweep(list []*relay, z *zone.Zone, now time.Time) {
 	for _, r := range list {
 		switch config := r.config.Load(); {

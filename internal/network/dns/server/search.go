@@ -9,9 +9,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// foundBySearch reports whether a later entry of the client's search list would resolve the name that the client is
-// looking up. full is that name with one of Stellar's search domains appended. The client's resolver tries the later
-// entries only if it gets NXDOMAIN for full.
+// foundBySearch reports whether the client's resolver would find a name by continuing through its DNS search list. The
+// parameter full is the queried name, which ends in one of Stellar's search domains. The resolver continues with the
+// remaining search domains only if this query gets NXDOMAIN.
 func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Addr) bool {
 	short, own, ok := s.zone.TrimSearch(strings.ToLower(full), client)
 	if !ok {
@@ -23,8 +23,8 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 			return true
 		}
 	}
-	// Finally, the resolver tries the name without a search domain. A single label counts only if it has records,
-	// because a label such as app may also exist as a top-level domain.
+	// Like the client's resolver, finally try the name without a search domain. A name without dots counts as found
+	// only if the reply has records: a name such as "app" is also a top-level domain, and gets an empty NOERROR reply.
 	r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
 	if err != nil || r.Rcode != dns.RcodeSuccess {
 		return false

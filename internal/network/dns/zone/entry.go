@@ -46,8 +46,8 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
-// appendHostEntries appends the entries of the containers that have the name full. An entry's State depends on how the
-// container ranks among the replicas in its own compose project. The caller has locked z.
+// appendHostEntries appends the entries of all containers with the given fully qualified name. To set an entry's State,
+// it compares the container's Rank only with the replicas in the same compose project. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
 	for _, a := range addrs {

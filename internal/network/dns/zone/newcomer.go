@@ -9,12 +9,13 @@ import (
 // ClientTimeout is the longest time that a query waits for its client to be added to the zone.
 const ClientTimeout = time.Second
 
-// newcomers tracks the clients that have sent a query but are not in the zone. Their queries are delayed, because a
-// container's first query can arrive before the agent's update, and the answer depends on the container's networks,
-// links and project.
+// newcomers tracks the clients that have sent a query but are not in the zone. A new container's first query can arrive
+// before the agent has added the container to the zone. Such a query is delayed, because the answer depends on the
+// container's networks, links and compose project.
 //
-// Every attached container is eventually added to the zone. Any other client waits for ClientTimeout once, and again
-// whenever the lease or the Host at its address changes. The size of the node's subnets limits the number of entries.
+// Every attached container is eventually added. A client that is never added is delayed only during the first
+// ClientTimeout. The timeout is reset when the allocation of the client's address, or the Host at that address,
+// changes. The map has at most one entry for each address in the node's subnets.
 type newcomers struct {
 	mu       sync.Mutex // guards deadline
 	deadline map[netip.Addr]time.Time

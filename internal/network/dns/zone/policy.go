@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HasOutboundNetwork reports whether the client is in several networks and at least one of these networks contains a
-// subnet listed in forwarded.
+// HasOutboundNetwork reports whether a client with several networks may resolve external names through at least one of
+// its networks. The parameter forwarded lists the subnets that may resolve external names. The result is always false
+// for a client with a single network.
 func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -24,9 +25,9 @@ func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 	})
 }
 
-// ResolversOf returns the client's custom upstream resolvers. It omits resolvers in networks that the client may not
-// access, because the server queries them from the host, which reaches every network. chosen is true if the client has
-// custom resolvers, even if all of them are omitted.
+// ResolversOf returns the client's custom upstream resolvers, except resolvers in networks that the client may not
+// access. The server forwards queries from the host, which reaches every network, so using such a resolver would bypass
+// network isolation. The result chosen is true if the client has custom resolvers, even if none is returned.
 func (z *Zone) ResolversOf(client netip.Addr) (servers []netip.Addr, chosen bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()

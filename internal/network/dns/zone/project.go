@@ -23,8 +23,8 @@ type project struct {
 	// entry outlives the service's containers, so that the name of a stopped or recreated service does not resolve to
 	// another project's container.
 	services map[string]ipam.NodeID
-	// removed are the short names of the services that the user has taken off all machines. The project
-	// forgets such a service when its last host leaves the zone.
+	// removed holds the short names of the services that the user has removed from all machines. Such a service is
+	// deleted from the services map when its last container leaves the zone.
 	removed map[string]bool
 }
 
@@ -57,8 +57,9 @@ func (z *Zone) leaveProject(h Host) {
 	}
 }
 
-// forgetRemoved is called after the host old has changed or left the zone. It releases the name of each of old's
-// services that the user has removed from all machines, unless the service still has a container.
+// forgetRemoved is called with a container's previous Host after the container has changed or left the zone. If the
+// user has removed the container's service from all machines, and no replica remains, the compose project stops
+// reserving the service's name.
 func (z *Zone) forgetRemoved(old Host) {
 	p := z.projects[old.Project]
 	if p == nil || len(p.removed) == 0 {
@@ -71,7 +72,8 @@ func (z *Zone) forgetRemoved(old Host) {
 	}
 }
 
-// forgetService frees the name of a project's service, unless the service still has a host.
+// forgetService ends a compose project's reservation of a service name, so that the name may resolve to another
+// project's containers. It does nothing while the project still has a container with that name.
 func (z *Zone) forgetService(project, full string) {
 	if !z.hasHost(full, func(h Host) bool { return h.Project == project }) {
 		delete(z.projects[project].services, full)
@@ -109,8 +111,9 @@ func (s StoppedServices) Equal(other StoppedServices) bool {
 	return maps.EqualFunc(s, other, slices.Equal)
 }
 
-// PlacedServices are the recorded services of the compose projects that span machines, whether or not they run.
-// The keys are the project and the service's name in lower case. The value is true if only other nodes have the service.
+// PlacedServices lists the services, running or not, of the compose projects that span several machines. The outer key
+// is the project, and the inner key is the service's name in lower case. The value is true if the service is assigned
+// only to other nodes.
 type PlacedServices map[string]map[string]bool
 
 func (p PlacedServices) has(project, short string) bool {
@@ -120,8 +123,8 @@ func (p PlacedServices) has(project, short string) bool {
 
 func (p PlacedServices) isRemote(project, short string) bool { return p[project][short] }
 
-// setPlaced replaces the placed services. A project forgets a service that is no longer placed on any machine,
-// so that the name is free once its last container has stopped. The caller has locked z.
+// setPlaced replaces the list of compose services that are assigned to machines. If a service has dropped off the list,
+// its project stops reserving the service's name once the last replica has stopped. The caller has locked z.
 func (z *Zone) setPlaced(next PlacedServices) {
 	for name, p := range z.projects {
 		maps.DeleteFunc(p.removed, func(short string, _ bool) bool { return next.has(name, short) })
@@ -150,8 +153,9 @@ func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
 	return node, seen
 }
 
-// hasService reports whether the asker's compose project has a service with the name full, running or not. z.placed
-// does not record networks, so a service in z.placed is assumed to be in the asker's first network.
+// hasService reports whether the querying container's compose project has a service, running or not, with the given
+// fully qualified name. The list of services assigned to machines (z.placed) does not record networks. A service on
+// that list is therefore assumed to be in the querying container's first network.
 func (z *Zone) hasService(asker *Host, full string) bool {
 	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
 		return true
@@ -189,7 +193,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	// A stopped Docker container has no endpoint, so its service appears only in z.placed and in project.services.
+	// A stopped Docker container appears in neither z.hosts nor z.stopped. To find its service, also check the services
+	// assigned to machines (z.placed) and the services seen earlier (lastNodeOf).
 	isLocalService := network == "" && z.placed.has(asker.Project, short)
 	hasNamesake := false
 	for _, network := range networks {
@@ -206,8 +211,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	return isLocalService && hasNamesake
 }
 
-// preferProject filters hosts, the addresses of the name full, in place. If the client's compose project uses that
-// name, only the project's own containers remain.
+// preferProject takes the addresses to which a name resolves, and filters that slice in place. If the client's compose
+// project has a service or container with the name, only the addresses of that project's containers remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	asker := z.hosts.get(client)
 	name := asker.Project
@@ -244,8 +249,8 @@ func (z *Zone) peerName(name string, v view) string {
 		if asker.CNINetwork == "" || h.CNINetwork == "" {
 			return false
 		}
-		// asker.CNINetwork describes only the interface that sent the query. In the asker's other networks, any CNI
-		// network counts as shared.
+		// The client's CNI network is known only for the interface that sent the query. If h is in one of the client's
+		// other Stellar networks, assume that the two containers share a CNI network.
 		return h.CNINetwork == asker.CNINetwork || h.Network != asker.Network
 	}
 	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(&asker, found) {

@@ -7,8 +7,9 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 )
 
-// Rank orders the running replicas of a name. DNS answers with all replicas of the lowest rank, and a
-// forwarded port leads to one of them. So a name that has a running container always has a target.
+// Rank orders the running replicas of a name by preference; lower is better. DNS answers with all replicas of the best
+// rank present, and a forwarded port leads to one of these replicas. An unhealthy replica is therefore still used if no
+// better replica exists. See RankReplica for the replicas that DNS always omits.
 type Rank int
 
 // The ranks, from the best to the worst.

@@ -7,8 +7,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TrimSearch removes the first matching Stellar search domain of the client from the end of full. It also returns the
-// client's search domains outside the cluster. ok is false if no Stellar search domain matches.
+// TrimSearch strips from a queried name the Stellar search domain that the client's resolver has appended. It tries the
+// client's Stellar search domains in order, and ok is false if none matches. The second result lists the client's other
+// search domains, which do not belong to Stellar.
 func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside []string, ok bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -24,9 +25,10 @@ func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside
 	return "", nil, false
 }
 
-// inNextDomain reports whether full ends in the client's first search domain and would resolve with the second search
-// domain instead. Examples are a lookup of db.prod, and a lookup of a container in the client's second network. The
-// caller has locked z.
+// inNextDomain reports whether the client's resolver will find a name with its next search domain. The resolver first
+// appends NETWORK.stellar.internal, and then stellar.internal. The parameter full must end in the first of these
+// domains. For example, db.prod resolves with the second domain, and so does a container in the client's second
+// network. The caller has locked z.
 func (z *Zone) inNextDomain(full string, v view) bool {
 	if len(v.networks) == 0 {
 		return false
