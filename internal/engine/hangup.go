@@ -8,8 +8,7 @@ import (
 )
 
 // SurviveHangup lets this process, and the children that RunChild starts, finish their work when the user's connection
-// drops. Otherwise they would be killed by SIGHUP if they have a terminal, or by SIGPIPE at their next write if they do
-// not.
+// drops. Normally SIGHUP would kill a process with a terminal, and SIGPIPE would kill a process that writes to a pipe.
 func (e *Env) SurviveHangup() {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	e.Stdout, e.Stderr = shieldPipe(e.Stdout), shieldPipe(e.Stderr)

@@ -18,13 +18,13 @@ const (
 	// composeNetworkLabel holds a network's key in the compose file. If this is the only compose label on a network,
 	// `docker compose up` uses the network and `docker compose down` does not remove it.
 	composeNetworkLabel = "com.docker.compose.network"
-	// secondInterfaceLabel, when "true" on a network in the compose file, keeps the agent from converting that network.
-	// Its containers get a second interface for Stellar instead.
+	// secondInterfaceLabel can be set to "true" on a network in the compose file. The network then keeps Docker's
+	// addresses, and each of its containers gets a second interface with a Stellar address.
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 
-// specFor returns the conversion request for one network of the compose file. It sets Obstacle if the file uses a
-// feature that a Stellar-managed network does not support. The agent checks the driver options.
+// specFor returns the request that asks the agent to give one network of the compose file Stellar's addresses. It sets
+// Obstacle if the network uses a feature that rules this out. Driver options are checked later, by the agent.
 func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	c := p.Networks[n.Key]
 	spec := api.DockerNetworkSpec{Name: n.Source, Network: n.Name, External: c.External}

@@ -59,7 +59,8 @@ func (c *Compose) up(ctx context.Context) error {
 	if c.line.Switch("dry-run") {
 		project = c.withoutAbsentNetworks(project)
 	}
-	// Disabling the services of other machines also keeps compose from requiring their external networks here.
+	// The override disables the services that do not run on this machine if the project spans machines. It also
+	// disables them if an external network is missing, so that compose does not require a network that only they use.
 	here := slices.Concat(share.Here(), services)
 	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
@@ -88,7 +89,8 @@ func (c *Compose) lacksExternal(project *compose.Project) bool {
 	return false
 }
 
-// startFirst starts some of the command's services in the background.
+// startFirst runs `up --detach` for the given services ahead of the main command, because services on other machines
+// depend on them.
 func (c *Compose) startFirst(services []string) error {
 	args := []string{"up", "--detach", "--no-deps"}
 	for _, f := range c.line.Flags {
@@ -103,7 +105,8 @@ func (c *Compose) startFirst(services []string) error {
 	return engine.ExitStatusOf(state)
 }
 
-// runUp lets Docker run the prepared command. Unless the command is detached, Docker replaces this process.
+// runUp runs the prepared `docker compose` command. A detached `up` runs as a child process, so that runUp can check
+// the containers afterwards. For any other command, and for a dry run, the docker program replaces this process.
 func (c *Compose) runUp(ctx context.Context, cl *client.Client, detached, offline bool) error {
 	if detached && c.line.Switch("dry-run") {
 		c.predictSidecarRestarts(ctx)
@@ -152,9 +155,9 @@ func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err er
 	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
-// withoutAbsentNetworks returns a copy of the project for generating an override. The copy marks as external each
-// managed network that does not exist in Docker, as in a dry run or after `down`. The function override skips external
-// networks, so the generated file omits these networks, and compose creates them itself.
+// withoutAbsentNetworks returns a copy of the project to pass to override(). A Stellar-managed network may not exist in
+// Docker, as in a dry run or after `down`. The override file must omit such a network, so that compose can create it.
+// The copy sets External on these networks only because override() skips external networks.
 func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Project {
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)

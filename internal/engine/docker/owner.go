@@ -13,9 +13,9 @@ import (
 // nogroup is the group ID to use for a user ID that has no account.
 const nogroup = 65534
 
-// commandAsOwner prepares a program that acts on a user's files. Those files can make git or compose read, write or run
-// anything. So if this process is root, the program runs as the owner of the first path that root does not own, and
-// without root's environment.
+// commandAsOwner prepares a command, such as git or compose, that reads a user's files. The files can make the command
+// read, write or run anything. So if this process is root, commandAsOwner finds the first path with a non-root owner.
+// The command then runs as that user, without root's environment.
 func commandAsOwner(ctx context.Context, paths []string, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.WaitDelay = os.Environ(), time.Second
@@ -24,7 +24,7 @@ func commandAsOwner(ctx context.Context, paths []string, program string, args ..
 	}
 	for _, path := range paths {
 		var link syscall.Stat_t
-		_ = syscall.Lstat(path, &link) // The program reports a missing path.
+		_ = syscall.Lstat(path, &link) // If the path is missing, the command reports that when it runs.
 		uid := int(link.Uid)
 		if uid == 0 {
 			uid, _, _ = ownerOf(path) // A root-owned symbolic link may point to a user's file.
@@ -45,7 +45,7 @@ func accountOf(uid int) (credential *syscall.Credential, home string) {
 	if err != nil {
 		return credential, "/nonexistent"
 	}
-	groups, _ := account.GroupIds() // The primary group suffices for the user's own files.
+	groups, _ := account.GroupIds() // If this lookup fails, the primary group suffices for the user's own files.
 	for _, group := range append(groups, account.Gid) {
 		if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
 			credential.Gid, credential.Groups = uint32(gid), append(credential.Groups, uint32(gid))

@@ -11,9 +11,11 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// newPlan translates a project for Docker. It sets only the labels that Stellar needs to connect machines, and leaves
-// all other settings to Docker. run is nil unless the verb is `run`. The Docker networks in the map managed need no container
-// labels, so a plain `docker compose up` sees no change and does not recreate their containers.
+// newPlan computes the container labels that Stellar needs to connect a project across machines. It leaves all other
+// settings to Docker. The run argument is nil except for `compose run`.
+//
+// The keys of `managed` are the Docker networks that the agent manages. newPlan adds no labels for these networks, so a
+// plain `docker compose up` sees no change and does not recreate their containers.
 func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
@@ -43,9 +45,9 @@ func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string)
 	})
 }
 
-// override generates the compose override file that Docker merges over the user's files. The callback more returns
-// extra YAML lines for each service. The networks in the map managed are declared external, because compose would otherwise warn
-// that it did not create them.
+// override generates the compose override file that Docker merges over the user's files. It calls more() to get extra
+// YAML lines for each service. The keys of `managed` are the Docker networks that the agent manages. The file declares
+// these networks external, because compose warns about networks that another program has created.
 func override(p *compose.Project, run *compose.OneOff, managed map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
 	newPlan(p, run, managed).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
@@ -63,8 +65,8 @@ func override(p *compose.Project, run *compose.OneOff, managed map[string]string
 // separate profile, because naming a service on the command line enables that service's whole profile.
 const elsewhereProfile = "elsewhere-"
 
-// selection returns a function that generates a service's override lines, so that Docker starts only the services
-// listed in here. If split is false, the function generates no lines.
+// selection returns a callback for override() that disables every service whose name is not in the `here` list. The
+// callback also makes dependencies on the disabled services optional. If split is false, it generates no lines.
 func selection(split bool, here []string) func(*compose.Service) []string {
 	return func(s *compose.Service) (lines []string) {
 		if !split {

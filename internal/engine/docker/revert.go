@@ -19,15 +19,15 @@ type Reversion struct {
 	DryRun bool `json:"dryRun"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`
-	// Unlocated lists the split projects whose directory is unknown, because they have no container on this machine.
-	// That directory may still contain an override.
+	// Unlocated lists the multi-machine projects that have no container on this machine. Without a container's labels,
+	// Revert cannot find a project's directory, which may still contain an override file.
 	Unlocated []string `json:"unlocated,omitempty"`
-	// Elsewhere lists the services that belong to this machine's projects but are recorded only for other machines.
+	// Elsewhere lists, for each of this machine's projects, the services that are assigned only to other machines.
 	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
 }
 
-// RemoteServices are the services of a project on another machine. Node and Services are empty if the agent
-// only knows that the project was split.
+// RemoteServices lists the services that a project runs on one other machine. Node and Services are empty if the
+// project was split across machines, but the agent has no record of the other machines.
 type RemoteServices struct {
 	Project  string   `json:"project"`
 	Node     string   `json:"node,omitempty"`

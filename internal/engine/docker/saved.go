@@ -81,9 +81,10 @@ func (c *Compose) needsOverride(project *compose.Project) bool {
 	return c.selects(project) || c.linksToOtherProfile(project)
 }
 
-// selects reports whether the override must restrict a plain `docker compose up` to this machine's services. That is
-// true for a split project. It is also true once the user has started or removed individual services in a multi-node
-// cluster: another machine may start the remaining services at any time, and cannot update this machine's override.
+// selects reports whether the override file must restrict a plain `docker compose up` to this machine's services. A
+// project that spans machines needs the restriction. So does a project in a multi-node cluster once the user has
+// started or removed individual services. Another machine may then start the remaining services at any time, and that
+// machine cannot update this machine's override file.
 func (c *Compose) selects(project *compose.Project) bool {
 	share := c.cluster.Share
 	for name, s := range project.Services {
@@ -111,17 +112,17 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 }
 
 // leavesSelectionToProfiles reports whether compose profiles already select this machine's services, so that the
-// override does not need to disable any service. It returns false if the project is not split and the user has
-// requested an override, because that override must cover the services of all profiles.
+// override file does not need to disable any service. The result is always false for a single-machine project whose
+// user has requested an override file. That file must cover the services of all profiles.
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
 	mustCoverAllProfiles := requested && !c.cluster.Share.Split()
 	return c.cluster.Share.ByProfiles() && !mustCoverAllProfiles
 }
 
-// labelsOverride returns the override for a project whose profiles assign the services to machines. The override
-// contains only the labels that this machine's services need for a second interface or a link, so it usually equals
-// emptyOverride.
+// labelsOverride returns the override file for a project that uses compose profiles to assign services to machines. The
+// file only sets Stellar's labels on this machine's services. A service needs labels only for a second network
+// interface or for compose `links`, so the result usually equals emptyOverride.
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)

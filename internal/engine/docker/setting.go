@@ -38,8 +38,8 @@ func rangeOf(p netip.Prefix) addressRange {
 	return addressRange{first, first | ^uint32(0)>>p.Bits()}
 }
 
-// addressPattern matches an address, optionally followed by a netmask, a prefix length, or the last address of a range.
-// JSON may escape the slash. Searching for addresses makes the separators of a list irrelevant.
+// addressPattern matches an IPv4 address, optionally followed by "/NETMASK", "/LENGTH" or "-LAST_ADDRESS". It also
+// accepts a JSON-escaped slash. The pattern is unanchored, so it finds the addresses in a list with any separator.
 var addressPattern = regexp.MustCompile(`(\d+\.\d+\.\d+\.\d+)(?:\\?/(255\.\d+\.\d+\.\d+)|\\?/(\d{1,2})\b|-(\d+\.\d+\.\d+\.\d+))?`)
 
 func rangesIn(text string) (ranges []addressRange) {
@@ -80,8 +80,9 @@ func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if s.covers(n.OldRange) {
 		return true
 	}
-	// A setting with only part of the old range, such as the gateway address, also breaks. This applies only if the
-	// network already exists; otherwise the address belongs to another network.
+	// A setting that names only part of the old range, such as the gateway address, also stops matching. Report this
+	// only for an existing network, which has a valid FormerSubnet. For a new network, OldRange is Docker's whole
+	// address pool, so the setting refers to some other network in that pool.
 	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, rangeOf(n.OldRange).overlaps)
 }
 

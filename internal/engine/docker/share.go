@@ -18,8 +18,9 @@ import (
 // serviceVerbs are the compose verbs that act on services without creating containers.
 var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
 
-// locate creates c.cluster, and determines which services belong to which machine. The parameters all, offline and
-// unreadable are the three results of compose.Placements.
+// locate creates c.cluster, and determines which services belong to which machine. Its arguments come from
+// compose.Placements. `all` lists the services recorded for each machine. `offline` means that the agent did not
+// answer. `unreadable` is the error, if any, from reading the agent's records from disk instead.
 func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool, unreadable error) error {
 	// If no override is saved, the read fails and text is empty.
 	if text, _ := os.ReadFile(c.saved); unreadable != nil && bytes.Contains(text, []byte(elsewhereProfile)) && c.line.Creates() {
@@ -41,7 +42,7 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 	return c.cluster.Locate(ctx, all, offline)
 }
 
-// ask fetches the cluster's placements from the agent, and passes them to locate.
+// ask fetches from the agent which services are assigned to each machine, and passes the answer to c.locate.
 func (c *Compose) ask(ctx context.Context, cl *client.Client) error {
 	all, offline, unreadable := compose.Placements(ctx, c.env, cl)
 	return c.locate(ctx, all, offline, unreadable)
@@ -59,7 +60,8 @@ func (c *Compose) readWhole(ctx context.Context) (err error) {
 	return err
 }
 
-// planWhole implements compose.Cluster.ReadWhole.
+// planWhole returns a Plan with the services of all compose profiles, and the names of the services that the enabled
+// profiles select. It implements compose.Cluster.ReadWhole.
 func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled []string, err error) {
 	if err := c.readWhole(ctx); err != nil {
 		return nil, nil, err
@@ -75,11 +77,11 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 	return whole, strings.Fields(out), err
 }
 
-// wholeProject returns the project with all profiles enabled if the command may save an override. It falls back to
-// c.project if the profiles were not loaded.
+// wholeProject returns the project with all profiles enabled, or c.project if that version is not loaded. It tries to
+// load all profiles only if the command may save an override file.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
 	if c.saved != "" || c.needsOverride(c.project) {
-		_ = c.readWhole(ctx) // A profile that is not in use may have errors.
+		_ = c.readWhole(ctx) // An error in an unused profile must not fail the command.
 	}
 	return cmp.Or(c.whole, c.project)
 }
@@ -112,8 +114,9 @@ func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	return c.exec()
 }
 
-// nameServices appends --no-deps and the given services to the command line if an enabled profile, such as `*`, would
-// otherwise start the services of other machines despite the override.
+// nameServices keeps compose from starting the services of other machines. The override file disables these services by
+// putting them in profiles, but `--profile '*'` enables them again. If any of them is enabled, nameServices adds
+// --no-deps and the given services to the `up` command line. For other verbs it returns an error in that case.
 func (c *Compose) nameServices(ctx context.Context, services, here []string) error {
 	enabled, err := c.docker(ctx, c.line.With("config", "--services")...)
 	isElsewhere := func(name string) bool { return !slices.Contains(here, name) }

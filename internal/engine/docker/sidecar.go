@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Compose 5 restarts the dependents of a service that it recreates, for example for a second interface, but not the
-// sidecars of those dependents. Such a sidecar keeps running in a network namespace that has no interface any more.
+// A sidecar is a container that shares another container's network namespace. When Compose 5 recreates a service, for
+// example to add a Stellar interface, it also restarts the dependent services. It does not restart their sidecars. Such
+// a sidecar keeps running in the old network namespace, which no longer has an interface.
 
 // sidecar pairs a running container with its owner, the running container whose network namespace it shares.
 type sidecar struct{ container, owner container }
@@ -17,7 +18,7 @@ func (c *Compose) sidecars(ctx context.Context) (list []sidecar) {
 	if !slices.ContainsFunc(c.plan.Services(nil, false), func(name string) bool { return c.plan.Owner(name) != "" }) {
 		return nil
 	}
-	all, _ := projectContainers(ctx, c.path, c.plan.Project) // Compose reports a dockerd that is down.
+	all, _ := projectContainers(ctx, c.path, c.plan.Project) // If dockerd is down, the compose command reports that.
 	running := slices.DeleteFunc(all, func(k container) bool { return !k.State.Running })
 	for _, k := range running {
 		if i := slices.IndexFunc(running, func(owner container) bool { return k.HostConfig.NetworkMode == "container:"+owner.ID }); i >= 0 {
@@ -27,15 +28,16 @@ func (c *Compose) sidecars(ctx context.Context) (list []sidecar) {
 	return list
 }
 
-// predictSidecarRestarts is the dry run of restartDisconnectedSidecars.
+// predictSidecarRestarts prints, for a dry run, which sidecars restartDisconnectedSidecars might restart.
 func (c *Compose) predictSidecarRestarts(ctx context.Context) {
 	for _, s := range c.sidecars(ctx) {
 		c.env.Say("If compose restarts %s, its sidecar %s restarts too.", s.owner.name(), s.container.name())
 	}
 }
 
-// restartDisconnectedSidecars restarts the sidecars that lost their network because compose restarted only their owner.
-// It ignores owners that started before since.
+// restartDisconnectedSidecars restarts the sidecars that have lost their network. A sidecar shares the network
+// namespace of an owner container, and loses its network when compose restarts only the owner. Owners that started
+// before the given time are ignored.
 func (c *Compose) restartDisconnectedSidecars(ctx context.Context, since time.Time) error {
 	for _, s := range c.sidecars(ctx) {
 		if ownerStart := s.owner.State.StartedAt; ownerStart.Before(since) || ownerStart.Before(s.container.State.StartedAt) {

@@ -48,7 +48,7 @@ func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 }
 
 // typedCommand returns a shell command, without a verb, that runs `stellar compose` with the current directory,
-// variables and global flags. It must be called before Compose changes COMPOSE_FILE.
+// variables and global flags. Call it before this package overwrites the environment variable COMPOSE_FILE.
 func typedCommand(line *compose.Line) string {
 	words := []string{"cd", runline.Quote(absolute(".")), "&&"}
 	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
@@ -81,13 +81,13 @@ func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
 		return false
 	}
 	defer cl.Close()
-	// After an error the result is false, and Docker reports the missing file.
+	// If the lookup fails, the list is empty and this function returns false. Docker then reports the missing file.
 	all, _, _ := compose.Placements(ctx, c.env, cl)
 	return slices.ContainsFunc(all, func(p api.Placement) bool { return filesOf(p) != nil && filesOf(p).Override == absolute(path) })
 }
 
-// filesOf returns the compose files recorded in a placement. It returns nil unless the placement belongs to this
-// machine and Docker runs the project.
+// filesOf returns the compose file paths from p, the record of one project on one machine. It returns nil unless that
+// machine is the local machine and Docker runs the project.
 func filesOf(p api.Placement) *api.ComposeFiles {
 	if p.Source == nil {
 		return nil

@@ -115,8 +115,8 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 		missed := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetworkOutcome) bool { return !s.misses(n) })
 		remark := ""
 		if i := slices.IndexFunc(networks, func(n api.DockerNetworkOutcome) bool { return s.covers(n.Subnet) }); i >= 0 {
-			// The setting still covers networks[i] and is probably meant for it, so do not warn about networks that do
-			// not exist yet.
+			// The setting covers the new subnet of networks[i], so the user probably wrote it for that network. Drop
+			// this setting's warnings about networks that do not exist yet.
 			missed = slices.DeleteFunc(missed, func(n api.DockerNetworkOutcome) bool { return !n.FormerSubnet.IsValid() })
 			remark = "; it still covers the network " + networks[i].Name
 		}
@@ -137,9 +137,11 @@ func proxyRangeCommand(spec api.DockerNetworkSpec, inStellar []api.Network) stri
 		}
 	}
 	flags := "--docker"
-	// --docker would name the Docker network spec.Network, but the project expects spec.Name.
+	// The --docker flag also creates a Docker network with the Stellar network's name. Avoid the flag if the project
+	// expects a different name in Docker.
 	if spec.Name != spec.Network {
-		// The default, --allow-from private, would accept traffic from plain Docker networks on other machines.
+		// Without --docker, --allow-from defaults to "private". The network would then accept traffic from plain Docker
+		// networks on other machines.
 		flags = "--subnet-prefix 24 --allow-from none"
 	}
 	return fmt.Sprintf("stellar network create %s %s --subnet %s", spec.Network, flags, proxyRange)

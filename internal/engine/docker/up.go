@@ -30,7 +30,7 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	return services, c.guardMounts(ctx, services)
 }
 
-// prepare creates the networks that the services need, and records the services.
+// prepare creates the networks that the services need, and tells the agent that the services run on this machine.
 func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []string) error {
 	need, err := c.plan.Select(services)
 	if err != nil {
@@ -68,9 +68,9 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	return c.joinNetworks(ctx, cl, need.Networks)
 }
 
-// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks. It changes nothing until
-// the conversion is approved. It records the services before the conversion, because the agent completes a conversion
-// even if this command is interrupted.
+// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks to Stellar's addresses. It
+// changes nothing until the conversion is approved. The agent completes a conversion even if this command is
+// interrupted, so joinNetworks records which services run on this machine before the conversion starts.
 func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) error {
 	call, err := conversionFor(c.project, networks, c.inDocker)
 	if err != nil {
@@ -96,9 +96,10 @@ func RefuseIgnored(status api.StatusReport) error {
 	return api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
 }
 
-// matchExternal matches each external network with a Stellar network, and updates networks in place. If a network
-// exists only in Docker, this project becomes its owner in Stellar and keeps its name. If compose generated that name
-// for another project, the other project becomes the owner instead.
+// matchExternal finds the Stellar network for each network that the compose file declares external, and updates the
+// slice in place. A network that exists only in Docker is marked for creation in Stellar, without being renamed. Its
+// owner is the current project, unless compose generated the network's name for another project. In that case the other
+// project is the owner.
 func matchExternal(networks []compose.Network, existing []api.Network, inDocker map[string]listedNetwork) error {
 	for i := range networks {
 		n := &networks[i]

@@ -52,8 +52,9 @@ func (c *Compose) inEnvFile(variable string) bool {
 	})
 }
 
-// wasDropped reports whether an ancestor of this process, such as sudo, was started with a variable that this process
-// lacks. Without sudo, that value would override the project's env files.
+// wasDropped reports whether an ancestor process was started with the environment variable. The caller has found the
+// variable empty in this process, so true means that a program such as sudo removed it. The removed value would have
+// overridden the project's env files.
 func wasDropped(variable string) bool {
 	for p, err := procfs.ReadStat(os.Getppid()); err == nil; p, err = procfs.ReadStat(p.Parent) {
 		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID)) // The process may have ended.

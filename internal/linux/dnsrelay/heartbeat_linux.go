@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A heartbeat's source address selects which DNS queries are redirected to the relay: sendUDPHeartbeat keeps only UDP
-// redirected, and sendTCPHeartbeat keeps TCP redirected too.
+// A container's DNS queries are redirected to Stellar's DNS server only while heartbeat datagrams arrive.
+// sendUDPHeartbeat keeps UDP queries redirected, and sendTCPHeartbeat keeps both UDP and TCP queries redirected. The
+// nftables rules tell the two heartbeats apart by their source address.
 var sendUDPHeartbeat, sendTCPHeartbeat = heartbeatFrom(address), heartbeatFrom(TCPSource)
 
 // SendHeartbeat keeps a container's DNS queries redirected to the relay, by sending an empty datagram to Port. socket

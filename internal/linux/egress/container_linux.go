@@ -17,10 +17,10 @@ import (
 // outsideClient is a documentation address (RFC 5737), for which a container has no route but its default route.
 var outsideClient = netip.MustParseAddr("198.51.100.77")
 
-// plainName matches the interface names that iptables reads literally.
+// plainName matches interface names without characters that are special to iptables, such as the wildcard "+".
 var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
 
-// Link is the veth pair that has a container's default route.
+// Link describes the veth pair through which a container's default route leads.
 type Link struct {
 	HostIfname string // the name of the pair's host-side interface
 	// Bridge is the bridge to which the host-side interface is attached, and Addr is the container's address on that

@@ -17,7 +17,7 @@ type Route struct {
 	Group  uint32 // the link group of that interface
 }
 
-// HostRoute returns the route by which the caller's namespace sends to an address.
+// HostRoute looks up the route to the given address in the caller's network namespace.
 func HostRoute(to netip.Addr) (Route, error) {
 	host, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

@@ -14,8 +14,8 @@ type clause struct {
 	index   int // the index of the rule in its chain
 	matches []match
 	verdict verdict
-	// shape is the rule's text without its address and interface matches, comment and counters. Two rules with equal
-	// shapes also agree in the matches and target options that this package does not parse.
+	// shape is the rule's text after removing address matches, interface matches, the comment and the counters.
+	// Comparing shapes shows whether two rules agree in the matches and target options that this package cannot parse.
 	shape string
 }
 
@@ -47,7 +47,9 @@ func (c clause) expand(chain *Chain, matches []match) (clauses []clause) {
 	m, remaining := matches[0], matches[1:]
 	m.values = chain.resolve(m.values)
 	if m.parts == nil || m.negate {
-		m.parts = nil // A negated concatenation is not expanded. Its key is empty, so it counts as an unparsed match.
+		// A negated concatenation, such as "ip saddr . tcp dport != {...}", is not expanded. Its m.key is empty, so
+		// comparisons treat it like a match that this package cannot parse.
+		m.parts = nil
 		c.matches = append(slices.Clone(c.matches), m)
 		return c.expand(chain, remaining)
 	}

@@ -11,8 +11,8 @@ import (
 type Renumbering struct {
 	Network  string
 	Old, New Segment
-	// OldIsShared means that other networks have addresses in Old.Subnet too. Then a rule concerns this network
-	// only if it covers the whole subnet.
+	// OldIsShared means that other networks have addresses in Old.Subnet too. A firewall rule is then attributed to
+	// this network only if the rule covers all of Old.Subnet.
 	OldIsShared bool
 	// Cluster is the address range of the whole Stellar cluster.
 	Cluster netip.Prefix
@@ -130,7 +130,8 @@ type update struct {
 	clauses []clause // the clauses of all rules in the chain
 
 	networks []string
-	// exemptions are added to the rule itself as negated matches, and each element of copies becomes a new rule.
+	// exemptions lists the new subnets that the existing rule must exclude with negated matches. Each element of
+	// `copies` describes a rule to add: a copy of the existing rule, rewritten for the new addresses or bridge.
 	exemptions []substitution
 	copies     [][]substitution
 	// position is the index in the chain at which the copies must be inserted.
@@ -138,8 +139,9 @@ type update struct {
 	// mustPrecede means that the copies cannot be appended to the chain, because another rule could match their packets
 	// first.
 	mustPrecede bool
-	// lastConflict is the index of the last rule before the original that matches some of a copy's packets and has a
-	// different effect, or -1 if there is no such rule. The copies must be inserted after that rule.
+	// lastConflict is the index of the last conflicting rule above the original rule, or -1 if there is none. A rule
+	// conflicts if it matches some of the same packets as a copy of the original, but has a different effect. The
+	// copies must be inserted below that rule.
 	lastConflict int
 	// hasShadowedCopy means that the chain already contains a copy for the new addresses, but an earlier rule matches
 	// the copy's packets first.
@@ -196,8 +198,9 @@ func (u *update) addCopies(own clause, changes []Renumbering) {
 	}
 }
 
-// noteConflicts raises lastConflict to the last earlier rule that treats some of the copy's packets differently. It
-// ignores a rule that matches all of the copy's packets, because the copy will be inserted before such a rule.
+// noteConflicts updates u.lastConflict for a new copy of the rule at u.index. An earlier rule conflicts with the copy
+// if it matches some of the copy's packets and has a different effect. A rule that matches all of the copy's packets
+// does not count, because the copy will be inserted before such a rule.
 func (u *update) noteConflicts(copied clause) {
 	for _, other := range u.clauses {
 		isEarlier := other.index < u.index && isUsersRule(u.chain, u.chain.Rules[other.index])
@@ -222,8 +225,9 @@ func (u *update) hasEquivalent(original, wanted clause) bool {
 		case decidesEarlier && other.subsumes(original) && other.subsumes(wanted):
 			return true // An earlier rule gives the old and the new addresses the same verdict.
 		case sameEffect && other.subsumes(wanted):
-			// If the user has already copied an allow rule, accept the copy even after a conflicting rule. A deny rule
-			// in that position is not enough, because the conflicting rule could let packets through first.
+			// The chain already has a rule with the wanted effect, but a conflicting rule may come first (`contested`).
+			// An allow rule that the user wrote for these addresses still counts as equivalent. A deny rule does not,
+			// because the conflicting rule could let packets through first.
 			isCopiedAllowRule := other.namesAddress() && !wanted.denies()
 			if !contested || isCopiedAllowRule {
 				return true

@@ -21,9 +21,9 @@ func isFirewalldDispatch(c *Chain) bool {
 	return strings.Contains(c.Name, "_ZONES") || strings.Contains(c.Name, "_POLICIES")
 }
 
-// firewalldSourceZone returns the zone to which a firewalld dispatch rule assigns a source address. firewalld generates
-// several rules per source. To report each source once, the function returns "" for all but the rule in the input
-// filter.
+// firewalldSourceZone returns the name of the firewalld zone to which r sends packets based on their source address.
+// firewalld generates several such rules per source. Only the rule in the input filter yields a name, so that each
+// source is reported once. Every other rule yields "".
 func firewalldSourceZone(r Rule) string {
 	zone, isInput := strings.CutPrefix(strings.TrimPrefix(r.verdict.target, "filter_"), "IN_")
 	bySource := slices.ContainsFunc(r.matches, func(m match) bool { return m.key == sides[0].address })
@@ -57,8 +57,8 @@ func (u *update) firewalldCommands() (commands []string) {
 	return append(commands, "firewall-cmd --reload")
 }
 
-// richRuleOptions returns the options of firewall-cmd that add the copy of a rich rule, or "" if the rule has
-// other matches than addresses, a protocol and a port.
+// richRuleOptions returns the firewall-cmd options that add a copy of the rich rule r, with the substitutions applied.
+// It returns "" if r matches on anything besides addresses, a protocol and a port.
 func richRuleOptions(c *Chain, r Rule, substitutions []substitution) string {
 	fields := map[string]string{}
 	for _, m := range r.matches {

@@ -21,7 +21,8 @@ func (u *update) describe() OutdatedRule {
 	case u.lastConflict >= u.position:
 		// Suggest no command: at no position in the chain would the copy have the same effect as the original rule.
 	case len(u.exemptions) > 0 && u.position < u.index:
-		// Suggest no command: the fix would replace the rule by its number, which another fix could have shifted.
+		// Suggest no command. The command would have to identify the rule by its number, and an insertion suggested for
+		// another rule could change that number first.
 	case c.Program == "nft":
 		commands, found.Volatile = u.nftCommands(), true
 	default:
@@ -88,7 +89,8 @@ var nftCounter = regexp.MustCompile(`counter packets \d+ bytes \d+`)
 func (u *update) nftCommands() (commands []string) {
 	c := u.chain
 	chain, rule := c.Family+" "+c.Table+" "+c.Name, nftCounter.ReplaceAllString(c.Rules[u.index].Text, "counter")
-	rule = strings.ReplaceAll(rule, " : ", ": ") // Package hint treats a colon between spaces as a sign that a word is missing.
+	// hint.Checked validates suggested commands, and would mistake a space before a colon for a missing argument.
+	rule = strings.ReplaceAll(rule, " : ", ": ")
 	for _, e := range u.exemptions {
 		rule = fmt.Sprintf("%s != %s %s", e.side.address, e.address, rule)
 	}

@@ -29,7 +29,8 @@ type substitution struct {
 	// corresponding match unchanged.
 	address netip.Prefix
 	bridge  string
-	// allContainers means that the rule admits all containers of Docker, so its copy admits the cluster's range.
+	// allContainers means that the original rule allows Docker's whole address range. The rewritten rule then allows
+	// the cluster's whole address range, rather than one network's new subnet.
 	allContainers bool
 	// isGuess means that the rewritten rule would not be equivalent to the original, for example because the original
 	// names a single container.
@@ -53,9 +54,9 @@ func (r Renumbering) concerns(m match) bool {
 	return m.contains(old) || m.overlaps(old)
 }
 
-// alternatives returns the variants of the clause's source or destination that are needed after the renumberings, with
-// one variant per affected network. A final nil element stands for the unchanged source or destination. That element is
-// omitted if the clause matches nothing but an old network on this side.
+// alternatives returns the ways to rewrite one side (source or destination) of the clause: one element for each
+// renumbered network that needs a rewrite. A final nil element means "leave this side unchanged". The nil is omitted if
+// the side matches only a network's old subnet or bridge, because no packet will match it any more.
 func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]substitution) {
 	stillMatches := true
 	for _, change := range changes {
@@ -85,7 +86,8 @@ func (c clause) substitute(s side, change Renumbering) (result substitution, nee
 		switch {
 		case m.key != s.address:
 		case m.negate:
-			// If the rule excludes the old addresses, its copy for the new bridge would fail to exclude the new addresses.
+			// A copy of the rule for the new bridge keeps this negated match unchanged. If the match excludes the
+			// network's old addresses, the copy would not exclude the new addresses, and so would not be equivalent.
 			losesExemption := result.bridge != "" && change.concerns(m)
 			result.isGuess = result.isGuess || losesExemption
 		case !change.concerns(m):

@@ -14,11 +14,11 @@ const chainPin = "pin"
 // Delivery describes how this node delivers the packets of a forwarded port to a local container.
 type Delivery struct {
 	Addr  netip.Addr `json:"addr"`  // the container's address to which the packets are translated
-	Lease netip.Addr `json:"lease"` // the container's Stellar address, by which later syncs identify the container
-	// Bridge and BridgePort name the container's bridge and its host-side interface on that bridge. They are set if
-	// another program, such as Docker, has assigned Addr. That program may reassign Addr at any time, so packets that
-	// would leave through a different bridge port are dropped. Each container start creates a bridge port with a new
-	// name.
+	Lease netip.Addr `json:"lease"` // the container's Stellar address; identifies the container in later rule updates
+	// Bridge and BridgePort name the container's bridge and the container's host-side interface on that bridge. They
+	// are set if another program, such as Docker, has assigned Addr. That program may give Addr to another container at
+	// any time, so packets are dropped unless they leave through BridgePort. The name in BridgePort is not reused,
+	// because each container start creates an interface with a new name.
 	Bridge     string `json:"bridge,omitempty"`
 	BridgePort string `json:"bridgePort,omitempty"`
 	// Masquerade replaces each client's address by an address of the host. The container needs that if its default
@@ -26,7 +26,7 @@ type Delivery struct {
 	Masquerade bool `json:"masquerade,omitempty"`
 }
 
-// destinations returns the destinations of all listeners and targets.
+// destinations returns the Destination of every entry in s.Listeners and s.Targets.
 func (s Spec) destinations() (all []Destination) {
 	for _, l := range s.Listeners {
 		all = append(all, l.Destination)
@@ -37,8 +37,8 @@ func (s Spec) destinations() (all []Destination) {
 	return all
 }
 
-// DeliveryTo returns the Delivery for the given protocol to the container that holds the lease. ok is false if no
-// forwarded port of that protocol leads to the container.
+// DeliveryTo returns the Delivery for the container with the given Stellar address. ok is false if no forwarded port of
+// the given protocol leads to that container.
 func (s Spec) DeliveryTo(lease netip.Addr, protocol uint8) (delivery Delivery, ok bool) {
 	for _, d := range s.destinations() {
 		if d.Delivery.Lease == lease && d.Ports.Protocol == protocol {
@@ -70,11 +70,13 @@ func (s Spec) pinned() (all []Delivery) {
 	return all
 }
 
-// pinChains adds the chains that drop a request to a Docker-assigned address unless it leaves by the expected bridge. It
-// returns a bridge-family table that does the same for the bridge port. Both work while the agent is stopped.
+// pinChains keeps forwarded packets from reaching the wrong container after Docker reassigns an address. It adds IP
+// chains that drop a client's packet unless the packet leaves by the expected bridge. It returns a bridge-family table
+// that checks the bridge port in the same way. Both checks work while the agent is stopped.
 //
-// Only rules in the bridge family can match the bridge port, but they cannot use connection tracking. The IP chains
-// therefore mark the requests with DockerMark. The kernel clears the mark when a packet enters the container.
+// Only bridge-family rules can match the bridge port, but they cannot use connection tracking to recognize forwarded
+// connections. The IP chains therefore mark the packets with DockerMark. The kernel clears the mark when a packet
+// enters the container.
 func (b *builder) pinChains() []rules.Table {
 	var toBridge, toPort []rules.Rule
 	for _, d := range b.pinned() {

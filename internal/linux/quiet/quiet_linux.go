@@ -1,6 +1,6 @@
-// Package quiet runs frequent, short work without waking the Go runtime's monitor thread. A Go timer or an ordinary
-// system call wakes that thread, which costs an idle process several times as much as the work. So the package waits
-// for a timerfd and makes raw system calls, none of which may block.
+// Package quiet runs short, frequent tasks without waking the Go runtime's monitor thread (sysmon). Go timers and
+// ordinary system calls wake that thread. In an idle process, the wakeup costs several times as much as the task. This
+// package therefore uses a timerfd and raw system calls instead. A raw system call must never block.
 package quiet
 
 import (

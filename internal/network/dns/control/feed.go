@@ -17,8 +17,8 @@ func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protoc
 	defer cancel()
 	c = newClient(c.path, cancel)
 	defer c.Close()
-	// The feed is canceled when the connection of this status request closes. So the updates cannot reach a replacement
-	// server, which might have another protocol version.
+	// The updates are built for the protocol version in this status, so they must not reach a replacement server with
+	// another version. The client created above therefore cancels the feed when this request's connection closes.
 	status, err := c.Status(ctx)
 	if err != nil {
 		return err

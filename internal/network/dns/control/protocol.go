@@ -10,17 +10,18 @@ const (
 	PathFeed    = "/feed"    // POST streams zone updates as JSON lines for as long as the agent runs.
 	PathNames   = "/names"   // GET returns all names as []zone.Entry.
 	PathQuery   = "/query"   // POST answers a wire-format DNS query on behalf of ?client=ADDRESS or ?network=NAME.
-	PathAskers  = "/askers"  // GET returns the []zone.Asker for ?name=NAME.
+	PathAskers  = "/askers"  // GET returns the local containers that match ?name=NAME, as []zone.Asker.
 	PathStatus  = "/status"  // GET returns the Status.
 	PathStop    = "/stop"    // POST stops the server.
 	PathProbe   = "/probe"   // POST probes the upstream resolvers and returns []Upstream.
-	PathPeers   = "/peers"   // POST applies a monitor.Update and returns a PeersReply.
+	PathPeers   = "/peers"   // POST passes a monitor.Update to the node liveness monitor and returns a PeersReply.
 	PathSucceed = "/succeed" // POST replaces the server with the executable whose path is in the body.
-	// PathZone returns the zone as a zone.Update. With ?node=ID, the hosts are limited to that node's hosts and the
-	// hosts that were fetched directly from peers.
+	// PathZone returns the zone as a zone.Update. With ?node=ID, the reply omits the hosts on all other nodes, except
+	// for hosts that were fetched directly from a peer rather than read from the replicated state.
 	PathZone = "/zone"
-	// PathRelay accepts a Relay by POST. If the server does not have the relay's UDP socket yet, it answers with status
-	// 101. The client then sends one byte with the file descriptor attached, and the server confirms with one byte.
+	// PathRelay accepts a POST of a Relay, which describes a container whose DNS queries the server should handle. The
+	// server needs a UDP socket in that container's network namespace, and answers with status 101 if it has none yet.
+	// The client then sends one byte with the socket's descriptor attached, and the server confirms with one byte.
 	PathRelay = "/relay"
 	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP. Servers of earlier releases
 	// answer with status 404.

@@ -29,13 +29,15 @@ type Relay struct {
 	// DockerNames are the names that Docker's DNS server resolves for this container, sorted and in lower case.
 	DockerNames []string          `json:"dockerNames,omitempty"`
 	Links       []DockerLink      `json:"links,omitempty"`
-	Failover    dnsrelay.Failover `json:"-"` // set only if the container does not use Docker's DNS server
-	// StrayAddrs are the container's Docker-assigned addresses if the container is a stray copy of a compose service
-	// whose data is on another machine. The server omits these addresses from its answers to other containers.
+	Failover    dnsrelay.Failover `json:"-"` // a fallback resolver; set only if the container does not use Docker's DNS
+	// StrayAddrs is set only if the container duplicates a compose service whose data is on another machine. It lists
+	// the addresses that Docker assigned to the duplicate. The DNS server omits these addresses from its answers, so
+	// that other containers do not connect to the duplicate.
 	StrayAddrs []netip.Addr `json:"strayAddrs,omitempty"`
 }
 
-// DockerLink describes a container's attachment to a Docker network that belongs to a Stellar network.
+// DockerLink pairs one of a container's Docker networks with the corresponding Stellar network. Lease is the
+// container's address in the Stellar network, and Addr is its address in the Docker network.
 type DockerLink struct {
 	Network       string     `json:"network"`
 	DockerNetwork string     `json:"dockerNetwork"`
@@ -99,7 +101,8 @@ func (c *Client) SetRelayTCP(ctx context.Context, r Relay, open func() ([]int, e
 	})
 }
 
-// passSockets posts a relay, and calls withSockets if the server asks for descriptors.
+// passSockets posts r to the given path of the DNS server. If the server replies that it needs the container's sockets,
+// passSockets calls withSockets to send their file descriptors.
 func (c *Client) passSockets(ctx context.Context, path string, r Relay, withSockets func(send func(...int) error) error) error {
 	body, err := json.Marshal(r)
 	if err != nil {

@@ -27,8 +27,9 @@ func newSavedZone(u zone.Update) *savedZone {
 	return z
 }
 
-// base is the source of the zone's content before the nodes' own reports are applied on top. It reads from the saved
-// zone while that zone is newer than the replicated state, and from the replicated state otherwise.
+// base provides the DNS zone's content before the endpoint lists that nodes report directly are merged in. It normally
+// reads the cluster's replicated state. While the DNS server's saved zone is newer than that state, base reads the
+// saved zone instead.
 type base struct {
 	state *ipam.State
 	saved *savedZone // nil if the replicated state is the source
@@ -46,7 +47,7 @@ func (b base) host(addr netip.Addr) zone.Host {
 	return zone.Host{}
 }
 
-// addrs yields every address that may have a host.
+// addrs yields every address for which b.host may return a host.
 func (b base) addrs() iter.Seq[netip.Addr] {
 	if b.saved != nil {
 		return maps.Keys(b.saved.hosts)
@@ -62,7 +63,7 @@ func (b base) addrs() iter.Seq[netip.Addr] {
 	}
 }
 
-// addrsIn yields every address of a subnet that may have a host.
+// addrsIn yields the addresses in subnet k for which b.host may return a host.
 func (b base) addrsIn(k ipam.SubnetKey) iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
 		if b.saved != nil {
@@ -110,8 +111,8 @@ func (b base) peers(self ipam.NodeID) []zone.Peer {
 	return peersOf(b.state, self)
 }
 
-// placedServices returns the services of the compose projects that span machines. A service maps to true if it is
-// placed only on nodes other than self. The result is never nil.
+// placedServices returns the services of the compose projects that span machines. A service maps to false if it is
+// assigned to the given node, and to true if it is assigned only to other nodes. The result is never nil.
 func (b base) placedServices(self ipam.NodeID) zone.PlacedServices {
 	if b.saved != nil && b.saved.Placed != nil { // zones saved by earlier releases lack this field
 		return b.saved.Placed
@@ -154,7 +155,8 @@ func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
 	return addrs
 }
 
-// withPaths returns m with the fields that describe how to reach the machine filled in from the replicated state.
+// withPaths returns a copy of m that also describes how to reach the machine. It fills in LAN, Link, Hidden and Overlay
+// from the replicated state.
 func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
 	f, _ := s.Facts(m.ID)
 	m.LAN, m.Link, m.Hidden = f.LAN, f.Link, f.Hidden
@@ -163,7 +165,7 @@ func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
 		case sub.Network != ipam.DefaultNetwork:
 		case sub.Mode != ipam.ModeRouted:
 			m.Overlay = sub.Gateway()
-		case f.Key != [32]byte{}: // in routed mode, the tunnel interface has the subnet's first address
+		case f.Key != [32]byte{}: // The node has a WireGuard tunnel, which in routed mode uses the subnet's first address.
 			m.Overlay = sub.Prefix.Addr()
 		}
 	}
@@ -187,7 +189,8 @@ func peersOf(s *ipam.State, self ipam.NodeID) []zone.Peer {
 		}
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && n.Version.Level() >= fetchLevel {
 			p.Addrs = []netip.AddrPort{at}
-			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN { // the LAN address works while the uplink is down
+			// For a peer on the same LAN, list its LAN address first. That address works even while the uplink is down.
+			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN {
 				p.Addrs = slices.Compact([]netip.AddrPort{netip.AddrPortFrom(s.LinkOf(n), at.Port()), at})
 			}
 		}
