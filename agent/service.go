@@ -7,17 +7,19 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// servicePlacer is an optional interface that a Networks implementation may provide to detect stray copies of compose
-// services. If it is not implemented, the agent publishes the DNS names of every compose container.
+// servicePlacer is an optional interface of Config.Networks. It detects containers that run on this node although their
+// compose service is assigned to another node. Without this interface, the agent publishes the DNS names of every
+// compose container.
 type servicePlacer interface {
 	// PlaceService decides whether a container belongs on this node. After Agent.NetworksChanged, the agent calls
 	// PlaceService again for each container whose last verdict was not workload.Placed.
 	PlaceService(workload.Container) workload.Verdict
 }
 
-// placeService reports whether the container is a stray copy: a container with its own data whose compose service
-// belongs to another node. For a stray copy it clears the names in each membership of list, so that no DNS answer and
-// no forwarded port on any node leads to the copy.
+// placeService reports whether the container is a stray copy. A stray copy keeps its own data, although its compose
+// service is assigned to another node. The list parameter holds the container's settings for each of its networks. For
+// a stray copy, placeService clears the DNS names in these settings, so that no DNS answer and no forwarded port on any
+// node leads to the copy.
 func (in *inspector) placeService(c *events.Container, list []membership) (stray bool) {
 	placer, ok := in.agent.cfg.Networks.(servicePlacer)
 	project, service := composeServiceOf(c, labels.Trust{Prior: in.c.initial.prior})
@@ -30,7 +32,8 @@ func (in *inspector) placeService(c *events.Container, list []membership) (stray
 	for _, m := range list {
 		w.Networks = append(w.Networks, m.network)
 	}
-	// Set the flag before the call, so that a placement change during the call queues the container again.
+	// Agent.NetworksChanged queues every container that is marked as unplaced for another inspection. Set the mark
+	// before calling PlaceService, because the service may be assigned to a different node during the call.
 	in.setUnplaced(true)
 	verdict := placer.PlaceService(w)
 	in.setUnplaced(verdict != workload.Placed)
@@ -50,7 +53,8 @@ func (in *inspector) setUnplaced(unplaced bool) {
 	in.c.shared.unplaced = unplaced
 }
 
-// composeServiceOf returns a container's compose project and service. A one-off container has no service.
+// composeServiceOf returns a container's compose project and service. The service is empty for a one-off container,
+// which `compose run` creates.
 func composeServiceOf(c *events.Container, t labels.Trust) (project, service string) {
 	if c.Docker != nil {
 		return c.Docker.Project, c.Docker.Service

@@ -64,17 +64,19 @@ type ServiceInstance struct {
 
 	// Networks are the Stellar networks in which the container has an address.
 	Networks []string `json:"networks"`
-	// PlainEngine means that the container is only in its engine's own networks, which other machines do not reach.
+	// PlainEngine means that the container is attached only to ordinary Docker or nerdctl networks. Other machines
+	// cannot reach these networks.
 	PlainEngine bool `json:"plainEngine,omitempty"`
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp
 	PublishedPorts []PublishedPort `json:"publishedPorts"` // the ports that the container publishes on its own node
-	// ForwardedPorts are the forwarded ports that lead to this service. In each element, only Network, Target and the
-	// fields that describe the listener are set.
+	// ForwardedPorts are the node ports that Stellar forwards to this service. Each element sets only Network, Target
+	// and the fields that describe the listening node and port.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
-	// Problem is what `stellar check` reports about the instance. It is set if the instance is crashed, restarting,
-	// unhealthy or stray, or if PlainEngine is true although the project spans several nodes.
+	// Problem is what `stellar check` reports about the instance. It is set if the container is crashed, restarting or
+	// unhealthy, or if Copy is CopyStray. It is also set if a project spans several nodes and this container runs
+	// outside Stellar's networks (PlainEngine).
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 

@@ -41,9 +41,9 @@ func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
 	}
 }
 
-// stellarMesh starts a client and two servers in a Stellar network, and returns the local and the cross-machine flow.
-// Each flow targets the address that DNS would give the client: the Docker-assigned address of the local server, and
-// the Stellar lease of the remote server.
+// stellarMesh starts a client and two servers in a Stellar network, and returns the two client-server pairs to measure.
+// Each container has one address from Docker and one from Stellar. The client uses the address that DNS would return:
+// Docker's address for the server on the same machine, and Stellar's address for the server on the other machine.
 func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	beds[0].cli("network", "create", meshNetwork, "--docker")
 	for _, bed := range beds {
@@ -58,13 +58,15 @@ func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	return paths{client.to(near), client.to(far)}
 }
 
-// plainBridge returns the flow between two containers of a bridge, on a machine without Stellar.
+// plainBridge starts a client and a server in a Docker bridge network, on a machine without Stellar. It returns them as
+// the pair to measure within one machine.
 func plainBridge(b *testing.B, bed *dockerBed) paths {
 	bed.docker("network", "create", meshNetwork)
 	return paths{0: bed.meshGuest(b, "client").to(bed.meshGuest(b, "near"))}
 }
 
-// swarmOverlay forms a Swarm, and returns the flow between its machines through an attachable overlay network.
+// swarmOverlay joins two machines into a Swarm with an attachable overlay network. It starts a client on one machine
+// and a server on the other, and returns them as the pair to measure across machines.
 func swarmOverlay(b *testing.B, beds [2]*dockerBed) paths {
 	manager, worker := beds[0], beds[1]
 	manager.docker("swarm", "init", "--advertise-addr", "eth0")

@@ -13,8 +13,8 @@ x-page: &page
   volumes: ["/usr:/usr:ro"]
 `
 
-// splitNamesFile has services that depend on each other's names and addresses. The settings of Sentinel and
-// of its servers are those of docs/names.md.
+// splitNamesFile is a compose file whose services depend on each other's DNS names and addresses. Redis Sentinel and
+// the Redis servers that it monitors are configured as docs/names.md recommends.
 const splitNamesFile = splitPageService + `
 x-shard: &shard
   <<: *page
@@ -44,12 +44,14 @@ services:
 networks: {shared: {}}
 `
 
-// Each group has a shard, so the Redis Cluster always spans both machines.
+// splitNamesGroups lists the groups of services that the test distributes over two machines. Each group includes a
+// Redis shard, so the Redis Cluster always spans both machines.
 var splitNamesGroups = [][]string{
 	{"shard1", "app", "one", "store1", "store2"}, {"shard2", "db", "store3"}, {"shard3", "two", "broken", "sound", "sentinel"},
 }
 
-// healthHidesNoName covers a health check that is slow, one that is broken, and two that need each other.
+// healthHidesNoName checks that a service's name resolves even if its health check has not passed. The check of "db"
+// has not run yet, and the check of "broken" always fails. The checks of "one" and "two" fetch a page from each other.
 func healthHidesNoName(s *splitSide) {
 	for service, want := range map[string]string{"db": "starting", "broken": "unhealthy", "one": "healthy", "two": "healthy"} {
 		m := s.at(service)
@@ -69,7 +71,9 @@ func redisFormsCluster(s *splitSide) {
 		create += " " + shard + ":6379"
 	}
 	s.at("app").is("the creation of the cluster", s.sh("app", create+" | tail -n 1"), "[OK] All 16384 slots covered.")
-	// The keys are in different shards. A redirection may lead a shard's client to the address that a peer has for that shard.
+	// The keys a, b and c are in different shards, so Redis redirects the client. The client runs in a shard's
+	// container, and may be redirected to that same container. This must work with both of the container's addresses:
+	// the address from Docker, and the address from Stellar that other machines use.
 	for _, client := range shards {
 		for _, entry := range shards {
 			cli := "timeout 3 redis-cli -c -h " + entry
@@ -79,18 +83,22 @@ func redisFormsCluster(s *splitSide) {
 	}
 }
 
-// sentinelCountsReplicas moves the master, which may then see store2 under its other address.
+// sentinelCountsReplicas checks that Redis Sentinel lists each replica only once after a failover. A container has one
+// address for its own machine and another address for other machines. The old and the new master may therefore see the
+// replica store2 under different addresses.
 func sentinelCountsReplicas(s *splitSide) {
 	const replicas = "redis-cli sentinel replicas store"
 	s.answers("sentinel", replicas+" | grep -A1 -x master-link-status | grep -cx ok", "2")
 	s.answers("sentinel", "redis-cli sentinel failover store", "OK")
 	s.answers("store3", "redis-cli info replication | grep -c state=online", "2")
-	// Sentinel learns the replicas from the master's INFO, which it reads every ten seconds.
+	// Wait until Sentinel sends INFO to the new master, store3. Sentinel does so every ten seconds, and learns the list
+	// of replicas from the reply.
 	s.sh("store3", "timeout 30 redis-cli monitor | grep -m1 INFO")
 	s.at("sentinel").is("Sentinel's replicas", s.sh("sentinel", "echo $("+replicas+" | sed -n '/^name$/ {n;p}' | sort)"), "store1:6379 store2:6379")
 }
 
-// namesakeStaysApart starts another project with a db, in a network of the app.
+// namesakeStaysApart starts a second project that also has a service named "db", in a network shared with the first
+// project's app. While both databases run, the name "db" must lead the app to its own project's database.
 func namesakeStaysApart(s *splitSide) {
 	m := s.at("app")
 	other := m.docker.project("other", splitPageService+`

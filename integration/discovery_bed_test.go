@@ -77,8 +77,8 @@ func traefikExample(t testing.TB, name string) string {
 	return string(text)
 }
 
-// offlineTraefikExample returns the example's compose file for a machine of the test. Traefik runs as an ordinary user,
-// has an additional TCP entry point, and calls no outside service.
+// offlineTraefikExample returns examples/traefik/compose.yaml, adapted to the test machine m. Traefik runs as an
+// ordinary user, has an additional TCP entry point, and calls no service on the internet.
 func offlineTraefikExample(m *dockerBed) string {
 	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(m.t, "compose.yaml"), "")
 	const nextFlag = "\n      - "
@@ -92,7 +92,7 @@ func offlineTraefikExample(m *dockerBed) string {
 	).Replace(file)
 }
 
-// startTraefik runs the example on the server.
+// startTraefik starts the compose project in examples/traefik on the server.
 func (b *discoveryBed) startTraefik() {
 	b.t.Helper()
 	proxy := b.server.project("traefik", offlineTraefikExample(b.server))
@@ -131,7 +131,7 @@ func (b *discoveryBed) visit(url string) string {
 	if err != nil {
 		return err.Error()
 	}
-	defer func() { _ = resp.Body.Close() }() // It was only read.
+	defer func() { _ = resp.Body.Close() }() // A failed Close loses no data, because the body is only read.
 	body, err := io.ReadAll(resp.Body)
 	switch {
 	case err != nil:
@@ -160,8 +160,8 @@ func (b *discoveryBed) serves(url string, want ...string) {
 	})
 }
 
-// underLoad keeps requesting each URL in answers while the function do runs. The test fails if a response differs from
-// the URL's expected answer.
+// underLoad runs the callback while it sends HTTP requests in the background. The answers map holds the URLs to request
+// and the expected response for each URL. Any other response fails the test.
 func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	var visitors sync.WaitGroup

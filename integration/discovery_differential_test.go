@@ -35,8 +35,8 @@ func (b *discoveryBed) comparesFields() {
 		flattenJSON("", answer, fields)
 		return fields
 	}
-	// The discovery socket deliberately differs from dockerd in these fields. The requests through Traefik verify
-	// IPAddress instead.
+	// The discovery socket deliberately differs from dockerd in these fields, so they are not compared. A wrong
+	// IPAddress is still detected, because the test's requests through Traefik would fail.
 	ownFields := regexp.MustCompile(`\.(IPAddress|NetworkID|stellar\.io/node)$`)
 	age := regexp.MustCompile(`(Less than a|About a|\d+) (second|minute)s?`)
 	for _, name := range []string{"apps-vault-1", "apps-raw-1", "apps-side-1", "apps-job-1", "wiki-wiki-1"} {

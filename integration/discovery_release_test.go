@@ -15,7 +15,7 @@ import (
 )
 
 // TestDiscoveryLasts checks that discovery recovers from outages of a machine, of the Raft leader and of dockerd. It
-// boots machines both with dockerd starting first and with the agent starting first.
+// covers both boot orders: dockerd before the agent, and the agent before dockerd.
 func TestDiscoveryLasts(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
@@ -135,8 +135,8 @@ func TestDiscoveryClients(t *testing.T) {
 	b.lists(b.home.node, "traefik-traefik-1@a", "plain@c")
 }
 
-// TestDiscoveryHidesStrayCopy checks that the discovery socket of a project's network omits a stray copy of a database
-// until the user accepts the copy with `stellar compose up`.
+// TestDiscoveryHidesStrayCopy starts a second copy of a database, with its own volume, on a machine to which the
+// service is not assigned. The discovery socket must omit the copy until the user accepts it with `stellar compose up`.
 func TestDiscoveryHidesStrayCopy(t *testing.T) {
 	t.Parallel()
 	const file = composeServer + "name: shop\nvolumes: {data: {}}\nservices: {web: {<<: *server}, db: {<<: *server, volumes: ['data:/data']}}\n"

@@ -13,8 +13,9 @@ services:
   db: {<<: *server, environment: {WHO: db}}
 `
 
-// TestDockerFastPath checks that the traffic of a Docker project on two machines takes the fast path, even to a
-// container port that is also published. It also checks that a container can be recreated while the agent is stopped.
+// TestDockerFastPath checks that the eBPF fast path carries the traffic of a Docker project that spans two machines.
+// This includes traffic to a container port that is also published on the host. The test also checks that a container
+// can be recreated while the agent is stopped.
 func TestDockerFastPath(t *testing.T) {
 	t.Parallel()
 	in, o := newInternet(t), nodeOptions{config: fastPathConfig}

@@ -40,7 +40,8 @@ services:
 networks: {front: {}, back: {internal: true}}
 `
 
-// TestUfwDockerRules: a split project works behind the rules of ufw-docker, and the user's own rules keep their effect.
+// TestUfwDockerRules checks that a compose project works across two machines that use the firewall rules of the
+// ufw-docker tool. The user's own firewall rules must keep their effect.
 func TestUfwDockerRules(t *testing.T) {
 	t.Parallel()
 	ufwDockerRules(t, debianDocker)
@@ -81,7 +82,7 @@ func ufwDockerRules(t *testing.T, packages string) {
 
 	ufw.sh("ufw reload")
 	connected()
-	server.docker("network", "create", "another") // Docker 26 moves its own rules to the top
+	server.docker("network", "create", "another") // This makes Docker 26 move its iptables rules to the top of the chain.
 	connected()
 	server.daemon.stop(syscall.SIGTERM)
 	server.daemon.start(server.node)
@@ -148,8 +149,8 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	gateway := home.docker("inspect", "-f", "{{.NetworkSettings.Networks.proxy.Gateway}}", "inside")
 	for name, port := range ports {
 		client := h.client
-		// The macvlan container would send replies through the LAN's router, so Stellar masquerades the client, and the
-		// container sees the gateway's address.
+		// The macvlan container would send its replies to an internet client through the LAN's router, bypassing the
+		// host. Stellar therefore replaces the client's source address with the gateway address of the network "proxy".
 		if name == "macvlan" {
 			client.address = gateway
 		}

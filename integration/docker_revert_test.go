@@ -80,8 +80,9 @@ func TestDockerRevertObstacles(t *testing.T) {
 	b.docker("start", "broken-app-1")
 	b.docker("rm", "--force", "licensed-app-1", "broken-app-1")
 	b.docker("network", "prune", "--force")
-	// The container still refers to the old network ID, so the restart works only if the placeholder network has
-	// survived the prune.
+	// shop-db-1 still refers to its network by the ID from before the conversion. To keep such a container startable,
+	// the agent has created an empty placeholder network whose name is the old ID. The restart proves that the prune
+	// has not removed this placeholder.
 	b.docker("restart", "shop-db-1")
 	project.plain("up", "-d", "--force-recreate")
 	b.revert()
@@ -111,13 +112,14 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 			t.Fatal("up has ended without the hint")
 		}
 	}
-	_, _ = cmd.Process.Kill(), cmd.Wait() // The agent must do the rest alone.
+	_, _ = cmd.Process.Kill(), cmd.Wait() // The agent must restore the network without help from the CLI.
 	b.daemon.stop(syscall.SIGTERM)
 	b.daemon.start(b.node)
 	b.awaitConversion(false)
 }
 
-// powerFailsDuring cuts the power while the conversion has stopped one of the project's containers, and boots the machine.
+// powerFailsDuring runs `stellar compose up`, which converts the project's Docker network to Stellar. As soon as the
+// conversion has stopped a container, powerFailsDuring cuts the machine's power. It then boots the machine again.
 func (b *adoptionBed) powerFailsDuring(project *composeDir) {
 	release, ended := make(chan struct{}), make(chan composeResult, 1)
 	held, cmd := b.proxy.holdAt(2, true, release), project.composeCommand("up", "-d")

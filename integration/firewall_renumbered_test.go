@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// renumberedBed is a host with a service at port 80, and with one client in a network's old subnet and one in its new subnet.
+// renumberedBed simulates a host on which a Docker network has moved to a new subnet. The host serves HTTP on port 80.
+// One client is in the old subnet, and another client is in the new subnet.
 type renumberedBed struct {
 	*firewalls
 	change               firewall.Renumbering
@@ -128,7 +129,8 @@ func (b *renumberedBed) fix(rules string) {
 		t.Fatalf("%s: the rules treat both subnets alike", rules)
 	}
 	outdated := b.outdated()
-	// Expect one outdated rule, except in the ufw cases, where each "from 172." rule counts.
+	// Every ufw rule with "from 172." matches the old subnet, and must be reported as outdated. A test case without
+	// that text has exactly one outdated rule.
 	if written := strings.Count(rules, "from 172."); len(outdated) != max(written, 1) {
 		t.Errorf("%s: %+v", rules, outdated)
 	}

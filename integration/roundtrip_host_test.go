@@ -193,8 +193,9 @@ func (p *labProject) file() string {
 	return composeServer + services + networks + volumes
 }
 
-// recreated reports whether compose may recreate the service's container during the move into Stellar. A service in an
-// unconverted network is recreated to get a second interface, and so are the services that depend on it.
+// recreated reports whether `stellar compose up` may recreate the service's container. If Stellar cannot convert one of
+// the service's Docker networks, the container is recreated with a second interface for traffic to other machines.
+// Compose may then also recreate the services that depend on the recreated service.
 func (s *labService) recreated() bool {
 	if slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) {
 		return true
@@ -202,8 +203,8 @@ func (s *labService) recreated() bool {
 	return s.needs != nil && s.needs.recreated()
 }
 
-// newHost starts a machine with the homelab's version and settings of Docker. Its agent does not run yet.
-// prepare may change the dockerd before it starts.
+// newHost starts a test machine with the Docker version and the daemon.json that l specifies. The prepare callback can
+// adjust dockerd's setup before dockerd starts. newHost does not start the Stellar agent.
 func (l *homelab) newHost(t *testing.T, prepare func(*dockerd)) *dockerBed {
 	t.Helper()
 	settings, err := json.Marshal(l.settings)

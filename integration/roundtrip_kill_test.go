@@ -19,8 +19,8 @@ import (
 	"testing"
 )
 
-// dockerProxy is an HTTP proxy between the agent and dockerd, with which tests intercept API calls. The directory of
-// its socket contains no pid file, which is also true of Ubuntu's Docker snap.
+// dockerProxy is an HTTP proxy between the agent and dockerd. Tests use it to intercept API calls. There is no
+// docker.pid file next to the proxy's socket, so the agent must search /proc for dockerd, as with Ubuntu's Docker snap.
 type dockerProxy struct {
 	// intercept, if set, handles every request other than GET. It can use forward to pass the request on to dockerd.
 	intercept atomic.Pointer[func(w http.ResponseWriter, r *http.Request, forward http.Handler)]
@@ -54,9 +54,10 @@ func (p *dockerProxy) serve(d *dockerd) {
 	d.t.Cleanup(func() { _ = server.Close() })
 }
 
-// holdAt makes the proxy block one of the agent's modifying requests; number selects the request, counting from 1. If
-// executed is true, dockerd executes the request first. The proxy describes the blocked request on the returned
-// channel, waits until release is closed, and then drops the connection without a response.
+// holdAt makes the proxy block the agent's Nth non-GET request, where N is the number argument and starts at 1. If the
+// executed argument is true, the request reaches dockerd and only the response is withheld. The proxy sends a
+// description of the request on the returned channel. When the release channel is closed, the proxy drops the
+// connection without a response.
 func (p *dockerProxy) holdAt(number int, executed bool, release <-chan struct{}) <-chan string {
 	held := make(chan string, 1)
 	var calls atomic.Int64
@@ -82,8 +83,9 @@ networks:
   default: {name: shared_net, external: true}
 `
 
-// killAtEachStep converts a network back and forth, and kills the command, the agent or dockerd at each call that the
-// agent makes. The conversion must then complete without a further command.
+// killAtEachStep repeatedly converts a Docker network to Stellar and back. Each round is interrupted at a later Docker
+// API call, by killing the CLI, the agent or dockerd. The agent must then complete the conversion without a further
+// command from the user.
 func killAtEachStep(t *testing.T, l *homelab) {
 	var proxy dockerProxy
 	b := l.newHost(t, proxy.serve)
@@ -101,8 +103,9 @@ func killAtEachStep(t *testing.T, l *homelab) {
 			if into {
 				cmd = project.composeCommand("up", "-d")
 			}
-			// Steps 0 and 1 both interrupt the first API call. That call differs between them, because only the very
-			// first conversion begins by creating a placeholder network.
+			// Interrupt the first API call in both step 0 and step 1. In step 0, that call creates a placeholder
+			// network for containers that refer to the old network ID. Later conversions skip this creation, so they
+			// begin with a different call.
 			release := make(chan struct{})
 			held := proxy.holdAt(max(1, step), l.oneIn(2), release)
 			if killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release); killed {

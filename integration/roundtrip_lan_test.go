@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// lanDevice is the private address of a machine on the host's link.
+// lanDevice is the private IP address of a simulated device on the same LAN as the Docker host.
 const lanDevice = "192.168.77.2"
 
 // checkClosedToLAN checks that a device on the LAN cannot reach containers in Stellar's networks, even if it has a

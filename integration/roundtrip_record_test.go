@@ -98,7 +98,8 @@ ip -o -4 address | while read -r _ dev _ address _; do
     "martians=$(cat /proc/sys/net/ipv4/conf/$dev/log_martians) ipv6=$(ip -o -6 address show dev $dev | grep -c fd00:)"
 done; wait`
 
-// recordBehavior records each running container's data and interfaces, and who reaches whom by name, address and published port.
+// recordBehavior returns a snapshot of each running container's marker files and network interfaces. The snapshot also
+// records which containers reach each other by name and by address, and which published ports answer.
 func (b *dockerBed) recordBehavior() hostRecord {
 	b.t.Helper()
 	r, running := hostRecord{}, b.inspectAll("container", "--filter", "status=running")
@@ -162,7 +163,8 @@ func managedAllowances(network string) []allowance {
 	}
 }
 
-// recreationAllowance covers what differs when compose has recreated a container with Stellar's labels.
+// recreationAllowance returns the differences that are allowed after compose has recreated a container to add Stellar's
+// labels. These labels give the container a second network interface.
 func recreationAllowance(container string) allowance {
 	return allowance{"a second interface", `^container ` + regexp.QuoteMeta(container) + ` (Id|Created|\w+Path|GraphDriver\..*|Config\.Hostname|layer|interface:10\.\d+\.\d+\.\d+|` +
 		`HostConfig\.(NetworkMode|Mounts\..*)|Config\.Labels\.(stellar\.io/.*|com\.docker\.compose\.(config-hash|replace|project\.config_files)))$`}

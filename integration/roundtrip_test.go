@@ -45,7 +45,8 @@ type homelabTrip struct {
 	settingsBefore, behaviorBefore hostRecord
 }
 
-// populate starts the homelab with plain Docker, and records it.
+// populate creates the generated networks and containers with plain Docker. It then takes a snapshot of the host's
+// settings and behavior for later comparisons.
 func (h *homelabTrip) populate() {
 	h.trustDockerRange()
 	for _, n := range h.homelab.networks[:2] {
@@ -168,7 +169,8 @@ func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 	}
 }
 
-// moveOut reverts the machine and removes Stellar. Then each project must work with plain compose.
+// moveOut restores the original Docker networks with `stellar docker revert`, and removes Stellar from the machine.
+// Each project must then work with plain `docker compose`.
 func (h *homelabTrip) moveOut() {
 	before, prediction := h.recordSettings(), h.revert("--dry-run").stdout
 	if err := unlisted(h.t, before, h.recordSettings()); err != nil {

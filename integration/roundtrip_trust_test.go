@@ -57,8 +57,8 @@ func (h *homelabTrip) checkTrustWarnings(output string) {
 	}
 }
 
-// extendFirewall runs the command that `stellar check` suggests for extending the firewall rule of trustDockerRange to
-// the new addresses.
+// extendFirewall runs the firewall fix that `stellar check` suggests. The test's firewall rule admits only Docker's
+// address ranges. The fix also admits the new addresses that Stellar has given to the containers.
 func (h *homelabTrip) extendFirewall() {
 	h.t.Helper()
 	findings := slices.DeleteFunc(h.checkReport().Items, func(f api.CheckFinding) bool { return f.Code != cause.DockerRange })

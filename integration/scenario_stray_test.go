@@ -11,9 +11,10 @@ import (
 	"stellar.io/stellar/internal/testx/scenario"
 )
 
-// startStrayCopy starts a copy of a compose service, with its own volume, on a node to which the service does not
-// belong. It checks that no DNS answer changes: the copy is not added to the scenario's model, which supplies the
-// expected answers. It does nothing unless the cluster is healthy and a project spans several nodes.
+// startStrayCopy starts a copy of a compose service, with its own volume, on a node to which the service is not
+// assigned. No DNS answer may change as a result. The expected answers come from the model in c.world, so the copy is
+// deliberately left out of that model. The function does nothing unless the cluster is healthy and a project spans
+// several nodes.
 func (c *scenarioCluster) startStrayCopy() {
 	w := c.world
 	original, neighbor, found := splitServices(w)
@@ -42,7 +43,8 @@ func (c *scenarioCluster) startStrayCopy() {
 	c.t.Logf("a stray copy of %s on %s changes no name", original.Name, m.name)
 }
 
-// splitServices returns two compose services on different nodes. The original is in the neighbor's first network.
+// splitServices finds two compose services that run on different nodes and share a network. The shared network is
+// neighbor.Networks[0].
 func splitServices(w *scenario.World) (original, neighbor scenario.Container, found bool) {
 	services := slices.DeleteFunc(slices.Clone(w.Containers), func(c scenario.Container) bool { return c.Client != scenario.Compose || !w.On(c.Node) })
 	for _, original := range services {

@@ -19,8 +19,8 @@ func (n *node) listedServices(project string) []api.ServiceInstance {
 	return list.Items
 }
 
-// seesServices waits until `stellar service ls` on n shows exactly the wanted services of the project for the other
-// node. Each element of want has the form "SERVICE STATE [HEALTH] [COPY]".
+// seesServices repeats `stellar service ls PROJECT` on n until the rows for one node equal want. The parameter "on"
+// selects that node. Each element of want has the form "SERVICE STATE [HEALTH] [replica|stray]".
 func (n *node) seesServices(project string, on *node, want ...string) {
 	n.t.Helper()
 	n.eventually("the services on "+on.name, func() error {

@@ -54,7 +54,7 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 	cloud.findsExactly("--all-nodes")
 
 	before := home.servedReports() + cloud.servedReports()
-	time.Sleep(6 * time.Second) // Wait longer than the interval at which an agent publishes its placements.
+	time.Sleep(6 * time.Second) // Wait longer than the interval at which an agent publishes its assigned services.
 	if sent := home.servedReports() + cloud.servedReports() - before; sent != 0 {
 		t.Errorf("the idle cluster has sent %d reports", sent)
 	}
@@ -90,9 +90,9 @@ func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 	cloud.findsExactly("")
 }
 
-// acceptStrayAfterLoss starts a stray copy of the server's database on the home machine, and checks that no client
-// reaches the copy. It then stops the server's agent, which is the only Raft voter, and checks that `stellar compose
-// up` can still put the copy into service.
+// acceptStrayAfterLoss starts a second copy of the server's database, with separate data, on the home machine. No
+// client may reach the copy. The test then stops the server's agent, which is the only Raft voter. Even without a
+// leader, `stellar compose up` must be able to accept the copy, so that clients reach it.
 func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
 	t := cloud.t
 	cloud.cli("port", "add", "8001", "database:80")

@@ -41,8 +41,8 @@ type splitRepository struct {
 	homeBed      *dockerBed
 	byProfiles   bool
 
-	// composeFile generates the compose file of the next commit from the fields below.
-	// database and worker are service names, and an empty worker omits that service. migration is an SQL statement.
+	// The fields below determine the compose file of the next commit. The database and worker fields hold service
+	// names. If the worker field is empty, the file has no worker service. The migration field holds an SQL statement.
 	database, worker, migration string
 	release                     int // the value of $RELEASE in the app and the worker
 }
@@ -206,7 +206,8 @@ func (r *splitRepository) addRenameAndDeleteWorker() {
 	r.home.plain("up", "-d")
 	r.runsRelease(r.home, "worker", r.release)
 	r.server.plain("up", "-d")
-	// The server's override file predates the worker and does not disable it, so the server has started a replica.
+	// Without profiles, Stellar's compose override file disables the other machine's services. The server's override
+	// file was written before the worker service existed, so the server has just started a second worker.
 	if !r.byProfiles {
 		r.home.seesServices("shop", r.server.node, "app running", "worker running replica")
 		r.server.compose("down", "worker")
@@ -249,9 +250,9 @@ func (r *splitRepository) failMigration() {
 	r.appFinds("the corrected migration", "real")
 }
 
-// cleanAndLoseHome simulates a user who starts all services on the server by mistake, after `git clean` has deleted the
-// override file or with wrong profiles in .env. The app must not reach the server's empty database, even while the home
-// machine is off.
+// cleanAndLoseHome simulates a user who starts all services on the server by mistake. Either `git clean` has deleted
+// the compose override file that disables the home machine's services, or .env selects the wrong profiles. The server
+// then runs a second, empty database. The app must not reach that database, even while the home machine is off.
 func (r *splitRepository) cleanAndLoseHome() {
 	r.git(r.server.path, "clean", "-fdx")
 	r.selectProfiles(r.server, "server,home")
@@ -277,8 +278,9 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.appFinds("the repair", "real")
 }
 
-// renameDatabase renames the database service and deploys the change on the server first. At that point neither the
-// override file nor the cluster state assigns the new name to the home machine.
+// renameDatabase renames the database service, which runs on the home machine, and deploys the change on the server
+// first. Neither the server's compose override file nor the cluster state knows the new name yet, so the server may
+// start an empty database under that name. The app must not reach the empty database.
 func (r *splitRepository) renameDatabase() {
 	r.database = "database"
 	r.commitAndPull()

@@ -50,12 +50,13 @@ func (d *composeDir) typed(line string) composeResult {
 	return d.output(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
 }
 
-// declines runs `stellar compose` on a terminal, and answers no.
+// declines runs `stellar compose` on a terminal, and answers "n" to its confirmation prompt.
 func (d *composeDir) declines(args string) composeResult {
 	return d.typed("echo n | script -qec 'stellar compose " + args + "' /dev/null")
 }
 
-// hasContainers checks which services of the project have containers.
+// hasContainers checks that exactly the given services of the project have containers on this machine. The argument
+// lists the service names in sorted order, separated by spaces.
 func (d *composeDir) hasContainers(services string) {
 	d.t.Helper()
 	r := d.typed(fmt.Sprintf("%s ps -a --format '{{.Names}}' | sed -n 's/^%s-//p' | sed 's/-1$//' | sort | xargs", d.nerdctl, filepath.Base(d.path)))
@@ -128,8 +129,8 @@ func (b *upBed) overrideIsRepaired(server, home *composeDir) {
 	wantOutput(b.t, server.typed("stellar compose override -o local.yaml; rm local.yaml; stellar compose up -d; docker compose up -d"), 0)
 	server.hasContainers("app files")
 
-	// Plain `docker compose up` starts a new service (v1). It must still update that service (v2) after `stellar
-	// compose up` has run.
+	// In the first round, plain `docker compose up` starts the new service "jobs". In the second round, the same
+	// command must update the service, although `stellar compose up` has run in between.
 	for _, version := range []string{"v1", "v2"} {
 		home.write("compose.yaml", composeServer+proxiedFile+"  jobs: {<<: *server, environment: {WHO: "+version+"}}")
 		home.plain("up", "-d")
@@ -214,7 +215,7 @@ services:
 	wantOutput(b.t, server.declines("up -d --join web"), 1, hazard)
 	server.hasContainers("")
 	wantOutput(b.t, server.try("up", "-d", "--join", "web"), 0, hazard)
-	wantOutput(b.t, server.declines("up -d"), 0, hazard) // A hazard that was accepted once causes no second prompt.
+	wantOutput(b.t, server.declines("up -d"), 0, hazard) // The user has accepted this warning, so no prompt appears.
 
 	for _, d := range []*composeDir{server, home} {
 		d.write("compose.yaml", composeServer+strings.ReplaceAll(file, "php", "fpm"))
@@ -228,8 +229,8 @@ services:
 	home.hasContainers("fpm")
 }
 
-// profiles starts a project by naming a machine's services on the command line, and then switches to selecting each
-// machine's services with compose profiles.
+// profiles tests the switch between two ways of choosing the services that a machine runs. The project starts with
+// service names on the command line, and then uses compose profiles.
 func (b *upBed) profiles() {
 	server, home := b.project("prof", "services: {app: {<<: *server}, db: {<<: *server}}")
 	server.compose("up", "-d", "app")
@@ -258,8 +259,9 @@ func (b *upBed) profiles() {
 	}
 }
 
-// strayCopy starts a stray copy of a service on the home machine, and removes it with `stellar compose down`. It then
-// starts the copy again, stops the server's agent, and puts the copy into service with `stellar compose up`.
+// strayCopy starts the server's service "files" on the wrong machine (home), and removes that copy with `stellar
+// compose down`. It then starts the copy again and stops the server's agent. After `stellar compose up` on the home
+// machine, clients must reach the copy.
 func (b *upBed) strayCopy(server, home *composeDir) {
 	home.plain("up", "-d", "files")
 	home.compose("down", "files")

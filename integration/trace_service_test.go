@@ -43,15 +43,16 @@ func TestTraceServices(t *testing.T) {
 	traceBlockedPorts(server, home)
 	traceServiceStates(server, home)
 
-	// Start a stray copy of db. The -f flag bypasses the override file, which disables db on this machine.
+	// Start a second copy of db on the server, although db is assigned to the home machine. Stellar's compose override
+	// file disables db on the server, so pass -f to make compose ignore that file.
 	atServer.plain("-f", "compose.yaml", "up", "-d", "db")
 	server.awaitTrace("proxy", server.docker("inspect", "-f", "{{.Id}}", "shop-db-1"), "service-stray")
 	server.awaitTrace("proxy", "db:80", "", " there "+home.name+" ")
 }
 
-// awaitTrace repeats `stellar trace` until it reports the given code as its only cause or, if code is empty, until it
-// succeeds. The trace's hops must contain each of the texts. awaitTrace returns the suggested fix without its "on node
-// NAME: " prefix.
+// awaitTrace repeats `stellar trace` until the trace fails with the given cause code and no other cause. If code is
+// empty, awaitTrace waits for a successful trace instead. Each string in texts must appear in the trace's hops. The
+// result is the suggested fix, without its "on node NAME: " prefix.
 func (n *node) awaitTrace(from, to, code string, texts ...string) (fix string) {
 	n.t.Helper()
 	var got traced

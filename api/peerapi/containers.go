@@ -28,9 +28,9 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 	}))
 }
 
-// WatchContainers streams the peer's reports of its containers in a network, and passes every report to the callback.
-// It runs until ctx ends, the stream breaks or the callback fails, and always returns an error. Peers whose ipam.Level
-// is below 5 do not implement this RPC.
+// WatchContainers subscribes to the peer's list of containers in a network, and passes every encoded report to the
+// callback. It runs until ctx ends, the stream breaks or the callback fails, and always returns an error. Older peers,
+// whose state format version (ipam.Level) is below 5, do not implement this RPC.
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

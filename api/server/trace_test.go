@@ -7,8 +7,9 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// TestOnlyProbeConnects checks that TraceSide rejects Connect unless Probe is set too. Every member may request a trace
-// without Probe, so such a request must not send packets from a container.
+// TestOnlyProbeConnects checks that TraceSide rejects a request that sets Connect but not Probe. Connect opens a real
+// TCP connection from a container. A request without Probe must send no packets, because every cluster member is
+// authorized to make such a request.
 func TestOnlyProbeConnects(t *testing.T) {
 	_, c, _ := fixture(t)
 	end := api.TraceEnd{Kind: api.TraceContainer, Address: netip.MustParseAddr("172.16.0.2")}

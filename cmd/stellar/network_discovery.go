@@ -29,7 +29,8 @@ networks:
   %[1]q: {external: true}
 `
 
-// printDiscoverySetup tells an operator who has switched discovery on what a proxy now sees, and how to connect it.
+// printDiscoverySetup prints instructions after the user has enabled discovery for a network. It lists the containers
+// that a reverse proxy can see through the discovery socket, and the lines to add to the proxy's compose file.
 func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 	socket := d.DiscoverySocket
 	if socket == nil {

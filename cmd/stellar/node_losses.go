@@ -100,8 +100,8 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 	return lines
 }
 
-// isSuccessor reports whether the forwarded port other can replace f: it listens on a different node, admits the same
-// clients and leads to the same target.
+// isSuccessor reports whether the first forwarded port can replace the second. The two ports must listen on different
+// nodes, admit the same clients and lead to the same target.
 func isSuccessor(other, f api.PortForward) bool {
 	sameTarget := other.Network == f.Network && other.Destination() == f.Destination()
 	sameClients := other.Protocol == f.Protocol && other.Reach == f.Reach
@@ -127,7 +127,8 @@ func (d departure) owns(s api.Subnet) bool {
 	return s.Node == d.node.Name && s.State == state
 }
 
-// frees reports whether the removal frees the node's subnets. Subnets that are not freed end up in quarantine.
+// frees reports whether the removal makes the node's subnets available for reuse. Otherwise the subnets stay reserved
+// (quarantined), because a node that is removed by force may still be using them.
 func (d departure) frees() bool {
 	if d.isTombstone() {
 		return d.dead
@@ -150,8 +151,8 @@ func (d departure) lostSubnets(in inventory) (lines []string) {
 	return lines
 }
 
-// lostNetworks returns a line for each project network that no node uses after the removal, and a line for each grant
-// from or to such a network.
+// lostNetworks returns a line of text for each compose project network that the removal deletes because no remaining
+// node uses the network. It adds a line for each access rule (grant) from or to a deleted network.
 func (d departure) lostNetworks(in inventory) (lines []string) {
 	var lost []string
 	for _, n := range in.networks {
@@ -168,7 +169,8 @@ func (d departure) lostNetworks(in inventory) (lines []string) {
 	return lines
 }
 
-// leavesSubnetIn reports whether the network still has a held or quarantined subnet after the removal.
+// leavesSubnetIn reports whether any subnet of the network is still allocated after the node's removal. A subnet that
+// stays reserved (quarantined) for a removed node counts as allocated.
 func (d departure) leavesSubnetIn(in inventory, network string) bool {
 	return slices.ContainsFunc(in.subnets, func(s api.Subnet) bool {
 		freedByRemoval := d.owns(s) && d.frees()
@@ -202,7 +204,9 @@ func (d departure) lostSettings(in inventory) (lines []string) {
 	return lines
 }
 
-// revokesTokens reports whether the removal distrusts a node that may be a server, and so may know the unused join tokens.
+// revokesTokens reports whether the removal may revoke the cluster's unused join tokens. A node with the server role
+// may know these tokens. Such a node is no longer trusted if another node removes it by force without declaring it
+// dead.
 func (d departure) revokesTokens() bool {
 	distrusted := d.force && !d.dead && !d.node.Self
 	return distrusted && d.node.Role != api.RoleNode && d.node.Role != api.RoleRouter

@@ -1,5 +1,6 @@
-// Package workload describes the container of a compose service. The agent, which reads containers, passes this
-// description to the node's record of compose projects, which decides whether the container belongs on this node.
+// Package workload describes the container of a compose service. The agent builds this description when it inspects a
+// container. Package networks, which records the nodes that each service is assigned to, uses the description to decide
+// whether the container belongs on this node.
 package workload
 
 import "path"

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// CheckConfigChange returns an error with a hint if the node stored in old.DataDir could not run with the configuration
-// next. It checks only the keys that differ between old and next, and modifies nothing. If the data directory is
+// CheckConfigChange returns an error with a hint if the new configuration conflicts with the node's saved state in
+// old.DataDir. It checks only keys whose values have changed, and modifies nothing. If the data directory is
 // unreadable, every change is accepted.
 func CheckConfigChange(old, next config.Config) error {
 	id, member := memberOf(old.DataDir)
@@ -66,8 +66,8 @@ func checkMoved(id Identity, from, to string) error {
 		WithHint(fmt.Sprintf("copy the data first: `systemctl stop stellar && cp -aT %s %s`, then repeat the command", from, to))
 }
 
-// checkNoStore returns an error if dir contains a Raft store. Such a node cannot switch to the router role, because
-// loadRouter would reject the directory.
+// checkNoStore returns an error if the data directory contains a Raft store. It guards a switch to the router role: an
+// agent that is configured as a router refuses to start with such a directory (see loadRouter).
 func checkNoStore(dir string, member bool) error {
 	if has, _ := raftstore.Initialized(filepath.Join(dir, "raft")); !has {
 		return nil

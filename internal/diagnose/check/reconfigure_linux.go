@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// ConfigChange returns an error with a hint if the agent could not start on this host with the configuration next. It
-// checks only the keys that differ from old, so that the user can correct several bad keys one at a time.
+// ConfigChange returns an error with a hint if the new configuration would prevent the agent from starting on this
+// host. It ignores unchanged keys, so that the user can correct several bad keys one at a time.
 func ConfigChange(old, next config.Config) error {
 	switch {
 	case next.Bridge != old.Bridge:
@@ -52,7 +52,8 @@ func portFree(want netip.AddrPort, agentListeners ...netip.AddrPort) error {
 		}
 	}
 	_, owner := listener(want)
-	// Accept the port if no owner is found, although only root can see the owners of all sockets.
+	// An empty owner means that the port is free, or that the listening process could not be identified. Only root can
+	// identify the processes of all sockets. Accept the port in both cases, and also if the owner is the running agent.
 	if owner == "" || strings.HasPrefix(owner, "stellar (") {
 		return nil
 	}
@@ -101,7 +102,7 @@ func bridgeRenamable(from, to string) error {
 	defer conn.Close()
 	lookUp := func(name string) (exists, ours bool) {
 		link, err := conn.LinkByName(name)
-		// Stellar uses its route protocol number also as the link group of its interfaces.
+		// Stellar marks its own interfaces by setting their link group to the number routes.Protocol.
 		return err == nil, err == nil && link.Kind == "bridge" && link.Group == routes.Protocol
 	}
 	if exists, ours := lookUp(to); exists && !ours {

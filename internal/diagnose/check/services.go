@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// WithServices returns the report with the problems of all nodes' compose services added. It reports each root cause
-// once: replicas with the same failure on one node share a finding, and a failed service's finding replaces the
-// findings about its forwarded ports. It has no side effects.
+// WithServices returns a copy of the report that also lists the problems of the compose services on all nodes. Each
+// root cause appears once. Replicas with the same failure on one node share a finding. If a service has failed, its
+// finding replaces the findings about the ports that are forwarded to it. WithServices has no side effects.
 func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckReport {
 	r.Items = slices.Clone(r.Items)
 	for _, s := range services {
@@ -45,7 +45,9 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:
-		// Hide this finding for a stray copy, because its suggested fix would put the copy into service.
+		// This finding suggests `stellar compose up` to connect the container to Stellar's networks. Hide it if the
+		// container is a stray copy, which duplicates another node's service with separate data. The command would
+		// direct clients to that copy.
 		return s.Copy == api.CopyStray && isAbout(f, s)
 	}
 	return false
@@ -55,7 +57,8 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
 	switch f.Code {
 	case s.Problem.Code:
-		// A single `stellar compose up` connects all services of a project, so one such finding per project is enough.
+		// Here a ComposeOverride finding means that a service runs outside Stellar's networks. One `stellar compose up`
+		// fixes all of the project's services on a node, so one finding per project and node is enough.
 		sameFix := f.Code == cause.ComposeOverride && strings.HasPrefix(f.Subject, s.Project+"/")
 		sameSubject := f.Subject == s.Problem.Subject || isAbout(f, s)
 		sameProblem := sameSubject || sameFix
@@ -71,8 +74,8 @@ func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
 	return f.Node == s.Node && namesContainer
 }
 
-// insertFinding inserts the error f before the first finding that is not an error, or whose code comes later in
-// cause.Order.
+// insertFinding inserts f, a finding of error severity, into a sorted list of findings. Errors come first in the list,
+// and are ordered by the position of their code in cause.Order.
 func insertFinding(all []api.CheckFinding, f api.CheckFinding) []api.CheckFinding {
 	for i, other := range all {
 		if other.Severity != api.SeverityError || cause.Place(other.Code) > cause.Place(f.Code) {
