@@ -11,11 +11,13 @@ services:
   db: {<<: *page, environment: {WHO: db}}
 `
 
-// TestDifferentialSplitLinks checks that an alias in `links` resolves across machines, and only for the service that
-// declares the link. A plain `docker compose up` keeps the alias as long as it reads Stellar's override file.
+// TestDifferentialSplitLinks checks that a compose `links` alias resolves across machines. Only the service that
+// declares the link may see the alias. The alias must also survive a plain `docker compose up` that reads Stellar's
+// override file.
 func TestDifferentialSplitLinks(t *testing.T) {
 	t.Parallel()
-	groups := [][]string{{"app", "other"}, {"db"}} // With Stellar, each group gets its own machine, whatever the seed.
+	// In the run with Stellar, these two groups of services always land on different machines.
+	groups := [][]string{{"app", "other"}, {"db"}}
 	splitDifferential(t, splitSetup{seed: 1}, splitLinksFile, groups, func(s *splitSide) {
 		byNameAndAlias := fetches("db", "database")
 		s.answers("app", byNameAndAlias, "db db")

@@ -145,8 +145,8 @@ func (h *guideHomelab) startTraefikWithDockerSocket() {
 	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
 }
 
-// follow runs each step on the machines that step.where names. Standard error is merged into the step's output, as on a
-// terminal.
+// follow runs steps of a guide, each on the machines that the guide specifies. A step's output includes standard
+// error, as on a terminal.
 func (h *guideHomelab) follow(steps ...tutorialStep) {
 	h.t.Helper()
 	terminals := map[string][]*terminal{"on the server": {h.server}, "at home": {h.home}, "on both machines": {h.home, h.server}}

@@ -66,9 +66,8 @@ func (h *guideHomelab) convert() {
 	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
 }
 
-// forwardProxyPorts forwards the server's public ports to Traefik on the home machine. It checks that this exposes a
-// LAN-only app to the internet until the app gets the access-control labels from the guide. It returns the guide's step
-// that closes the ports again.
+// forwardProxyPorts forwards the server's public ports to Traefik on the home machine. It returns the guide's step for
+// closing the ports again.
 func (h *guideHomelab) forwardProxyPorts() (closePorts tutorialStep) {
 	steps := readSection(h.t, "proxy.md", "Keep the proxy at home")
 	lanOnly, openPorts, closePorts := steps[0], steps[1], steps[2]
@@ -77,8 +76,10 @@ func (h *guideHomelab) forwardProxyPorts() (closePorts tutorialStep) {
 	h.home.enter(startPhotos)
 	h.follow(openPorts)
 	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.16.")
+	// Forwarding also exposes the photos app, which is meant only for the LAN.
 	h.internetGets("photos", "photos")
 
+	// The guide's access-control labels must restrict the photos app to the LAN again.
 	h.home.addToProject("photos", "services:\n  photos:\n    "+strings.ReplaceAll(lanOnly.script, "\n", "\n    "))
 	h.home.enter(startPhotos)
 	h.internetGets("photos", "Forbidden")

@@ -12,9 +12,9 @@ import (
 
 // tutorialStep is a block of commands in a guide.
 type tutorialStep struct {
-	where  string // where to run the script, such as "at home"; read from the comment on the block's first line
+	where  string // the machine to run on, such as "at home", taken from the block's opening comment
 	script string
-	output string // the expected output, if a code block with the language "text" follows the commands
+	output string // the expected output, taken from an optional ```text block after the commands
 }
 
 // inFile is the value of tutorialStep.where for a code block that holds file content, such as YAML, and not commands.

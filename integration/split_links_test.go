@@ -18,8 +18,9 @@ services:
   db: {<<: *server, profiles: [home], environment: {WHO: db}}
 `
 
-// TestLinkBeforeTargetJoins starts the service "app", whose `links` entry gives "db" an alias, before db's machine
-// joins the project. After that machine joins, the alias must resolve without another Stellar command on app's machine.
+// TestLinkBeforeTargetJoins checks a compose `links` alias whose target starts late. The app starts first, on the
+// server. The home machine then joins the project and starts the database. The app must resolve the database's alias
+// without another Stellar command on the server.
 func TestLinkBeforeTargetJoins(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)

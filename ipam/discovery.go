@@ -20,9 +20,12 @@ func (t *tx) setDiscovery(network string, on bool) bool {
 	return was != on
 }
 
-// discovery merges a network's discovery setting during a restore. If the backup and the live state differ, the newer
-// value wins. Discovery discloses container labels, so a restore must not undo a later --discovery=false. Nor may a
-// restore enable discovery for a different network that reuses the name.
+// discovery decides whether a network's --discovery setting is on after a backup is restored.
+// If the backup and the live state differ, the newer value wins.
+//
+// The setting exposes container labels, so a restore must never turn it on in these cases:
+//   - The user turned the setting off after the backup.
+//   - The network's name now belongs to a different network.
 func (m *merger) discovery(network string) {
 	key := settingDiscovery + network
 	o := object{kindSetting, key}

@@ -8,12 +8,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// DockerAttached reports whether a container is still attached correctly, so that the caller can skip the much more
-// expensive Attach. The container's only endpoint must be on a Docker bridge.
+// DockerAttached reports whether a Docker container's network setup is still intact. If so, the caller can skip the
+// much more expensive Attach. The container must have a single endpoint, on a Docker bridge.
 //
-// Such a container has both a Stellar address (addr) and a Docker-assigned address. DockerAttached checks both. It also
-// requires the container's default route to lead to the bridge. With any other default route, the container needs extra
-// routes that only Attach checks.
+// The container has two IP addresses: addr from Stellar, and another from Docker. Both are checked.
 func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 	s := n.docker.state.Load()
 	p, found := s.port(o)
@@ -22,6 +20,7 @@ func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 		return false
 	}
 	b, _ := s.bridge(o.Interface)
+	// The default route must lead to the bridge. Otherwise the container needs extra routes, which only Attach checks.
 	routed, err := procfs.HasDefaultRoute(pid, b.gateway())
 	if !routed || err != nil {
 		return false

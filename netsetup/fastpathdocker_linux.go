@@ -35,8 +35,7 @@ func (f *fastPath) syncDocker() {
 }
 
 // attachDockerPorts attaches the fast path's BPF program to the ports of Docker's bridges, and rebuilds f.dockerMACs.
-// The map argument lists the ports that already have the program, and these ports are not attached again. Its keys are
-// interface indexes, and its values are the containers' MAC addresses.
+// To skip the ports that are already attached, pass the previous f.dockerMACs.
 func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr) (err error) {
 	f.dockerMACs = map[int]net.HardwareAddr{}
 	for _, p := range f.docker.state.Load().ports {
@@ -51,8 +50,8 @@ func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr
 		case refused == nil:
 			f.dockerMACs[p.HostIndex] = mac
 		case ignoreErrno(refused, unix.ENODEV, unix.EINVAL) != nil:
-			// Report every error except ENODEV and EINVAL. These two errors only mean that the container has stopped,
-			// so its link or namespace is gone.
+			// ENODEV and EINVAL are harmless: the container has stopped, so its link or namespace is gone.
+			// Report any other error.
 			err = fmt.Errorf("%s: %w", p.HostIfname, refused)
 		}
 	}

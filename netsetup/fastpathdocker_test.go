@@ -24,10 +24,11 @@ var meshOnB = NetworkSpec{Name: mesh.Name, Prefix: mesh.Prefix, Subnet: netip.Mu
 // that drops packets whose conntrack state is invalid.
 type dockerPair struct {
 	*fastPair
-	// client and near run on node a. Their Stellar addresses are 172.31.192.2 and .3, and their Docker-assigned
-	// addresses are .130 and .131.
+	// These containers run on node a. Each has two IP addresses:
+	//   - client: 172.31.192.2 from Stellar, 172.31.192.130 from Docker
+	//   - near: 172.31.192.3 from Stellar, 172.31.192.131 from Docker
 	client, near *container
-	// far runs on node b. Its Stellar address is 172.31.193.2, and its Docker-assigned address is 172.31.193.130.
+	// This container runs on node b. It has two IP addresses: 172.31.193.2 from Stellar, 172.31.193.130 from Docker.
 	far       *container
 	listeners map[*container]*net.TCPListener
 }
@@ -150,9 +151,9 @@ func TestFastPathDocker(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerPublishedPorts checks that replies on a connection to a Docker-published port go through conntrack,
-// which must reverse the DNAT. By their addresses and ports alone, these replies look like packets that the fast path
-// would carry.
+// TestFastPathDockerPublishedPorts checks that the replies from a Docker-published port stay off the fast path.
+// The replies need conntrack to reverse Docker's DNAT. They are easy to mistake for fast path traffic, because the
+// addresses and ports look the same.
 func TestFastPathDockerPublishedPorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	setBridgeNetfilter(t, p.a.host, "1")
@@ -164,8 +165,8 @@ func TestFastPathDockerPublishedPorts(t *testing.T) {
 	p.a.expectAnswer(true, p.far, "172.31.192.3:80", "172.31.192.3 172.31.193.2")
 
 	for port, to := range map[int]string{4000: "172.31.192.127", 4001: "172.31.192.131"} {
-		// Leave a stale fast path entry for the same ports: open a connection, and reset it while its packets bypass
-		// the fast path.
+		// Create a stale connection entry in the fast path. Removing the subnets hides the TCP reset from the fast
+		// path, so the entry stays. The next connection then reuses the same ports.
 		earlier := p.connect(p.far, p.near, "172.31.192.3", port)
 		p.a.n.SetPlainSubnets(nil)
 		earlier.reset()
@@ -195,7 +196,7 @@ func (p *dockerPair) listener(c *container) *net.TCPListener {
 		if err := c.in(func() (err error) { p.listeners[c], err = net.ListenTCP("tcp4", &net.TCPAddr{Port: 7}); return err }); err != nil {
 			p.t.Fatal(err)
 		}
-		p.t.Cleanup(func() { _ = p.listeners[c].Close() }) // the test is over
+		p.t.Cleanup(func() { _ = p.listeners[c].Close() }) // A Close error is harmless after the test.
 	}
 	return p.listeners[c]
 }
@@ -219,8 +220,8 @@ func (p *dockerPair) connect(from, to *container, addr string, fromPort int) con
 	return c
 }
 
-// exchange sends a megabyte in each direction. The server sends first, to expose a missing conntrack entry: without an
-// entry, conntrack would mistake the server for the client.
+// exchange sends a megabyte in each direction. The server sends first, which tests that conntrack knows the connection.
+// On an unknown connection, conntrack would mistake the first sender for the client.
 func (c connection) exchange() {
 	c.t.Helper()
 	for _, way := range [][2]*net.TCPConn{{c.server, c.client}, {c.client, c.server}} {
@@ -283,8 +284,8 @@ func TestFastPathDockerSwitch(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerLostFIN drops the server's last data and FIN. It checks that their retransmission reaches the
-// client, although the fast path has already seen a FIN from both ends.
+// TestFastPathDockerLostFIN checks that retransmission still works after the fast path has seen a FIN from both ends.
+// The client's firewall briefly drops the server's last data and FIN. The client must still receive both.
 func TestFastPathDockerLostFIN(t *testing.T) {
 	p := newDockerPair(t, true, true)
 	c := p.connect(p.client, p.far, "172.31.193.2", 0)
@@ -303,8 +304,8 @@ func TestFastPathDockerLostFIN(t *testing.T) {
 	}
 }
 
-// TestFastPathDockerSamePorts connects from one source port to both addresses of a server (Stellar's and Docker's), in
-// both orders. The second attempt must not break the first connection.
+// TestFastPathDockerSamePorts checks that a second connection from the same source port does not break the first.
+// The server has two IP addresses, one from Stellar and one from Docker. Each connection uses a different address.
 func TestFastPathDockerSamePorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	direct := p.connect(p.far, p.near, "172.31.192.131", 4000)
@@ -325,8 +326,8 @@ func TestFastPathDockerErrors(t *testing.T) {
 	p.far.run("nft", "table ip closed { chain input { type filter hook input priority 0; tcp dport 81 reject with icmp type host-unreachable; }; }")
 	p.b.host.Run(t, "ip", "route", "add", "unreachable", "172.31.193.9")
 	for _, to := range []string{"172.31.193.2:81", "172.31.193.9:80"} {
-		// Time out before the SYN is retransmitted after one second, because the retransmission would bypass the fast
-		// path.
+		// The 900 ms timeout limits each dial to its first SYN. The kernel retransmits after one second, and that
+		// second SYN would bypass the fast path.
 		wait.Until(t, "the error of "+to+" arrives", func() error {
 			if _, err := callWithin(900*time.Millisecond, p.client.in, "tcp", "", to); !errors.Is(err, syscall.EHOSTUNREACH) {
 				return fmt.Errorf("got %w", err)
@@ -344,8 +345,8 @@ func TestFastPathDockerAsymmetricRoutes(t *testing.T) {
 	t.Run("on the server's node", func(t *testing.T) { p := newDockerPair(t, false, true); p.testAsymmetricRoutes(p.b) })
 }
 
-// testAsymmetricRoutes tests connections while node b sends its replies to node a over a second link. fast is the node
-// on which the fast path is enabled.
+// testAsymmetricRoutes tests connections whose requests and replies travel over different links.
+// The argument is the node with the fast path enabled.
 func (p *dockerPair) testAsymmetricRoutes(fast *bed) {
 	t := p.t
 	p.a.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add eth1 up type veth peer name eth1 netns %s; ip address add 198.51.100.1/24 dev eth1
@@ -364,8 +365,8 @@ func (p *dockerPair) testAsymmetricRoutes(fast *bed) {
 	}
 }
 
-// TestFastPathDockerPorts checks that the fast path's entries are updated when Docker's bridge ports change, and that a
-// stale entry does not misdirect traffic before it is updated.
+// TestFastPathDockerPorts checks that the fast path follows changes to Docker's bridge ports.
+// Until the fast path catches up, its stale entries must not misdirect traffic.
 func TestFastPathDockerPorts(t *testing.T) {
 	p := newDockerPair(t, true, false)
 	a := p.a

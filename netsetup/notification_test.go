@@ -36,7 +36,8 @@ func TestNewLinkAndUplinks(t *testing.T) {
 	defer reader.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	reader.Go(func() { _ = sub.Run(ctx, classify, func() {}) }) // Run returns when ctx is canceled.
+	// If Run fails early, the test times out below while waiting for a notification.
+	reader.Go(func() { _ = sub.Run(ctx, classify, func() {}) })
 	for _, tc := range []struct {
 		command string
 		want    bool

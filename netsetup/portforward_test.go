@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/portforward"
 )
 
-// TestFailedReplyRoute checks that, if the kernel rejects the reply route of one forwarded port, the other forwarded
-// ports keep their connections.
+// TestFailedReplyRoute makes the kernel reject the route for one forwarded port's replies.
+// Connections to other forwarded ports must survive.
 func TestFailedReplyRoute(t *testing.T) {
 	t.Parallel()
 	b := newBed(t).ensure()

@@ -10,15 +10,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// These are the IDs of the containers in the test store that release 690196b6 wrote.
+// These container IDs appear in the Raft store fixture written by Stellar version 690196b6.
 const (
 	level4Web = "81ff0134696c73ed325d5b4fa1014e55c8e7597d7904a26155e50b425d2d86ce"
 	level4DB  = "ded0b9893db964bafe44eddf8d331e3c3bbb90c05757997f79b4f869e4019101"
 	level4App = "8e0fba3c6506628638b4604d9eeda922f29eef69bcebc02e6a9a0e229cdbab9c"
 )
 
-// TestReleasedLevel4 opens a Raft store that release 690196b6 wrote. It checks that the current code reads the same
-// state that the release listed before it stopped.
+// TestReleasedLevel4 checks that the current code can read a Raft store written by Stellar version 690196b6.
+// The expected state comes from that version's own output.
 func TestReleasedLevel4(t *testing.T) { simulate(t, testReleasedLevel4) }
 
 func testReleasedLevel4(t *testing.T) {
@@ -47,8 +47,8 @@ func testReleasedLevel4(t *testing.T) {
 		`network mesh is in Docker`,
 		`project wiki: services "pages", named "", volumes "", uses ""`,
 		`project blog: services "app", named "", volumes "", uses "shop"`,
-		// This network reclaims its former subnet. A fresh allocation would give it 172.31.184.0/22, which the project
-		// wiki has freed.
+		// blog-default must get its previous subnet back. A fresh allocation would pick 172.31.184.0/22 instead,
+		// because the "wiki" project has freed that range.
 		`network blog-default 172.31.180.0/22 in /24, internal false, namespaces "default"`,
 		`lease 172.31.180.2 in 172.31.180.0/24 of ` + level4App,
 		`lease 172.31.188.4 in 172.31.188.0/24 of ` + level4App,

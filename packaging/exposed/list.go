@@ -14,8 +14,8 @@ type walker struct {
 	lines   []string
 }
 
-// list returns sorted lines that describe the internal types that the public packages expose. Each line states one
-// fact, such as a field or a method.
+// list describes the internal types exposed by the public packages. It returns sorted lines, each stating one fact
+// such as a field or a method.
 func list(public []*types.Package) []string {
 	w := walker{public: public, visited: map[*types.Named]bool{}}
 	for _, pkg := range public {
@@ -96,8 +96,9 @@ func (w *walker) visit(t *types.Named) {
 			w.lines = append(w.lines, qualifiedName(t)+": "+kind+" "+fact)
 		}
 	}
-	// Each field of a struct gets its own line, so a new field is compatible. An interface gets a single line,
-	// because a new method breaks its implementations.
+	// The API check fails when an existing output line changes or disappears.
+	//   - A struct gets one line per field, so adding a field passes the check.
+	//   - An interface gets a single line, so adding a method fails the check. A new method breaks implementations.
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		record("field", w.fields(s)...)
 	} else {

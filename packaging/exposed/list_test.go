@@ -57,8 +57,8 @@ func TestReachability(t *testing.T) {
 	}
 }
 
-// TestChanges checks that an incompatible change to an exposed type removes a line from the list function's output, and
-// that a compatible change removes no line.
+// TestChanges compares the tool's output before and after a change to a type. A breaking change must remove at least
+// one output line. A compatible change must keep every line.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// TestServicesFailWithDocker checks that a failed `docker ps` is not mistaken for a project without containers. With
-// that mistake, `stellar compose up` would drop services that still have containers from this machine's saved list.
+// TestServicesFailWithDocker checks that Services returns an error when `docker ps` fails. An empty result would make
+// `stellar compose up` forget services that still have containers on this machine.
 func TestServicesFailWithDocker(t *testing.T) {
 	t.Parallel()
 	c, err := NewCompose(&engine.Env{Stderr: io.Discard}, "false", []string{"ps"})

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzFilters checks that a filter is either rejected with a 4xx error, or selects the same items after it is converted
-// to the JSON encoding of older clients.
+// FuzzFilters checks that a valid filter selects the same items in Docker's old and new JSON encodings.
+// An invalid filter must produce a 4xx error.
 func FuzzFilters(f *testing.F) {
 	for _, seed := range []string{
 		``, `null`, `[]`, `{"label":{"caddy=example.com":true,"b":true}}`, `{"name":["^/web","("]}`, `{"expose":["1-80/tcp","9-1"]}`,

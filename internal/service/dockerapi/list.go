@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// eventHistory is the number of older events that a List keeps in addition to the events of its latest change.
+// eventHistory limits a List's event history. Set trims the history to this length before appending new events.
 const eventHistory = 1024
 
 // List holds the containers of one network and their recent events. Readers never block Set.

@@ -19,8 +19,8 @@ import (
 const (
 	// MaxConnections limits the connections to one socket. At the limit, a new connection evicts an idle one.
 	MaxConnections = 128
-	// MaxStreams limits the concurrent event streams. A stream is never evicted as idle, so this limit keeps some
-	// connections free for other requests.
+	// MaxStreams limits the concurrent event streams. Without this limit, long-lived streams could occupy every
+	// connection and block other requests.
 	MaxStreams = 64
 
 	// apiVersion is the Docker API version that the server advertises. A request may name any version, because the
@@ -31,11 +31,10 @@ const (
 	writeTimeout = 30 * time.Second // how long a client may take to read a response or an event
 	readyTimeout = 15 * time.Second // how long a request waits for the first List.Set
 
-	// During shutdown, the server keeps serving until no request has arrived for drainPause, and for drainTimeout at
-	// most. This lets Traefik finish inspecting the containers that it has just listed. If an inspect request fails,
-	// Traefik drops that container's routes.
-	drainPause   = 200 * time.Millisecond
-	drainTimeout = 2 * time.Second
+	// During shutdown, the server keeps serving briefly so that Traefik can finish inspecting containers.
+	// A failed inspect request would make Traefik drop that container's routes.
+	drainPause   = 200 * time.Millisecond // Stop once no request has arrived for this long.
+	drainTimeout = 2 * time.Second        // Stop after this long even if requests keep arriving.
 )
 
 // Server serves one List over Docker's API. It logs nothing, because a request's filters may quote container labels,
@@ -73,7 +72,8 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	h := &handler{Server: s, stopped: serving.Done()}
 	draining := drainingListener{Listener: l, stopAccepting: sync.OnceValue(l.Close), closed: make(chan struct{})}
 	defer context.AfterFunc(ctx, func() {
-		_ = draining.stopAccepting() // A later draining.Close returns the same error.
+		// Ignoring the error is safe: draining.Close returns the same error later.
+		_ = draining.stopAccepting()
 		h.drain()
 		stop()
 	})()
@@ -86,9 +86,10 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	}.Run(serving, draining)
 }
 
-// drainingListener can stop accepting new connections while the server still serves the open connections. Without it,
-// net/http would accept a client during shutdown and then drop the request. If systemd keeps the socket open, such a
-// client instead waits in the backlog for the next agent process.
+// drainingListener lets the server stop accepting connections early in its shutdown. Open connections are still served.
+//
+// With a plain listener, net/http would accept a late client and then drop the request. Not accepting is better:
+// if systemd holds the socket open, the client waits in the backlog until the agent has restarted.
 type drainingListener struct {
 	net.Listener
 	stopAccepting func() error
@@ -125,11 +126,13 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	// No supported request has a body. If a client announces a body anyway, limit how long net/http waits for it.
 	if r.ContentLength != 0 {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // It fails only on a closed connection.
+		// SetReadDeadline fails only on a closed connection, which needs no deadline.
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
 	}
 	extendDeadline(w)
 	err := h.serve(w, r, r.URL.Path[len(versionPrefix.FindString(r.URL.Path)):])
-	extendDeadline(w) // An event stream may outlast the write deadline, and net/http must still end the response.
+	// The write deadline may have expired during a long event stream. Extend it so that net/http can end the response.
+	extendDeadline(w)
 	// Only a statusError is sent to the client. Any other error means that the client has disconnected.
 	if refusal, ok := errors.AsType[*statusError](err); ok {
 		w.WriteHeader(refusal.status)
@@ -159,7 +162,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) err
 }
 
 func extendDeadline(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // It fails only on a closed connection.
+	// SetWriteDeadline fails only on a closed connection, which needs no deadline.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
 func writeJSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }

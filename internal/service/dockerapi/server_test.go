@@ -190,7 +190,8 @@ func TestSlowReadersLoseTheirStreams(t *testing.T) {
 		for i := range eventHistory {
 			s.set(testContainer(i))
 		}
-		expect(t, lagging, 200, "destroy") // expect reads to EOF, so it returns only if the server ends the stream.
+		// The server must end the slow client's stream. Otherwise this call blocks while waiting for EOF.
+		expect(t, lagging, 200, "destroy")
 	})
 }
 

@@ -20,8 +20,8 @@ import (
 // containerdContainers returns the containers of nerdctl, ctr and other direct clients of containerd.
 func (s *scan) containerdContainers(ctx context.Context) (list []Container, err error) {
 	names := s.Agent.Containers()
-	// Add the containers that are known only by their network endpoints. After a restart, the agent knows the endpoints
-	// before it has inspected their containers.
+	// Just after a restart, the agent's container list can be incomplete. The network endpoints are already known, so
+	// use them to add the missing containers.
 	for key, own := range s.endpoints {
 		if _, known := names[key]; !known && own[0].Owner.Kind == ipam.OwnerContainer {
 			names[key] = ""
@@ -45,8 +45,7 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 	return list, nil
 }
 
-// mayCover is a cheap filter that saves lookups in containerd. It returns false for a container that
-// containerdContainers need not list. The name argument is empty unless nerdctl or Docker created the container.
+// mayCover reports whether a container might belong in the inventory. This cheap check saves lookups in containerd.
 func (s *scan) mayCover(key events.Key, name string) bool {
 	if dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace {
 		return false
@@ -54,6 +53,7 @@ func (s *scan) mayCover(key events.Key, name string) bool {
 	if own := s.endpoints[key]; len(own) > 0 {
 		return !own[0].NamesKnown || s.match(own[0].Names.Project)
 	}
+	// Only containers created by nerdctl or Docker have a name.
 	return name != ""
 }
 
@@ -65,10 +65,12 @@ func fromContainerd(record *events.Container) Container {
 	}
 	c.Project, c.Service = nerdctlstate.ComposeService(label)
 	var exposed map[string]struct{}
-	_ = json.Unmarshal([]byte(label(nerdctlstate.ExposedPorts)), &exposed) // Without the label, no port is known.
+	// If the label is missing, Unmarshal fails and the port list stays empty.
+	_ = json.Unmarshal([]byte(label(nerdctlstate.ExposedPorts)), &exposed)
 	c.ExposedPorts = slices.Sorted(maps.Keys(exposed))
 	var networks []string
-	_ = json.Unmarshal([]byte(label(nerdctlstate.Networks)), &networks) // Only nerdctl sets this label.
+	// Only nerdctl's containers have this label. For other containers, Unmarshal fails and the list stays empty.
+	_ = json.Unmarshal([]byte(label(nerdctlstate.Networks)), &networks)
 	for _, network := range networks {
 		if owner, ok := strings.CutPrefix(network, "container:"); ok {
 			c.NetworkOf = owner
@@ -118,7 +120,8 @@ func liveTaskStatus(c *events.Container) Status {
 // nerdctlHealth reads the label that nerdctl writes after each health check.
 func nerdctlHealth(label string) api.ServiceHealth {
 	var state struct{ Status api.ServiceHealth }
-	_ = json.Unmarshal([]byte(label), &state) // The label is missing until the first check has run.
+	// The label is empty before the first health check. Unmarshal then fails, and the function returns "".
+	_ = json.Unmarshal([]byte(label), &state)
 	switch state.Status {
 	case api.HealthStarting, api.HealthHealthy, api.HealthUnhealthy:
 		return state.Status

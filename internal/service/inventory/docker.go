@@ -18,12 +18,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A container in a restart loop runs briefly between crashes. So a running container is reported as restarting if it
-// has restarted at least loopRestarts times and has been up for less than stableAfter. Docker resets its restart delay
-// after the same duration.
+// These thresholds detect a container in a crash loop. Such a container is reported as restarting, even during its
+// brief runs between crashes.
 const (
-	loopRestarts = 2
-	stableAfter  = 10 * time.Second
+	loopRestarts = 2                // A crash loop takes at least this many restarts.
+	stableAfter  = 10 * time.Second // This much uptime ends a crash loop. Docker also resets its restart delay then.
 )
 
 // The exit codes of a program that SIGKILL or SIGTERM has ended.
@@ -78,9 +77,10 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 			continue
 		}
 		details, err := dockerstate.ReadDetails(dataRoot, listed.ID)
-		// Without the details, use the exit code to guess whether a user stopped the container. The error is not
-		// returned: either the container was just removed, or its files are unreadable and `stellar check` says so.
+		// A ReadDetails error is not fatal. The container may just have been removed, and unreadable files are
+		// reported separately by `stellar check`.
 		if err != nil {
+			// Guess from the exit code whether a user stopped the container.
 			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
 		}
 		c.Created = cmp.Or(details.Created, c.Created) // The listing's time is only precise to a second.
@@ -91,8 +91,8 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 	return list, nil
 }
 
-// fromDockerListing converts an entry of Docker's container list to a Container, and leaves Status unset. bridges maps
-// the managed bridges to their Stellar networks.
+// fromDockerListing converts an entry of Docker's container list to a Container. Status is left unset.
+// The map argument gives the Stellar network for each Stellar-managed Docker bridge.
 func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
 	c.Project, c.Service = l.Compose()

@@ -17,8 +17,8 @@ import (
 const (
 	// After a scan, Follow pauses for as long as the scan took, within these bounds. The pause coalesces events.
 	minScanPause, maxScanPause = 20 * time.Millisecond, 250 * time.Millisecond
-	// exitDelay is how long Follow waits for Docker or containerd to report a container as exited, after the container
-	// has lost its Stellar addresses.
+	// A stopping container can lose its IP addresses before Docker or containerd reports the exit.
+	// exitDelay limits how long Follow waits for that report.
 	exitDelay = 300 * time.Millisecond
 	// rescanInterval is the time between periodic scans. They detect changes that cause no event, such as
 	// `nerdctl pause`.
@@ -35,7 +35,8 @@ type Snapshot struct {
 	// listed, and DockerErr or ContainerdErr is set.
 	Containers               []Container
 	DockerErr, ContainerdErr error
-	// DockerMayStart is set if Docker seems not to be installed but bootTime has not passed, so dockerd may still start.
+	// DockerMayStart means that Docker has not been found yet, but the machine may still be booting.
+	// The flag is always false once Follow has run for bootTime.
 	DockerMayStart bool
 	// Leases maps each IP address that this node has allocated to the container that holds the address. The map is
 	// filled even if neither Docker nor containerd answers.
@@ -51,8 +52,10 @@ type Lease struct {
 // ContainersChanged makes Follow scan again. It does not block.
 func (inv *Inventory) ContainersChanged() { chans.Notify(inv.changed) }
 
-// Follow calls publish with a snapshot once the agent has read its containers, and again after each possible change,
-// until ctx ends. It returns immediately if the node has not finished starting. Calls must not overlap.
+// Follow publishes snapshots of this node's containers until ctx ends. The first snapshot comes after the agent has
+// loaded its containers. Every possible change then triggers another snapshot.
+//
+// Follow returns immediately if the node is still starting. Calls must not overlap.
 func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	p, err := inv.parts()
 	if err != nil || !chans.Wait(ctx, p.Agent.Settled()) {
@@ -126,8 +129,8 @@ func (s *scan) labelledContainerdContainers(ctx context.Context) (labelled []Con
 	return labelled, nil
 }
 
-// awaitsExit reports whether some container has lost its addresses since the previous snapshot, although its engine
-// still reports the container as running.
+// awaitsExit reports whether any container seems about to exit. Such a container is still listed as running, but has
+// lost its IP addresses since the previous snapshot.
 func (s *Snapshot) awaitsExit(previous *Snapshot) bool {
 	wasAttached := map[events.Key]bool{}
 	for _, c := range previous.Containers {

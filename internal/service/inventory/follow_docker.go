@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// subscribeTimeout is how long a scan waits for a starting dockerd, which answers only after starting its containers.
+	// subscribeTimeout limits how long a scan waits to subscribe to dockerd's events. At startup, dockerd does not
+	// answer until it has started its containers.
 	subscribeTimeout = time.Second
 	listTimeout      = 30 * time.Second
 )

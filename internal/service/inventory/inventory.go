@@ -33,8 +33,8 @@ type Container struct {
 	Image            string
 	Created          time.Time
 	Project, Service string // Service is empty for a one-off container (`compose run`).
-	// Labels can hold secrets. For a nerdctl or ctr container, Collect returns only the labels that the agent uses,
-	// whereas a Snapshot from Follow includes all labels.
+	// Labels can hold secrets. Inventory.Follow always provides all labels. For nerdctl and ctr containers,
+	// Inventory.Collect provides only the labels used by the agent.
 	Labels map[string]string
 	Stray  bool
 

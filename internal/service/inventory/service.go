@@ -119,9 +119,8 @@ func forwardedTo(c Container, all []ipam.PortForward) (ports []api.PortForward) 
 	return ports
 }
 
-// withoutContainer returns a placeholder for each service that is assigned to p.Node but is missing from that node's
-// report. The placeholders have the state "absent". If an error made the report incomplete, the caller passes that
-// error, and the state is "unknown" instead.
+// withoutContainer returns a placeholder for each service that p.Node should run but did not report.
+// The last argument is the error, if any, from collecting the node's report.
 func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplete error) (items []api.ServiceInstance) {
 	// If p.Recorded is false, the node has saved no list of its services, and p.Services is only inferred from DNS
 	// names. An inferred list cannot prove that a service is absent.
@@ -134,6 +133,7 @@ func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplet
 		}
 		item := api.ServiceInstance{Project: p.Project, Service: name, Node: p.Node, State: api.ServiceAbsent}
 		if incomplete != nil {
+			// The report is incomplete, so the service may still be running.
 			item.State, item.Reason = api.ServiceUnknown, incomplete.Error()
 		}
 		items = append(items, item)
@@ -175,9 +175,7 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 	return list.Items, err
 }
 
-// joinReports merges this node's services and the peers' reports into one sorted list. It overwrites two fields that a
-// peer could forge. Node is set to the peer that sent the report. Problem is recomputed, because it contains a command
-// that the user is told to run. joinReports has no side effects.
+// joinReports merges this node's services and the peers' reports into one sorted list. It has no side effects.
 func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
 	list := api.ServiceList{Items: own}
 	for node, r := range reports {
@@ -185,6 +183,7 @@ func joinReports(own []api.ServiceInstance, reports map[string]report, placement
 			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
 		}
 		for _, item := range r.items {
+			// Overwrite the node name, because a peer could forge it.
 			item.Node, item.Local = node, false
 			list.Items = append(list.Items, item)
 		}
@@ -198,6 +197,7 @@ func joinReports(own []api.ServiceInstance, reports map[string]report, placement
 			list.Items = append(list.Items, withoutContainer(p, nil, r.err)...)
 		}
 	}
+	// Recompute the Problem field instead of trusting a peer's value. The field tells the user which command to run.
 	for i, item := range list.Items {
 		list.Items[i].Problem = problemOf(item, placements)
 	}

@@ -66,8 +66,8 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	return isRecorded && hasPeer
 }
 
-// dataNodes names, for a message, the nodes to which s.Service is assigned. These nodes hold the service's data. The
-// instance s is a stray copy: a container that was started on some other node, without that data.
+// dataNodes returns the names of the nodes that hold a service's data, for example "home and server".
+// The text appears in the message about a container that was started on the wrong node.
 func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
 	ofProject := slices.DeleteFunc(slices.Clone(placements), func(p api.Placement) bool { return p.Project != s.Project })
 	return cmp.Or(strings.Join(projectfile.NodesOf(ofProject, s.Service), " and "), "another machine")

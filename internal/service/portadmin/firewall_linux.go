@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 )
 
-// Firewall rules are evaluated with these sample source addresses if the query names no client.
+// These sample client addresses are the defaults for checking firewall rules. A query can supply its own address.
 var (
 	publicClient  = netip.MustParseAddr("198.51.100.77")
 	privateClient = netip.MustParseAddr("192.168.77.77")
@@ -41,9 +41,9 @@ func (in inspection) targetFirewall(context.Context) cause.Finding {
 	return in.firewallDrop(in.route.Target.Destination, publish.TargetLabel, client, in.listener.Transit)
 }
 
-// outsideClient returns the source address with which to evaluate the firewall rules for a forwarded port. The boolean
-// is false if no forwarded packet would carry the client's address. For example, the listening node rewrites the source
-// address of a client inside the cluster.
+// outsideClient picks the client address to check against a forwarded port's firewall rules.
+// It returns false if that address never appears in forwarded packets. For example, source NAT hides the address of a
+// client inside the cluster.
 func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	switch client := in.query.Client; {
 	case in.route.Address.IsLoopback():
@@ -56,9 +56,8 @@ func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	return publicClient, true
 }
 
-// firewallDrop evaluates this node's firewall for a client's first packet, after DNAT to the destination d. The packet
-// is assumed to arrive on the interface that leads to previousHop. The result describes the first rule that is certain
-// to drop the packet.
+// firewallDrop reports the first local firewall rule that is certain to drop a client's new connection.
+// It simulates the connection's first packet after DNAT. That packet arrives from previousHop and is addressed to d.
 func (in inspection) firewallDrop(d portforward.Destination, label int, client, previousHop netip.Addr) cause.Finding {
 	arrival, arrivalErr := egress.HostRoute(previousHop)
 	departure, departureErr := egress.HostRoute(d.Addr)

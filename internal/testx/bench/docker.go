@@ -28,14 +28,14 @@ func inBothDockers(rows ...string) (names []string) {
 	return names
 }
 
-// toSwarm returns the names of the result rows that compare a Stellar setup (side) with Swarm's overlay, for each
-// measure and both Docker versions.
+// toSwarm returns the names of the benchmark results that compare one Stellar setup with Swarm's overlay.
+// There is one name per measure and Docker version.
 func toSwarm(side string, measures ...string) []string {
 	return dockerRatios(twoNodes+side+" / "+swarmSide, measures)
 }
 
-// toPlainBridge returns the names of the result rows that compare a Stellar setup (side) with a plain Docker bridge,
-// for each measure and both Docker versions.
+// toPlainBridge returns the names of the benchmark results that compare one Stellar setup with a plain Docker bridge.
+// There is one name per measure and Docker version.
 func toPlainBridge(side string, measures ...string) []string {
 	return dockerRatios(oneNode+side+" / "+bridgeSide, measures)
 }
@@ -60,8 +60,7 @@ func dockerHeadline(label, what, peer, against string) headlineRatio {
 	return headlineRatio{label, docker28, source + ordinarySide + " / " + peer, source + fastSide + " / " + peer, against}
 }
 
-// dockerFigures returns the rows of the performance page's table for one Docker version. chart is the title of the
-// chart panel that plots the first row.
+// dockerFigures returns one Docker version's table rows for docs/performance.md.
 func dockerFigures(version, chart string) (figures []figure) {
 	for _, m := range []struct{ label, measure string }{
 		{"small packets", dockerPackets}, {"TCP throughput", dockerStream}, {"time of a request and its reply", dockerRequests}, {"new connections", dockerConnections},
@@ -73,6 +72,7 @@ func dockerFigures(version, chart string) (figures []figure) {
 			figure{label: "the same within one machine", source: within + ordinarySide,
 				beside: []baseline{{"fast path", within + fastSide}, {"plain Docker", within + ": " + bridgeSide}}})
 	}
+	// Setting a title makes this row appear in the bar chart too.
 	figures[0].chart = chart
 	return append(figures,
 		figure{label: "`stellar compose up -d` of ten services", source: inDocker(version, "stellar compose up, ten services"),
