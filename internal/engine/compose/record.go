@@ -47,8 +47,8 @@ func AnySplit(all []api.Placement) bool {
 	})
 }
 
-// Locate sets c.Share from the result of Placements. If the project has no placement record, for example because an
-// earlier release started it, Locate infers this machine's services from the existing containers.
+// Locate works out which services belong to which machine, and stores the answer in c.Share. The arguments `all` and
+// `offline` come from Placements.
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
 	c.Share = newShare(c.Plan, c.Line, all)
 	c.Share.offline = offline
@@ -57,6 +57,8 @@ func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool)
 	if c.Share.own.Recorded || !needsServices {
 		return nil
 	}
+	// No services are recorded, perhaps because an earlier release started the project. Infer the services from the
+	// existing containers.
 	existing, err := c.Services(ctx)
 	c.Share.own.Services = filter(union(existing), c.Share.inherits)
 	return err
@@ -70,14 +72,15 @@ func (c *Cluster) ReadProfiles(ctx context.Context) {
 	}
 }
 
-// maySplit reports whether the project is on several machines, or the command may start only some services and leave
-// the rest to another machine. If not, the caller can skip the extra compose calls that read all profiles.
+// maySplit reports whether the project might span several machines, now or after this command. Only such a project
+// needs the extra compose calls that read all profiles.
 func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
 	if c.Share.Split() {
 		return true
 	}
-	// c.Plan comes from `compose config`, whose output may omit services. If the command names services, Docker prints
-	// only these services and their dependencies. nerdctl prints all services of the enabled profiles.
+	// Services that are missing from c.Plan could run on another machine. Services may be missing in two cases:
+	//   - The command selects services, as in `up web`. Docker then loads only web and its dependencies.
+	//   - The project uses profiles. Both Docker and nerdctl load only the enabled profiles.
 	seesOnlyNamed := len(c.Line.Services()) > 0 && c.Namespace == dockerstate.Namespace
 	seesPart := seesOnlyNamed || slices.ContainsFunc(c.Share.enabled, c.Plan.hasProfile)
 	return seesPart && !IsAlone(c.networks(ctx, cl))
@@ -90,7 +93,8 @@ func (c *Cluster) networks(ctx context.Context, cl *client.Client) []api.Network
 	}
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
-	networks, _, _ := cl.Networks(ctx) // The step that creates the networks reports the error.
+	// An error from cl.Networks is ignored here. The later step that creates the networks reports the failure.
+	networks, _, _ := cl.Networks(ctx)
 	return networks
 }
 
@@ -101,8 +105,8 @@ func IsAlone(networks []api.Network) bool {
 }
 
 // Select returns the services that a command such as `up` starts on this machine. It tells the user where the other
-// services are, and warns of settings that do not work across machines. On a terminal it asks for confirmation if such
-// a warning is new, or if the command would start a second copy of a service with a volume.
+// services are, and warns of settings that do not work across machines. On a terminal, it may ask for confirmation (see
+// announce).
 func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
 	s := c.Share
 	if c.maySplit(ctx, cl) {
@@ -120,8 +124,7 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
 	source := c.Source()
-	// source.Docker lists the compose files that `stellar check` checks with Docker. Clear it when nerdctl runs the
-	// project, because Docker may have run the project before.
+	// With nerdctl, forget the compose files of any earlier Docker run, so that `stellar check` stops checking them.
 	if c.Namespace != dockerstate.Namespace {
 		source.Docker = nil
 	}
@@ -136,9 +139,10 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	return d.services, c.acceptExisting(ctx, cl, d.copies)
 }
 
-// announce prints the decision's messages and the hazards, which are warnings about settings that do not work across
-// machines. It asks for confirmation if the decision starts a second copy of a service, or if the user has not accepted
-// one of the hazards before.
+// announce prints the notes and warnings in d, followed by the hazards. A hazard is a warning about a setting that does
+// not work across machines. The user is asked to confirm in two cases:
+//   - The command would start a second copy of a service with a volume.
+//   - A hazard is not yet in `accepted`.
 func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	for _, note := range d.notes {
 		c.Env.Say("%s", note)
@@ -156,10 +160,11 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	return nil
 }
 
-// acceptExisting lets the user keep duplicate containers even while the cluster has no Raft leader. `copies` lists the
-// services to be added to this machine although their data is on another machine. If all of these services already have
-// a local container, acceptExisting calls c.Record right away. Normally c.Record runs only after steps that may need a
-// leader.
+// acceptExisting saves the user's choice to keep duplicate containers on this machine. `copies` lists the duplicated
+// services, whose data is on another machine. Nothing is saved unless each service already has a local container.
+//
+// The usual call of c.Record comes later, after steps that may need a Raft leader. This early call lets the user keep
+// the containers even without a leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
 	if len(copies) == 0 || !c.Share.own.Joined || c.Line.Switch("dry-run") {
 		return nil
@@ -191,8 +196,8 @@ func (c *Cluster) RecordFiles(ctx context.Context, cl *client.Client, files *api
 	return c.save(ctx, cl, api.PlacementChange{Project: c.Plan.Project, Source: &source})
 }
 
-// save sends a placement change to the agent. It ignores errors unless the project is split across machines, because a
-// project on one machine works without a placement record.
+// save asks the agent to update its record of this machine's services. A single-machine project works without that
+// record, so save returns errors only for a multi-machine project.
 func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.PlacementChange) error {
 	if change.Project == "" {
 		return nil
@@ -206,12 +211,12 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 	return nil
 }
 
-// forget removes the services named in `down SERVICE…` from this machine's placement record. If the project has no
-// record because an earlier release started it, forget first records the services that had containers.
+// forget records that the given services no longer belong to this machine, as after `down SERVICE…`.
 func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []string) {
 	own := c.Share.own
 	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Share.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Share.has(name) })}
 	if !own.Recorded {
+		// An earlier release started the project and recorded nothing. First record the services that had containers.
 		change.Add = own.Services
 	}
 	recordsJoin := change.Joined && own.Recorded && !own.Joined

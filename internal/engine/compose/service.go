@@ -16,7 +16,7 @@ import (
 type Service struct {
 	Name   string
 	Config ServiceConfig
-	Run    *OneOff // nil unless `compose run` names this service
+	Run    *OneOff // set only if this service is the target of `compose run`
 
 	Mode     string     // the network_mode that replaces the engine's networks; "" for no change
 	Networks []*Network // the service's Stellar networks, in the order of the stellar.io/network label
@@ -30,9 +30,8 @@ type Service struct {
 	declared map[string]*Network // the project's networks, by their key in the compose file
 }
 
-// Join adds the service to the Stellar networks that correspond to its compose networks, and reports whether the
-// service is in any Stellar network. It calls addOptions for each network to translate per-network options such as
-// aliases.
+// Join adds the service to the Stellar equivalent of each of its compose networks. It returns false if the service
+// joins nothing. The callback addOptions runs once per network, to translate options such as aliases.
 func (s *Service) Join(addOptions func(*Network, ServiceNetwork)) bool {
 	if s.Config.NetworkMode != "" || len(s.Config.Networks) == 0 {
 		return false

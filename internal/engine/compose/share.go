@@ -13,15 +13,15 @@ import (
 type Share struct {
 	line *Line
 	plan *Plan // the services that compose loaded for this command
-	// whole includes the services of all profiles if wholeKnown is true. Otherwise whole equals plan.
+	// `whole` starts out equal to `plan`. ReadProfiles extends it to all profiles, and sets wholeKnown.
 	whole      *Plan
 	wholeKnown bool
-	enabled    []string // the services that the enabled profiles select, including the services without a profile
+	enabled    []string // the services that have an enabled profile, or no profile at all
 	leftovers  []string // recorded services that were deleted from the compose file but keep their containers
 
 	own api.Placement
-	// namesakes holds the service records of all other machines that have a project of this name. Some of these
-	// projects may be unrelated. peers holds only the records of the machines that take part in this project.
+	// `namesakes` describes the other machines that use this project name, possibly by coincidence. `peers` is the
+	// subset that runs the project together with this machine.
 	namesakes, peers []api.Placement
 	all              []api.Placement // the placements of all projects in the cluster
 	offline          bool            // no agent has answered, so the other machines are not known
@@ -46,25 +46,30 @@ func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
 // ShareOf returns the Share of a project for a caller that runs no compose command.
 func ShareOf(plan *Plan, all []api.Placement) *Share { return newShare(plan, &Line{}, all) }
 
-// isPeer reports whether p, another machine's project of the same name, is part of this machine's project. If p is
-// stopped and has never spanned several machines, the names may match by accident. --join then picks p only if all
-// other machines' projects of that name are in the same state.
+// isPeer reports whether p belongs to the same project as this machine. p describes a project of the same name on
+// another machine.
 func (s *Share) isPeer(p api.Placement) bool {
 	takesPart := func(p api.Placement) bool { return p.Joined || p.Up || len(p.Running) > 0 }
 	switch {
 	case s.sharesExternal(p):
 		return true
 	case s.own.Joined || s.line.Switch("join"):
+		// A stopped single-machine project may have the same name by coincidence. Accept such a project only when there
+		// is no better candidate.
 		return takesPart(p) || !slices.ContainsFunc(s.namesakes, takesPart)
 	}
 	isActive := p.Up || p.Joined
 	return s.own.Up && isActive
 }
 
-// sharesExternal reports whether this project uses only external networks, and shares one of them with p, another
-// machine's project of the same name. The two machines then count as running the same project, even without --join.
+// sharesExternal reports whether both of these conditions hold:
+//   - All networks of the local project are `external`.
+//   - The remote project p uses one of these networks.
+//
+// Two projects of the same name then count as one project, even without --join.
 func (s *Share) sharesExternal(p api.Placement) bool {
-	// Errors are reported later, and only for the services that the command starts.
+	// The error from Select is ignored, because it may concern a service that the command does not start. A later step
+	// reports the relevant errors.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	usedByPeer := func(n Network) bool { return slices.Contains(p.Networks, n.Name) }
 	return !s.hasOwnNetworks() && slices.ContainsFunc(need.Networks, usedByPeer)
@@ -90,21 +95,21 @@ func (s *Share) OnlyElsewhere(service string) bool {
 	return !s.has(service) && s.machinesOf(service) != ""
 }
 
-// inherits reports whether a service with a local container belongs to this machine. It is used when this machine has
-// not recorded its services yet. If another machine has recorded the service, the local container may be left over from
-// running Docker without Stellar. The service then belongs here only if the project already uses Stellar's networks on
-// this machine.
+// inherits reports whether this machine should claim a service whose container already exists here. It is used while
+// this machine has no record of its services.
 func (s *Share) inherits(service string) bool {
+	// If another machine has claimed the service, the container may be left over from plain Docker. In that case,
+	// require that the local project already uses Stellar's networks.
 	return s.machinesOf(service) == "" || s.own.Up || slices.Contains(s.own.Running, service)
 }
 
-// keepsData reports whether a service has a volume according to the compose file or the placement record. The record
-// also covers the volumes that only the image declares.
+// keepsData reports whether a service has a volume. The compose file does not show volumes that the image declares, so
+// keepsData also checks the agent's record.
 func (s *Share) keepsData(service string) bool {
 	return s.whole.hasVolume(service) || slices.Contains(s.own.Volumes, service)
 }
 
-// peersUnknown reports whether another machine may have services that this machine does not know of.
+// peersUnknown reports whether the list of services on other machines may be incomplete.
 func (s *Share) peersUnknown() bool {
 	listsNoServices := func(p api.Placement) bool { return len(p.Services) == 0 }
 	return s.offline || slices.ContainsFunc(s.peers, listsNoServices)
@@ -119,7 +124,7 @@ func (s *Share) Here() []string { return s.own.Services }
 
 func (s *Share) has(service string) bool { return slices.Contains(s.own.Services, service) }
 
-// machinesOf returns the names of the other machines for which a service is recorded, joined by " and ", or "".
+// machinesOf lists the other machines that a service belongs to, such as "node2 and node3". It returns "" for none.
 func (s *Share) machinesOf(service string) string {
 	var names []string
 	for _, p := range s.peers {
@@ -130,7 +135,7 @@ func (s *Share) machinesOf(service string) string {
 	return strings.Join(names, " and ")
 }
 
-// inFile returns the given services without the names that are missing from s.plan.
+// inFile filters the given services, keeping only the services in s.plan.
 func (s *Share) inFile(services []string) []string {
 	return slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !s.plan.Has(name) })
 }

@@ -19,8 +19,8 @@ services:
   db: {networks: {default: {}}, volumes: [{type: volume, source: data}]}
 `
 
-// TestDecide checks which services a command starts. The field `here` lists this machine's services, and the field
-// `there` lists another machine's services. The function placement documents the syntax of both lists.
+// TestDecide checks which services a command starts. Each case lists the services of this machine (`here`) and of
+// another machine (`there`). For the syntax of the lists, see placement().
 func TestDecide(t *testing.T) {
 	t.Parallel()
 	plan := mustPlan(t, blogConfig)
@@ -89,9 +89,8 @@ func mustLine(t *testing.T, text string) *Line {
 	return line
 }
 
-// mustShare returns a Share (the assignment of services to machines) with all profiles loaded. The parameter `here`
-// lists this machine's services, and `there` lists another machine's services. The function placement documents the
-// syntax of both lists.
+// mustShare builds a Share for two machines, with all profiles loaded. `here` lists the local services, and `there`
+// lists the remote services. For the syntax of the lists, see placement().
 func mustShare(t *testing.T, config, line, here, there string, disabled ...string) *Share {
 	t.Helper()
 	s := newShare(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))

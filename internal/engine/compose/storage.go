@@ -72,15 +72,15 @@ func (s *Share) recordedStorage() map[string]string {
 	return s.own.Source.Storage
 }
 
-// formerName returns the name that a service had before it was renamed in the compose file, or "". This machine records
-// which service mounts each volume or host directory. If one of the service's mounts is recorded under a name that is
-// no longer in the compose file, that name counts as the former name. If several names qualify, a name that is assigned
-// only to other machines wins, because the data is then not on this machine.
+// formerName returns the old name of a renamed service, or "". It detects a rename through the service's mounts.
+//
+// For example, db mounts a volume that was recorded for pg. If pg is gone from the compose file, the result is "pg".
 func (s *Share) formerName(service string) (name string) {
 	for _, source := range s.whole.storageOf(service) {
 		switch former := s.recordedStorage()[source]; {
 		case s.whole.Has(former):
 		case s.OnlyElsewhere(former):
+			// Prefer this name to any other candidate, because it shows that the data is on another machine.
 			return former
 		case s.has(former) && s.isDeleted(former):
 			name = former
@@ -89,10 +89,14 @@ func (s *Share) formerName(service string) (name string) {
 	return name
 }
 
-// storage returns the new value for api.ProjectSource.Storage, which maps each volume or host directory to one service
-// that mounts it. A service assigned to this machine takes priority, then a service assigned to another machine, and
-// last an unassigned service. After a service is renamed, the map therefore keeps the old name as long as the old name
-// is assigned to a machine and the new name is not.
+// storage maps each volume or host directory to a service that mounts it, for api.ProjectSource.Storage. If several
+// services qualify, the order of preference is:
+//  1. a service assigned to this machine;
+//  2. a service assigned to another machine;
+//  3. an unassigned service.
+//
+// The old name of a renamed service also qualifies. After pg is renamed to db, the map keeps "pg" as long as only pg
+// is assigned to a machine.
 func (s *Share) storage() map[string]string {
 	rank := func(service string) int {
 		switch {

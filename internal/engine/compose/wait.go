@@ -20,15 +20,16 @@ var ErrDependency = errors.New("dependency failed")
 const (
 	pollInterval     = 500 * time.Millisecond
 	progressInterval = 10 * time.Second
-	// silenceGrace is how long to keep waiting for a dependency that was not ready and whose state is now unknown. An
-	// unknown state normally ends the wait, so without this delay one lost status report would start a service too
-	// early.
+	// silenceGrace is how long to keep waiting for a silent dependency, counted from its last "not ready" report.
+	// Without this delay, one lost report would end the wait and start a service too early.
 	silenceGrace = 15 * time.Second
 )
 
-// AwaitDependencies blocks until the given local services' dependencies on other machines meet their depends_on
-// conditions. A remote dependency may in turn depend on some of the local services. AwaitDependencies passes those
-// services to startFirst, so that the two machines do not wait for each other.
+// AwaitDependencies enforces depends_on across machines. It blocks until the remote dependencies of the given services
+// meet their conditions.
+//
+// A remote dependency may need one of the given services. To avoid a deadlock, AwaitDependencies starts that service
+// early by calling startFirst.
 func (c *Cluster) AwaitDependencies(ctx context.Context, cl *client.Client, services []string, startFirst func([]string) error) error {
 	starts := c.Line.Verb != "create" && !c.Line.Switch("no-start") && !c.Line.Switch("dry-run")
 	hasOtherMachines := c.Share.Split() || c.Share.ByProfiles()
@@ -143,8 +144,8 @@ func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err e
 	return true, nil
 }
 
-// withGrace returns a.outcome, which says whether the dependency is ready. During a grace period it returns the outcome
-// `pending` instead, so that a short failure or a lost status report does not end the wait.
+// withGrace keeps a brief failure or a lost status report from ending the wait for a dependency. It returns `pending`
+// during the grace period after such an event, and a.outcome otherwise.
 func (w *waiter) withGrace(dep remoteDependency, a assessment) outcome {
 	if _, seen := w.firstSeen[a.String()]; !seen {
 		w.firstSeen[a.String()] = time.Now()

@@ -20,9 +20,12 @@ services:
   db: {}
 `
 
-// awaitReports runs a waiter against scripted answers from the other machine, and returns the printed messages. reports
-// is a space-separated list of answers, and the last answer repeats. An answer such as "created,running/starting" gives
-// the STATE[/HEALTH] of the service job, and optionally of the service db.
+// awaitReports waits for dependencies on a fake remote machine, and returns the printed messages.
+//
+// `reports` holds that machine's answers, separated by spaces. The last answer repeats. For example, the answer
+// "created,running/starting" means:
+//   - The service "job" is in the state "created".
+//   - The service "db" is in the state "running", with the health "starting". This part is optional.
 func awaitReports(t *testing.T, s *Share, reports string) (said string, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		say := func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) }

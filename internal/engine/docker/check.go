@@ -20,13 +20,14 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// CheckProjects checks that each local project's networks, and the override file that Stellar saved for the project,
-// still match the compose files. It adds the results to report. An unreadable project produces a note instead of a
-// finding. The parameter docker is the path of the docker program, or "" if Docker is not installed.
+// CheckProjects finds local projects that no longer match their compose files, and adds warnings to the report. It
+// checks each project's networks and Stellar's saved override file. An unreadable project gets only a note. `docker` is
+// the path of the docker program, or "" if Docker is not installed.
 //
 // The agent cannot run this check, because the agent cannot read compose files in home directories.
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
-	all, _ := cl.Placements(ctx) // An agent that is too old, or in no cluster, has no projects.
+	// Placements fails if the agent is too old or has not joined a cluster. There are then no projects to check.
+	all, _ := cl.Placements(ctx)
 	var checks []*projectCheck
 	var group errgroup.Group
 	group.SetLimit(4)
@@ -74,8 +75,8 @@ type projectCheck struct {
 
 func (k *projectCheck) report(code, subject, format string, args ...any) {
 	fix := k.files.Command + " up -d"
-	// The user has started selected services of a project that runs only on this machine. List the services in the
-	// suggested command, because `up` without arguments would start all services.
+	// The user started this single-machine project with a list of services. The suggested command needs a list too,
+	// because a bare `up` would start every service.
 	if !k.own.Joined && len(k.own.Named) > 0 {
 		fix += " " + strings.Join(k.own.Services, " ")
 	}
@@ -153,8 +154,7 @@ func overrideDefect(path string, project *compose.Project, share *compose.Share)
 	return ""
 }
 
-// checkNetworks adds a finding for each network that no longer matches the compose file. If the network's declaration
-// uses variables, it returns an error instead, because the project may have been started with different values.
+// checkNetworks adds a warning for each network that no longer matches the compose file.
 func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) error {
 	changed, err := k.changedNetworks(ctx, project, plan)
 	if err != nil || len(changed) == 0 {
@@ -170,6 +170,8 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 	}
 	for _, n := range changed {
 		if variableReference.MatchString(fmt.Sprint(written.Networks[n.Key])) {
+			// The mismatch may be a false alarm: the variables may have had other values when the project started.
+			// Report the check as incomplete.
 			err = fmt.Errorf("network %s depends on variables; if you have changed it, type `%s up -d`", n.Key, k.files.Command)
 			continue
 		}
@@ -185,7 +187,7 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 	if err = cmp.Or(dockerErr, err); err != nil {
 		return nil, err
 	}
-	// `up` reports errors in the compose file, so this check ignores them.
+	// The error from Select is ignored, because `up` already reports mistakes in the compose file.
 	need, _ := plan.Select(plan.Services(k.own.Services, false))
 	var managed []compose.Network
 	for _, n := range need.Networks {

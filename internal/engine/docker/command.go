@@ -5,7 +5,8 @@ import "stellar.io/stellar/internal/engine/compose"
 // projectFlags lists the global flags of `docker compose` that take a value, in the syntax of compose.FlagTable.
 const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
 
-// verbFlags lists, for each verb whose arguments Stellar parses, the flags that take a value or that Stellar reads.
+// verbFlags lists the flags of each compose subcommand that Stellar parses. A boolean flag needs an entry only if
+// Stellar reads it.
 var verbFlags = map[string]string{
 	"up":     "detach/d attach= exit-code-from= no-attach= pull= scale= timeout/t= wait-timeout=",
 	"create": "pull= scale=", "scale": "", "watch": "", "down": "rmi= timeout/t=",

@@ -1,6 +1,7 @@
-// Package docker implements `stellar compose` for Docker, and builds Docker's arguments for `stellar run`. With Docker,
-// Stellar's networks are added alongside Docker's own networks. The agent reads Docker's containers with the subpackage
-// dockerstate.
+// Package docker implements `stellar compose` for Docker. It also builds the Docker command line for `stellar run`.
+// Stellar adds its networks alongside Docker's networks.
+//
+// The agent uses the subpackage dockerstate to inspect containers.
 package docker
 
 import (
@@ -29,8 +30,8 @@ type Compose struct {
 	path string // the path of the docker program
 	line *command
 
-	// found lists the project's compose files when the command line has no --file. They are passed to Docker in
-	// COMPOSE_FILE, because --file would change which .env file Docker reads.
+	// `found` holds the project's compose files when the command line has no --file. Stellar passes them to Docker in
+	// COMPOSE_FILE. Adding --file instead could make Docker read a different .env file.
 	found  []string
 	saved  string // the path of the override file that Stellar saved, even if it was since deleted; "" for none
 	listed bool   // the user listed the compose files with --file or COMPOSE_FILE
@@ -40,7 +41,7 @@ type Compose struct {
 
 	project   *compose.Project // the project with the services that compose loaded for this command
 	whole     *compose.Project // the project with all profiles enabled; nil until readWhole succeeds
-	loadedBy  []string         // the arguments of the `docker compose config` call that produced the field project
+	loadedBy  []string         // the `docker compose` arguments that were used to load the project
 	plan      *compose.Plan
 	cluster   *compose.Cluster
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
@@ -74,7 +75,8 @@ func (c *Compose) HasProject(ctx context.Context, name string) (bool, error) {
 func (c *Compose) Run(ctx context.Context) error {
 	switch {
 	case c.line.Switch("help") && c.line.Creates():
-		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n", compose.OwnFlagsHelp) // Docker's help follows
+		// A write error is ignored, so that Docker still runs and prints its own help.
+		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n", compose.OwnFlagsHelp)
 	case c.line.Switch("help"):
 	case c.line.Verb == "run" && len(c.line.Args) == 0:
 	case c.line.Verb == compose.OverrideVerb:
@@ -115,7 +117,8 @@ func (c *Compose) docker(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// labelValues returns the values of a label on the objects that a command such as `ps --all` lists.
+// labelValues runs a Docker list command, such as `ps --all`. It returns each listed object's value for the given
+// label.
 func (c *Compose) labelValues(ctx context.Context, label string, list ...string) ([]string, error) {
 	out, err := c.docker(ctx, append(list, "--filter", "label="+label, "--format", `{{.Label "`+label+`"}}`)...)
 	return strings.Fields(out), err
@@ -165,8 +168,8 @@ func (c *Compose) copyPipes() (err error) {
 	return nil
 }
 
-// dropSaved excludes the override file that an earlier Stellar command saved from the list of compose files, because
-// that file may be outdated. It stores the file's path in c.saved. A second call does nothing.
+// dropSaved removes Stellar's override file from the list of compose files, and keeps its path in c.saved. An earlier
+// command wrote the override, so it may be outdated. A second call does nothing.
 func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	if c.found != nil || c.listed {
 		return nil
@@ -192,13 +195,13 @@ func (c *Compose) dropSaved(ctx context.Context) (err error) {
 	return c.setFound(slices.DeleteFunc(found, drop))
 }
 
-// load sets c.project and c.plan from the output of `docker compose config`, ignoring the override file that Stellar
-// saved earlier. It passes the services from the command line to `config`, so that compose enables their profiles.
+// load runs `docker compose config` to set c.project and c.plan. It ignores Stellar's saved override file.
 func (c *Compose) load(ctx context.Context) (err error) {
 	if err := c.dropSaved(ctx); err != nil {
 		return err
 	}
 	c.userFiles = slices.Concat(c.line.Files, c.found)
+	// Passing the user's services to `config` makes compose enable their profiles.
 	args := append([]string{"config"}, c.line.Services()...)
 	if c.line.Verb == compose.OverrideVerb || c.line.Verb == "down" {
 		args = allProfiles

@@ -19,8 +19,8 @@ import (
 func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[string]listedNetwork) (call api.DockerConversion, err error) {
 	call = api.DockerConversion{Action: api.DockerManage, Declared: map[string]string{}, HostNetworkID: inDocker["host"].id}
 	for _, n := range networks {
-		// Source is empty if only a stellar.io/network label names the network. There is then no Docker network to
-		// convert.
+		// An empty Source means that there is no Docker network to convert. Such an entry comes from a service's
+		// stellar.io/network label.
 		if n.Source == "" {
 			continue
 		}
@@ -49,8 +49,8 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
 		return result, engine.ErrInterrupted
 	case api.CodeOf(err) == api.CodeUnreachable:
-		// Replace the error code. On CodeUnreachable, `up` would continue without the agent, although the networks may
-		// be only half converted.
+		// The networks may be half converted, so `up` must stop. Return CodeInternal, because `up` would continue after
+		// CodeUnreachable.
 		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was converting Docker's networks").
 			WithHint("when the agent runs again, it completes the conversion and starts the containers; then repeat this command")
 	}
@@ -60,9 +60,10 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 // blockedHint is the hint for an error that reports a blocked network conversion.
 const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
 
-// approve previews the conversion of Docker networks to Stellar's addresses, and returns the request to send to the
-// agent. It tells the user which containers will restart, and which settings refer to the old addresses. On a terminal,
-// it asks for confirmation if such a setting would break, or if containers of other projects would restart.
+// approve shows the user the effects of moving Docker networks to Stellar's addresses. It returns the request to send
+// to the agent. On a terminal, it asks for confirmation in two cases:
+//   - A setting refers to the old addresses and would break.
+//   - Containers of other projects would restart.
 //
 // With --dry-run, approve updates c.managed as if the conversion had happened.
 func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []compose.Network, call api.DockerConversion) (api.DockerConversion, error) {
@@ -173,8 +174,8 @@ func containerNames(containers []api.DockerContainer) string {
 	return cmp.Or(strings.Join(slices.Compact(names), ", "), "no container")
 }
 
-// RefuseOtherDaemon returns an error if the docker program at path and the agent use different Docker daemons. If
-// Docker or the agent is unreachable, it returns nil and leaves that failure for the caller's next step to report.
+// RefuseOtherDaemon returns an error if the agent and the docker CLI use different Docker daemons. `path` is the CLI's
+// executable. A connection failure is ignored, because the caller's next step reports it.
 func RefuseOtherDaemon(ctx context.Context, env *engine.Env, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
@@ -183,7 +184,8 @@ func RefuseOtherDaemon(ctx context.Context, env *engine.Env, path string) error 
 		return nil
 	}
 	defer cl.Close()
-	inDocker, _ := listNetworks(ctx, path) // The list is empty after an error.
+	// If listNetworks fails, the check is skipped. The caller's next Docker command reports the failure.
+	inDocker, _ := listNetworks(ctx, path)
 	if inDocker["host"].id == "" {
 		return nil
 	}

@@ -20,16 +20,17 @@ type File struct {
 	// Projects lists this node's services for each project, with the most recently changed project last. These entries
 	// take precedence over their copies in the replicated cluster state.
 	Projects []api.Placement `json:"projects"`
-	// Former lists the subnets that this node held in networks that it has since left, oldest first.
+	// Former lists this node's old subnets, oldest first. The node has left their networks.
 	Former []ipam.SubnetKey `json:"former,omitempty"`
 	// Adopted lists the services that the agent recorded automatically when their containers started on this node. A
 	// service is dropped from the list when a user names it in a command.
 	Adopted []Service `json:"adopted,omitempty"`
-	// Strays lists the containers that started here although their service keeps its data on another machine. An entry
-	// stays even if the service is removed from the other machine. To clear the entry, the user must assign the service
-	// to this machine, as with `stellar compose up SERVICE`.
+	// Strays lists the local containers that started on the wrong machine: their service's data is on another machine.
+	//
+	// To clear an entry, the user assigns the service to this machine, for example with `stellar compose up SERVICE`.
+	// Removing the service from the other machine is not enough.
 	Strays []Stray `json:"strays,omitempty"`
-	// Unrelated lists the local projects that are independent of a multi-machine project with the same name.
+	// Unrelated lists the local projects that have the same name as a multi-machine project by coincidence.
 	Unrelated []string `json:"unrelated,omitempty"`
 }
 
@@ -50,8 +51,7 @@ func (f File) Clone() File {
 	return File{slices.Clone(f.Projects), slices.Clone(f.Former), slices.Clone(f.Adopted), slices.Clone(f.Strays), slices.Clone(f.Unrelated)}
 }
 
-// Project returns the record of which services of the named project belong to this node. If there is no record, the
-// result contains only the project's name.
+// Project returns the entry of f.Projects with this name. If there is no entry, only the name is set in the result.
 func (f File) Project(name string) api.Placement {
 	if i := slices.IndexFunc(f.Projects, func(p api.Placement) bool { return p.Project == name }); i >= 0 {
 		return f.Projects[i]
@@ -64,8 +64,7 @@ func (f File) HasStrayOf(project, service string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Project == project && s.Name == service })
 }
 
-// IsStray reports whether the container with this ID is listed as having started here although its service keeps its
-// data on another machine.
+// IsStray reports whether f.Strays lists this container ID.
 func (f File) IsStray(container string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Container == container })
 }

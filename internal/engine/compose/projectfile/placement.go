@@ -28,9 +28,10 @@ func Classify(s Start) workload.Verdict {
 	}
 }
 
-// Peers finds the other machines that run the same project as this machine, and returns their placements. A placement
-// lists one machine's services of one project. `own` is this machine's placement, and `all` holds every placement in
-// the cluster. Peers omits unrelated projects of the same name.
+// Peers finds the other machines that run a project together with this machine. A matching project name is not enough.
+//
+// Each api.Placement describes one project on one machine. `own` describes the local project, and the result is a
+// subset of `all`.
 func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	var namesakes, members []api.Placement
 	isSplit, isConnected := own.Joined, false
@@ -45,14 +46,14 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 		isSplit = isSplit || p.Joined
 		isConnected = isConnected || sharesNetwork(own, p)
 	}
-	// If only one other machine has a project of this name, a --join there can only have meant this machine's project.
+	// When just two machines use this project name, a --join on the other machine must refer to the local project.
 	wasJoined := own.Recorded && len(namesakes) == 1
 	switch {
 	case !isSplit:
 		return nil
 	case own.Joined && len(members) == 0:
-		// This machine ran --join while the project was stopped on the other machine. That machine has not marked its
-		// project as joined yet, so accept every project with the same name.
+		// The user ran --join here while the project was stopped on the other machine. Nothing identifies that machine
+		// yet, so match by project name alone.
 		return namesakes
 	case own.Joined, own.Up, isConnected, wasJoined:
 		return members
@@ -60,18 +61,18 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	return nil
 }
 
-// PeersOf returns the records of the other machines that run the named project together with this node. Sharing a
-// network is one sign of such a machine. If a local container has no address yet, pass its networks, so that they count
-// as used by the project.
+// PeersOf looks up the named local project and calls Peers for it.
+//
+// Peers checks for shared networks, but sees a container's networks only after the container gets an address. Until
+// then, pass the container's networks as the last arguments.
 func (f File) PeersOf(project string, all []api.Placement, networks ...string) []api.Placement {
 	own := f.Project(project)
 	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == project }); i >= 0 {
 		own = all[i]
 	}
 	own.Networks = slices.Concat(own.Networks, networks)
-	// If only one other machine has a project of this name, Peers assumes that a --join there meant this machine's
-	// project. For a project in f.Unrelated, that --join meant a third machine's project. Clear own.Recorded to disable
-	// the assumption.
+	// With own.Recorded set, Peers may guess that another machine has joined this project. The guess is wrong for the
+	// projects in f.Unrelated, so clear the field for them.
 	own.Recorded = own.Recorded && !slices.Contains(f.Unrelated, project)
 	return Peers(own, all)
 }

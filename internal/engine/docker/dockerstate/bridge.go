@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// A managed Docker network is a Docker network that the agent has set up as this machine's segment of a Stellar
-// network. Its subnet in Docker is the prefix of the whole Stellar network. The agent and the packet filter recognize
-// the bridge of a managed network by its interface name.
+// A Docker network is "managed" if the agent has made it part of a Stellar network. The subnet configured in Docker is
+// the Stellar network's whole address range. The agent and the packet filter recognize a managed network by the name of
+// its bridge.
 
-// BridgePrefix starts the bridge name of each Docker network that the agent manages. It begins with "br-", so firewall
-// rules that select Docker's bridges with the wildcard "br-+" match these bridges too. The names cannot collide,
-// because Docker puts only hexadecimal digits after "br-".
+// BridgePrefix is the name prefix of the Docker bridges that the agent manages. Firewall rules for Docker's bridges
+// ("br-+") match this prefix too. Docker never generates such a name, because it puts only hexadecimal digits after
+// "br-".
 const BridgePrefix = "br-st"
 
-// MaxSubnetBits is the prefix length of the smallest node subnet that can be used with Docker. The subnet must be large
-// enough to split: Stellar assigns addresses from one half, and Docker from the other half.
+// MaxSubnetBits limits the prefix length of a node's subnet: Docker support needs a /25 or a larger subnet. Stellar and
+// Docker each assign half of the addresses.
 const MaxSubnetBits = 25
 
 // bridgeDigits is the number of hash digits after BridgePrefix. The resulting bridge name is 15 bytes long, the maximum

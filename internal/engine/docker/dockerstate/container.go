@@ -53,16 +53,16 @@ type Container struct {
 	// Err is the error from reading Docker's state files for the container. If Err is set, the fields below are zero.
 	Err error
 
-	// Revision is a digest of the names, networks and ports of all containers of the same dockerd. As long as
-	// Reader.Revision returns this value, a running container does not need to be read again. Revision is 0 if the
-	// container's image could not be read.
+	// Revision is used to detect changes. A running container need not be read again while Reader.Revision returns this
+	// value. The value is a hash of every Docker container's names, networks and ports. It is 0 if this container's
+	// image could not be read.
 	Revision uint64
 
 	Name, Domainname string
 	// Labels holds the non-empty labels with the prefix stellar.io/, including the labels inherited from the image.
 	Labels map[string]string
-	// ImageLabels holds the image's labels, and is valid only if ImageKnown is true. Both are set only if Labels is not
-	// empty.
+	// ImageLabels holds the image's labels, and ImageKnown reports whether they were read successfully. They are read
+	// only for containers with a stellar.io/ label.
 	ImageLabels map[string]string
 	ImageKnown  bool
 	// Service and Project come from the labels that compose set on the container. Labels inherited from the image are
@@ -77,15 +77,15 @@ type Container struct {
 	Addresses        []netip.Addr        // the container's addresses in Docker's networks, sorted
 	// Networked reports whether Docker gives the container an interface. That interface carries the default route.
 	Networked bool
-	// PeerNames lists the names and aliases of all containers on this container's user-defined networks, sorted and in
-	// lower case. It includes stopped containers and this container. It is empty if the container is on no user-defined
-	// network, and so does not use EmbeddedResolver.
+	// PeerNames lists the container names and aliases on this container's user-defined networks, sorted and in lower
+	// case. Stopped containers are included, and so is this container. An empty list means that this container does not
+	// use Docker's embedded DNS server.
 	PeerNames []string
 	// Servers, Search and Options are --dns, --dns-search and --dns-option.
 	Servers, Search, Options []string
 	ExtraHosts               []string // --add-host, as NAME:ADDRESS
-	// OwnServers reports whether the user set DNS servers with --dns. It duplicates len(Servers) > 0, because other Go
-	// modules use this field through events.Container.
+	// OwnServers equals len(Servers) > 0. The field is kept for other Go modules, which use it through
+	// events.Container.
 	OwnServers bool
 }
 
@@ -107,7 +107,7 @@ func Matters(key string) bool { return key == composeHash || strings.HasPrefix(k
 // config holds the fields of Docker's config.v2.json that this package uses.
 type config struct {
 	membership
-	Image         string // the digest of the image's config; with the containerd image store, the index digest
+	Image         string // the image ID: a config digest, or an index digest if Docker uses the containerd image store
 	ImageManifest struct{ Digest string }
 	Config        struct {
 		Domainname   string
@@ -267,7 +267,8 @@ func (p portBindings) ports() []publish.Port {
 			}
 		}
 	}
-	ports, _ := publish.Merge(all[:min(len(all), publish.MaxPorts)]) // Docker has already rejected conflicting ports.
+	// Merge fails for conflicting ports. The error is ignored, because Docker has already rejected any conflict.
+	ports, _ := publish.Merge(all[:min(len(all), publish.MaxPorts)])
 	return ports
 }
 

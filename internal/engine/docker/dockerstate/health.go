@@ -14,8 +14,8 @@ import (
 type Health uint8
 
 const (
-	// Healthy means that the health check passes. Containers also count as Healthy if every attempt to reach Docker's
-	// API has failed. HealthWatcher.Err then returns the connection error.
+	// Healthy means that the health check passes. It is also the fallback when every attempt to reach dockerd has
+	// failed. HealthWatcher.Err reports that failure.
 	Healthy Health = iota
 	// Unhealthy means that Docker reports the container as "unhealthy" or as still "starting".
 	Unhealthy
@@ -38,8 +38,9 @@ type HealthWatcher struct {
 
 	mu      sync.Mutex      // guards the fields below
 	healthy map[string]bool // keyed by container ID; nil until dockerd first answers
-	// resumed maps each container that was healthy when dockerd stopped to the time of that stop. With live-restore
-	// these containers keep running, but the restarted dockerd reports them as "starting" until their next check.
+	// `resumed` keeps healthy containers marked as healthy across a dockerd restart. With live-restore they keep
+	// running, but the new dockerd reports "starting" until their next check. The key is the container ID, and the
+	// value is the time when dockerd stopped.
 	resumed  map[string]time.Time
 	paused   map[string]bool
 	err      error     // the error that ended the last connection to dockerd
@@ -78,8 +79,8 @@ func (w *HealthWatcher) Paused(id string) bool {
 	return w.paused[id]
 }
 
-// Err returns the connection error that causes health checks to be ignored. It returns nil if dockerd has ever
-// answered, or if Health has not been called recently.
+// Err returns the connection error if the watcher has never reached dockerd. In that state, health checks are ignored.
+// The error is reported only after a recent call of Health.
 func (w *HealthWatcher) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,8 +112,8 @@ func (w *HealthWatcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// daemonIsBack reports whether dockerd is running again after a lost connection. pid identifies the previous dockerd
-// process, and lost is the time of the disconnection.
+// daemonIsBack reports whether dockerd is running again after a disconnection. `pid` identifies the previous dockerd
+// process. `lost` is the time of the disconnection.
 func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
 	now := w.api.DaemonPID()
 	w.mu.Lock()
@@ -124,9 +125,10 @@ func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
 	return now != "" && shutdownIsOver
 }
 
-// follow subscribes to dockerd's events, lists the running containers once, and then applies the events until the
-// stream ends. It must not send a new request after an event: events also arrive during dockerd's shutdown, when a new
-// connection would make systemd's docker.socket restart dockerd.
+// follow keeps the cached container states up to date until dockerd's event stream ends.
+//
+// Never send a request in response to an event. dockerd may be shutting down, and a new connection would make systemd
+// restart it through docker.socket.
 func (w *HealthWatcher) follow(ctx context.Context) error {
 	return w.api.stream(ctx, "/events", `{"type":["container"],"event":["health_status","die","pause","unpause"]}`, func(events *json.Decoder) error {
 		if err := w.api.stream(ctx, "/containers/json", `{"status":["running","paused"]}`, w.store); err != nil {
