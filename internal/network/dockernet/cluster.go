@@ -6,9 +6,8 @@ import "net/netip"
 type Cluster struct {
 	Networks map[string]StellarNetwork // by name
 	Leases   []Lease
-	// Bridges has an entry for each Docker network that the agent has created with Stellar addresses on this host. The
-	// key is the name of the Linux bridge. The value is the name of the Stellar network that provides the addresses, or
-	// "" if this node has no such network.
+	// Bridges maps Linux bridge names to Stellar network names. It covers the Docker bridges that the agent has created
+	// on this host. The value is "" if the bridge's addresses belong to none of this node's Stellar networks.
 	Bridges map[string]string
 }
 

@@ -25,12 +25,12 @@ type replacement struct {
 	// Abandoned means that the current network is kept, because a step has failed or because removing the network would
 	// harm a container.
 	Abandoned bool `json:"abandoned,omitempty"`
-	// Automatic means that background maintenance (Keeper.round) started the replacement. If such a replacement fails,
-	// the failure is not saved in record.Obstacle, so the next maintenance round tries again.
+	// Automatic is true if background maintenance (Keeper.round) started the replacement. A failure is then not saved
+	// in record.Obstacle, because a saved obstacle would prevent retries.
 	Automatic bool `json:"automatic,omitempty"`
 
-	// stalled holds Docker's error if the old network is already removed and Docker has refused to create every target.
-	// The creation is retried later.
+	// stalled is Docker's error when the replacement is stuck: the old network is gone, and no new network could be
+	// created. The creation is retried later.
 	stalled string
 }
 
@@ -40,8 +40,8 @@ type member struct {
 	Name   string `json:"name"`
 	Ran    bool   `json:"ran,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
-	// Networks names the replaced networks that the container uses. The container is either connected to them, or
-	// shares a namespace with a connected container.
+	// Networks lists the networks whose replacement affects this container. The list includes networks that the
+	// container uses indirectly, by sharing another container's namespace.
 	Networks []string `json:"networks"`
 	// Endpoints are the container's endpoint settings in the replaced networks, by network name.
 	Endpoints map[string]endpointSettings `json:"endpoints,omitempty"`
@@ -52,16 +52,16 @@ type member struct {
 	// Failure says why the conversion has given up on this container.
 	Failure string `json:"failure,omitempty"`
 
-	// started is set once the conversion has started the container, so that a container that exits by itself is not
-	// restarted in a loop. The field is not saved, because the container must be started again after a reboot or a
-	// restart of dockerd.
+	// started is true once the conversion has started the container. This prevents a restart loop if the container then
+	// exits. The field is not saved: after a reboot or a dockerd restart, the container needs another start.
 	started bool
 }
 
-// replace plans the replacement of a Docker network by the first target that Docker can create. If the old network
-// exists and at least one target is given, the last fallback is to recreate the old network.
+// replace returns a plan to replace a Docker network. The targets are candidates for the new network, in order of
+// preference. Without targets, the old network is only removed.
 func replace(from network, targets ...network) *replacement {
 	if from.exists() && len(targets) > 0 {
+		// As a last resort, recreate the old network.
 		targets = append(targets, restorationsOf(from)...)
 	}
 	return &replacement{From: from, Targets: targets}
@@ -83,11 +83,11 @@ func (r *replacement) target() network {
 	return r.Targets[0]
 }
 
-// fallBack drops the current target and moves to the next target. If no target is left and the network existed before
-// the conversion, the replacement is marked as stalled, and will try to restore the old network again.
+// fallBack moves on to the next candidate in r.Targets after the current candidate has failed.
 func (r *replacement) fallBack(reason string) {
 	r.Targets, r.Failure = r.Targets[1:], cmp.Or(r.Failure, reason)
 	if len(r.Targets) == 0 && r.From.exists() {
+		// Every candidate has failed. Try again later to restore the old network.
 		r.Targets, r.stalled = restorationsOf(r.From), reason
 	}
 }
@@ -183,10 +183,8 @@ func (c *conversion) addMember(h host, affected container, n network) {
 	}
 }
 
-// reviewNewNetworks checks the Docker networks that have been created since the conversion began. If another program
-// has created a network, the replacement of that network is abandoned. If the agent has created the network and Docker
-// has enabled IPv6 in it by default, the replacement moves on to its next target. The result reports whether c has
-// changed.
+// reviewNewNetworks adjusts the plan if a newly created Docker network is not as expected. It reports whether the plan
+// has changed.
 func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	for _, r := range c.Networks {
 		created := h.networks[r.From.Name]
@@ -197,8 +195,8 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 		case !created.isManaged() && r.mustRemove(h):
 			r.abandon("another program has created it during the conversion")
 		case usesDefault && created.isManaged() && created.hasIPv6():
-			// Give up the Stellar-managed network. Compose then creates an ordinary Docker network, in which IPv6
-			// works.
+			// dockerd has enabled IPv6 by default, but Stellar-managed networks do not support IPv6. Give up, so that
+			// compose creates an ordinary Docker network instead.
 			r.fallBack("Docker gives each new network IPv6")
 		default:
 			continue

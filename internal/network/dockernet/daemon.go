@@ -80,8 +80,8 @@ func (d daemon) readInfo(ctx context.Context, h *host) error {
 // assignedFields are the fields of an endpoint that Docker assigns at each start.
 var assignedFields = strings.Fields("NetworkID EndpointID Gateway IPAddress IPPrefixLen IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen MacAddress DNSNames")
 
-// inspect adds to h the details that Docker's network and container lists omit. It makes one API call per container.
-// readInfo must have been called first.
+// inspect completes h with details that are missing from Docker's list responses. It makes one API call per container.
+// Call readInfo first.
 func (d daemon) inspect(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -118,7 +118,8 @@ func (d daemon) inspectContainer(ctx context.Context, dataRoot string, c *contai
 	macs, c.unreadable = dockerstate.FixedMACs(dataRoot, c.id)
 	for key, settings := range inspected.NetworkSettings.Networks {
 		var ipam struct{ IPv4Address netip.Addr }
-		_ = json.Unmarshal(settings["IPAMConfig"], &ipam) // Without this field, the endpoint has no fixed address.
+		// Unmarshal fails if IPAMConfig is absent. That is safe to ignore: the endpoint then has no fixed address.
+		_ = json.Unmarshal(settings["IPAMConfig"], &ipam)
 		c.endpoints[key] = endpoint{
 			networkID: c.endpoints[key].networkID, settings: without(settings, assignedFields...),
 			fixedAddress: ipam.IPv4Address, fixedMAC: macs[key] != "",
@@ -153,8 +154,8 @@ func (d daemon) perform(ctx context.Context, s step) error {
 // creationOf returns the request that creates n.
 func creationOf(n network) network {
 	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error if the driver name is empty.
-	// If a request sets both an enable_ipv4 or enable_ipv6 option and the matching EnableIPv4 or EnableIPv6 field,
-	// dockerd drops the option. Omit the field to preserve the option.
+	// dockerd drops the driver option enable_ipv4 if the request also sets the EnableIPv4 field. Omit the field to keep
+	// the option. The same applies to IPv6.
 	if n.Options[ipv4Option] == "true" {
 		n.EnableIPv4 = nil
 	}

@@ -24,7 +24,7 @@ type decision struct {
 	record record
 	// replacement is nil if the Docker network stays as it is.
 	replacement *replacement
-	// blocked says why the network cannot be replaced now, although the request requires a replacement.
+	// blocked says why a required replacement cannot happen now.
 	blocked string
 }
 
@@ -92,9 +92,8 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	return decision{record: r, replacement: replace(current, targets...)}
 }
 
-// toPlain plans an ordinary (plain) Docker network for a request that Stellar cannot serve with its own addresses. It
-// returns nil if the existing network is already plain. It also returns nil if the network is missing and not declared
-// as external, because compose then creates the network.
+// toPlain plans the fallback to an ordinary Docker network when Stellar cannot manage the requested network. It returns
+// nil if the agent has nothing to do.
 func toPlain(q request, r record, c Cluster, h host, current network) *replacement {
 	fileHasObstacle := q.spec.Obstacle != "" || settingsObstacle(q.declared) != ""
 	switch {
@@ -107,14 +106,15 @@ func toPlain(q request, r record, c Cluster, h host, current network) *replaceme
 		plain.Internal = c.Networks[r.Network].Internal
 		return replace(current, plain)
 	}
+	// Either an ordinary network already exists, or compose will create the network.
 	return nil
 }
 
 // decideLeave handles the actions DockerRelease and DockerRevert. They remove a Stellar-managed Docker network, or
 // convert it back to an ordinary Docker network.
 func decideLeave(q request, r record, c Cluster, h host, current network) decision {
-	// Compose does not create a network that is declared as external, so recreate the network if it is missing.
-	// Background maintenance (Keeper.round) may have removed the unused network without knowing that it is external.
+	// Recreate a missing `external` network, because compose will not. Background maintenance (Keeper.round) may have
+	// deleted the network as unused.
 	if !current.exists() && q.spec.External {
 		return decision{record: r, replacement: replace(current, defaultNetwork(current.Name))}
 	}
@@ -132,8 +132,8 @@ func decideLeave(q request, r record, c Cluster, h host, current network) decisi
 	return decision{record: r, replacement: replace(current, originalTargets(r, c, h, current)...)}
 }
 
-// originalTargets returns the candidates for converting a Stellar-managed network back to an ordinary Docker network.
-// The first candidate is the closest match to the network as it was before Stellar converted it.
+// originalTargets returns the ordinary Docker networks to try when a conversion is undone. The closest match to the
+// user's original network comes first.
 func originalTargets(r record, c Cluster, h host, managed network) []network {
 	if !r.Original.exists() {
 		project := c.Networks[managed.Labels[managedLabel]].Project

@@ -1,12 +1,17 @@
-// Package dockernet owns the Docker networks of a node that belong to Stellar networks. No other code creates,
-// converts or removes them.
+// Package dockernet manages the Docker networks that connect a node's containers to Stellar networks. No other code
+// creates, converts or removes these Docker networks.
 //
-// A plain network is one that the user or compose has created. A managed network is one that the agent has created
-// with addresses of a Stellar network. Docker cannot change a subnet, so a conversion in either direction stops the
-// containers, replaces the network, connects the containers, and starts them again.
+// The package uses three terms:
+//   - A plain network is an ordinary Docker network, as the user or compose creates it.
+//   - A managed network is a Docker network that the agent has created with Stellar addresses.
+//   - A conversion turns a plain network into a managed network, or the reverse.
 //
-// Two pure functions make all decisions. decide compares a request with Docker's state, and returns the replacement
-// that the request needs. conversion.next compares a conversion with Docker's state, and returns the next steps. The
-// Keeper saves a conversion before its first step, so the conversion continues after a crash of the agent or of
-// dockerd, and does not depend on the command that requested it.
+// Docker cannot change a network's subnet. So a conversion stops the containers, replaces the network, and then
+// reconnects and starts the containers.
+//
+// Two pure functions make all decisions, based on Docker's current state. The function decide chooses the network
+// replacement for a request. The method conversion.next chooses the next steps of a conversion.
+//
+// The Keeper saves each conversion to disk before the first step. A conversion therefore continues if the agent or
+// dockerd crashes, or if the requesting command exits.
 package dockernet

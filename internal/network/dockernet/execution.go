@@ -61,12 +61,13 @@ func (e *execution) run(ctx context.Context) (host, error) {
 
 const restartHint = "if this lasts, type `systemctl restart docker`"
 
-// resetStalled prepares another attempt for the networks that Docker has refused to create. It returns Docker's reason,
-// or "" if there is no such network. It marks the containers of all other networks as finished, so that later attempts
-// do not restart a container that the user stops in the meantime.
+// resetStalled prepares a retry for the networks that Docker has refused to create. It returns Docker's error message,
+// or "" if no network needs a retry.
 func (e *execution) resetStalled() (reason string) {
 	for _, m := range e.Members {
 		if !e.isStalled(m) && m.Failure == "" {
+			// The conversion is done with this container. If the user stops the container now, a retry must not start
+			// it.
 			m.Ran, m.Paused = false, false
 		}
 	}

@@ -39,7 +39,7 @@ type container struct {
 	// running is also true for a container that is paused or is waiting for an automatic restart.
 	running, paused bool
 	healthPending   bool // the container's health check has no result yet
-	// endpoints are indexed by the network's name. Until its first start, a container may use the network's ID instead.
+	// endpoints is keyed by network name. If the container has never started, a key may be a network ID instead.
 	endpoints map[string]endpoint
 
 	// daemon.inspect fills in the remaining fields.
@@ -109,8 +109,8 @@ func (c container) sharesNamespaceOf(owner container) bool {
 	})
 }
 
-// dependencyOn returns the condition, such as "service_healthy", that c's depends_on setting gives for the other
-// container's compose service. It returns "" if c does not depend on that service.
+// dependencyOn returns c's depends_on condition for the other container's service, such as "service_healthy". It
+// returns "" if c does not depend on that service.
 func (c container) dependencyOn(other container) string {
 	if c.labels[composeProjectLabel] != other.labels[composeProjectLabel] {
 		return ""

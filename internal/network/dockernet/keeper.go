@@ -66,7 +66,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if !k.daemon.awaitProcess(ctx) {
 			return nil
 		}
-		_, _ = k.complete(ctx, k.unfinished, func(string) {}) // It fails only when ctx ends.
+		// k.complete fails only when ctx ends. The error is safe to ignore, because Run then returns anyway.
+		_, _ = k.complete(ctx, k.unfinished, func(string) {})
 	}
 	var retry <-chan time.Time
 	for k.Changed(); ctx.Err() == nil; {
@@ -92,8 +93,8 @@ func (k *Keeper) Changed() { chans.Notify(k.wake) }
 // progressBuffer is the number of progress messages that are buffered for a slow caller. Further messages are dropped.
 const progressBuffer = 1024
 
-// submit runs job on the goroutine of Run, and passes its messages to progress. Once the job has begun,
-// it continues even if ctx ends.
+// submit runs a job on the Keeper.Run goroutine and waits for the result. The job's messages go to the progress
+// callback. Cancelling ctx ends the wait, but does not stop a running job.
 func submit[T any](ctx context.Context, k *Keeper, progress func(string), job func(context.Context, func(string)) (T, error)) (T, error) {
 	var result, none T
 	var err error
@@ -190,8 +191,8 @@ func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(stri
 	return h, nil
 }
 
-// announce makes Keeper.Problems report that the conversion is in progress, unless the conversion affects no
-// containers.
+// announce publishes a "conversion in progress" message through Keeper.Problems. It does nothing if the conversion
+// affects no containers.
 func (k *Keeper) announce(c *conversion) {
 	var names []string
 	for _, r := range c.Networks {
@@ -203,7 +204,8 @@ func (k *Keeper) announce(c *conversion) {
 	}
 }
 
-// Manages reports whether a project has requested a managed network for the Stellar network. It never blocks.
+// Manages reports whether a compose project has asked the agent to provide the given Stellar network in Docker.
+// Requests that cannot be fulfilled do not count. Manages never blocks.
 func (k *Keeper) Manages(network string) bool {
 	for _, r := range k.store.records() {
 		if r.Network == network && r.Obstacle == "" {

@@ -16,8 +16,8 @@ const (
 	// managedLabel marks a Docker network that the agent created for a Stellar network. The label's value is the name
 	// of the Stellar network.
 	managedLabel = "stellar.io/network"
-	// placeholderLabel marks an empty network that lets containers start although they still refer to a replaced
-	// network by ID; see placeholderFor. The label's value is the name of the replaced network.
+	// placeholderLabel marks a dummy network that keeps the ID of a replaced network usable; see placeholderFor. The
+	// label's value is the name of the replaced network.
 	placeholderLabel = "stellar.io/placeholder-for"
 	// secondInterfaceLabel is the label that a user sets on a Docker network to prevent its conversion.
 	secondInterfaceLabel = "stellar.io/second-interface"
@@ -95,16 +95,17 @@ func (n network) hasIPv6() bool {
 // subnet returns the first subnet. The result is invalid if Docker is to pick the subnet.
 func (n network) subnet() (subnet netip.Prefix) {
 	if len(n.IPAM.Config) > 0 {
-		subnet, _ = netip.ParsePrefix(n.IPAM.Config[0].Subnet) // Docker rejects a malformed subnet.
+		// The ParsePrefix error is safe to ignore, because Docker validates subnets.
+		subnet, _ = netip.ParsePrefix(n.IPAM.Config[0].Subnet)
 	}
 	return subnet
 }
 
-// satisfies reports whether the existing network n already matches the desired network, target. If target is an
-// ordinary Docker network, any network that Stellar does not manage matches. Otherwise the addresses and settings must
-// match. Extra labels and options on n are allowed, because dockerd adds defaults.
+// satisfies reports whether the existing network n already matches the desired network. Extra labels and options on n
+// are allowed, because dockerd adds defaults.
 func (n network) satisfies(target network) bool {
 	if !target.isManaged() {
+		// The goal is an ordinary Docker network, and its settings do not matter.
 		return n.exists() && !n.isManaged()
 	}
 	sameAddresses := slices.EqualFunc(n.IPAM.Config, target.IPAM.Config, func(a, b pool) bool {
@@ -141,13 +142,12 @@ func (n network) managedFor(s StellarNetwork) network {
 
 // plainDefault builds an ordinary Docker network to replace the Stellar-managed network n. It is used when the agent
 // has no saved copy of the original network.
-//
-// If a compose file declares the network, the result gets compose's project label. The project name is taken from a
-// network name of the form <project>_<key>, such as shop_front. For other names, the project parameter is used.
 func (n network) plainDefault(project string) network {
 	plain := defaultNetwork(n.Name)
 	plain.Internal = n.Internal
 	plain.Options, plain.Labels = without(n.Options, bridgeNameOption), without(n.Labels, managedLabel)
+	// Restore the project label if the network comes from a compose file. A generated name reveals the project:
+	// shop_front belongs to shop. For a custom name, use the project argument.
 	key := n.Labels[composeNetworkLabel]
 	if prefix, generated := strings.CutSuffix(n.Name, "_"+key); generated {
 		project = prefix
@@ -164,13 +164,12 @@ func (n network) withAnySubnet() network {
 	return n
 }
 
-// placeholderFor returns a placeholder network, which has no bridge or addresses. The placeholder's name is the ID of a
-// network that is being replaced.
+// placeholderFor returns a dummy network that is named after the ID of a replaced network. The dummy has no bridge or
+// addresses, and survives `docker network prune`.
 //
-// Some versions of compose store a network's ID as a container's network mode. Docker cannot change that setting, and
-// starts the container only if the stored value matches the ID or the name of some network. The placeholder's name
-// matches, so the container need not be recreated and keeps its files and logs. `docker network prune` does not remove
-// a placeholder.
+// Some compose versions store a network ID as a container's network mode, which cannot be changed later. Docker starts
+// that container only if some network has the stored value as its ID or name. The dummy passes this check, so the
+// container need not be recreated and keeps its files and logs.
 func placeholderFor(id, replaced string) network {
 	return network{networkFields: networkFields{Name: id, ConfigOnly: true, Labels: map[string]string{placeholderLabel: replaced}}}
 }

@@ -37,8 +37,8 @@ func plainObstacle(h host, n network, q request, r record) string {
 	if obstacle := settingsObstacle(n); obstacle != "" {
 		return obstacle
 	}
-	// If the requesting project created the network, the user's settings are already known from the compose file. For
-	// any other network, they have to be read from Docker.
+	// The compose file does not describe a network that was created outside the project. For such a network, check the
+	// settings that Docker reports.
 	createdOutsideProject := q.project() != "" && q.project() != n.Labels[composeProjectLabel]
 	foreign := q.spec.External || createdOutsideProject
 	if foreign && n.Labels[secondInterfaceLabel] == "true" {
@@ -81,11 +81,12 @@ func daemonObstacle(h host) string {
 	return ""
 }
 
-// addressObstacle names a Docker network or a container address that conflicts with the addresses that Docker needs in
-// the Stellar network s. The current parameter is the Docker network being replaced, and is not a conflict.
+// addressObstacle looks for an address conflict that would prevent Docker from using the given Stellar network. It
+// describes the conflicting Docker network or container address, or returns "".
 func addressObstacle(h host, c Cluster, s StellarNetwork, current network) string {
 	for _, name := range slices.Sorted(maps.Keys(h.networks)) {
 		other := h.networks[name]
+		// Skip the current network, because it is about to be replaced.
 		if name != current.Name && !other.ConfigOnly && other.subnet().Overlaps(s.Prefix) {
 			return fmt.Sprintf("Docker's network %s has addresses in %s", name, s.Prefix)
 		}
@@ -126,10 +127,12 @@ func containerObstacle(h host, current, target network) string {
 	return ""
 }
 
-// temporaryObstacle names a running container that cannot be restarted now, for a reason that is probably temporary.
-// Such an obstacle blocks the request. With a permanent obstacle, Stellar instead leaves the network unconverted and
-// adds a second interface to each container. That fallback is too costly for a temporary problem, because compose would
-// recreate all services of the network.
+// temporaryObstacle says why a running container cannot be restarted right now, or returns "". An example is an
+// unfinished `compose run --rm`.
+//
+// The conversion is then refused, and the user can retry later. For a permanent problem, Stellar instead gives each
+// container a second interface. That fallback is too costly here, because compose would recreate every service in the
+// network.
 func temporaryObstacle(h host, current network) string {
 	for _, c := range h.affected(current) {
 		if !c.running {

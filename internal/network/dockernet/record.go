@@ -6,10 +6,10 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// record is the state that the agent saves for one Docker network. The embedded spec is the last request for that
-// network. The spec's Obstacle field says why Stellar cannot manage the network. If Obstacle is empty, Stellar should
-// manage the network.
+// record is the state that the agent saves for one Docker network.
 type record struct {
+	// DockerNetworkSpec is the latest request for the network. Stellar should manage the network unless the Obstacle
+	// field gives a reason not to.
 	api.DockerNetworkSpec
 	// ObstacleProject is the project whose compose file prevents the network's conversion, if any. Requests from other
 	// projects do not clear the Obstacle field.
@@ -33,7 +33,7 @@ func (r record) outlastsStellar() bool {
 	return r.External || r.UsedAsExternal || createdByUser
 }
 
-// wanted returns the requests for the networks that are to be managed, by the name of the Docker network.
+// wanted returns the specs of the Docker networks that Stellar should manage, keyed by Docker network name.
 func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 	specs := map[string]api.DockerNetworkSpec{}
 	for name, r := range all {
@@ -53,9 +53,7 @@ func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 	return specs
 }
 
-// after returns the network's record, updated for the request q. A project that only uses the network cannot override
-// the settings requested by the network's owner. If the agent found an obstacle to the conversion earlier, the obstacle
-// is cleared so that the caller checks again.
+// after returns a copy of the network's record with the request q applied.
 func (all records) after(q request, c Cluster) record {
 	s := q.spec
 	r, everywhere := all[s.Name], c.Networks[s.Network].Everywhere
@@ -65,6 +63,7 @@ func (all records) after(q request, c Cluster) record {
 	if r.ObstacleProject != "" && r.ObstacleProject != q.project() && r.Network == s.Network {
 		return r
 	}
+	// This assignment also clears any obstacle that the agent found earlier. The caller checks for obstacles again.
 	r.DockerNetworkSpec, r.ObstacleProject = s, ""
 	if s.Obstacle != "" {
 		r.ObstacleProject = q.project()
@@ -75,6 +74,7 @@ func (all records) after(q request, c Cluster) record {
 		case name != s.Name:
 			r.Obstacle = "Docker's network " + name + " already belongs to the same Stellar network"
 		case s.External || everywhere:
+			// The requesting project does not own the network, so keep the owner's settings.
 			r.DockerNetworkSpec, r.ObstacleProject = other, ""
 			r.Labels = merged(other.Labels, s.Labels)
 		}
@@ -82,9 +82,8 @@ func (all records) after(q request, c Cluster) record {
 	return r
 }
 
-// withOutcome returns r updated after an attempt to replace its Docker network. The now parameter is the resulting
-// network. If Stellar manages that network, r.Obstacle is cleared. Otherwise an empty r.Obstacle is set to the reason
-// why the attempt failed.
+// withOutcome returns a copy of r that reflects an attempt to replace the Docker network. The last argument is the
+// network that exists after the attempt.
 func (r record) withOutcome(done *replacement, now network) record {
 	switch {
 	case now.isManaged():
@@ -95,9 +94,7 @@ func (r record) withOutcome(done *replacement, now network) record {
 	return r
 }
 
-// prune drops the FailedStarts entries of containers that are now running or removed. It also deletes obsolete records.
-// A record is kept while this node has a subnet in the record's Stellar network, or while the record describes an
-// existing Docker network that Stellar manages or once converted.
+// prune deletes obsolete records. It also forgets a container's failed start once the container is running or removed.
 func (all records) prune(c Cluster, h host) {
 	for name, r := range all {
 		for id := range r.FailedStarts {
@@ -106,6 +103,9 @@ func (all records) prune(c Cluster, h host) {
 			}
 		}
 		all[name] = r
+		// A record is still needed in two cases:
+		//   - Its Docker network exists, and Stellar manages or once converted that network.
+		//   - This node still has a subnet in the record's Stellar network.
 		current := h.networks[name]
 		wasConverted := current.exists() && r.Original.exists()
 		describesNetwork := current.isManaged() || wasConverted

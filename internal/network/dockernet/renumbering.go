@@ -34,8 +34,8 @@ func (k *Keeper) Renumberings(ctx context.Context) (changes []firewall.Renumberi
 	return changes, nil
 }
 
-// predictRenumberings adds to each outcome of a dry run the old and new address ranges, and the firewall rules that
-// would no longer match after the change. decisions and outcomes have the same order.
+// predictRenumberings adds the expected address changes to the outcomes of a dry run. It also lists the firewall rules
+// that would stop matching. outcomes[i] must belong to decisions[i].
 func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, h host, outcomes []api.DockerNetworkOutcome) error {
 	var changes []firewall.Renumbering
 	for i, d := range decisions {
@@ -58,7 +58,8 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 	if len(changes) == 0 {
 		return nil
 	}
-	rules, err := k.cfg.Firewall(ctx) // On an error, rules still holds the rules that could be read.
+	// Firewall returns partial results on an error. Use them, and return the error afterwards.
+	rules, err := k.cfg.Firewall(ctx)
 	for _, rule := range rules.Outdated(changes) {
 		for i := range outcomes {
 			if slices.Contains(rule.Networks, outcomes[i].Name) {
@@ -69,17 +70,18 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 	return err
 }
 
-// renumbering describes how addresses change when a Stellar-managed network replaces the old network. If the old
-// network does not exist, Docker's first address pool is used as the old range. If the managed network has no subnet
-// yet, the cluster's range is used as the new range.
+// renumbering describes how addresses change when a Stellar-managed network replaces the old network.
 func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
 	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment(), Cluster: c.Networks[ipam.DefaultNetwork].Prefix}
 	if change.New.Subnet == unassigned {
+		// The new subnet is not allocated yet, so use the cluster's whole range.
 		change.New.Subnet, change.New.Gateway = change.Cluster, netip.Addr{}
 	}
 	if !change.Old.Subnet.IsValid() {
+		// There is no old subnet, so use Docker's first address pool.
 		pool := slices.Concat(h.info.DefaultAddressPools, builtinPools)[0]
-		change.Old.Subnet, _ = netip.ParsePrefix(pool.Base) // dockerd rejects a malformed pool.
+		// The ParsePrefix error is safe to ignore, because dockerd validates its pools.
+		change.Old.Subnet, _ = netip.ParsePrefix(pool.Base)
 		change.OldIsShared = true
 	}
 	for name, other := range h.networks {
@@ -97,7 +99,9 @@ func (n network) segment() firewall.Segment {
 	const idDigits = 12
 	s := firewall.Segment{Subnet: n.subnet(), Bridge: cmp.Or(n.Options[bridgeNameOption], "br-"+(n.ID + "000000000000")[:idDigits])}
 	if s.Subnet.IsValid() {
-		s.Gateway, _ = netip.ParseAddr(n.IPAM.Config[0].Gateway) // Docker may omit the gateway of a user-chosen subnet.
+		// Docker may omit the gateway of a user-chosen subnet. ParseAddr then fails, which correctly leaves Gateway
+		// unset.
+		s.Gateway, _ = netip.ParseAddr(n.IPAM.Config[0].Gateway)
 	}
 	return s
 }

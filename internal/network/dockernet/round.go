@@ -10,10 +10,10 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// round runs one pass of background maintenance, and never restarts a container. It creates the Stellar-managed Docker
-// networks that are missing, for example after `docker network prune`. If this node has left a Stellar network and no
-// container uses the matching Docker network, round deletes that Docker network or makes it an ordinary network. The
-// result is false if another round is needed.
+// round runs one pass of background maintenance on Docker's networks. It never restarts a container, and it returns
+// false if a retry is needed. A pass has two main jobs:
+//   - Create missing networks, for example after `docker network prune`.
+//   - Clean up unused networks that no longer belong to Stellar.
 func (k *Keeper) round(ctx context.Context) (done bool) {
 	cluster, err := k.cfg.Cluster()
 	if err != nil {
@@ -58,8 +58,8 @@ func (m *member) failureText() string {
 func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
 	for name, n := range h.networks {
 		_, isWanted := wanted[name]
-		// A network may be missing from the wanted map only because its record was lost, for example after a backup was
-		// restored. So keep the network while its bridge uses addresses of one of this node's Stellar networks.
+		// Keep a Docker network as long as its bridge uses this node's Stellar addresses. The wanted map alone is not
+		// reliable, because records can be lost, for example when a backup is restored.
 		inCluster := c.Bridges[dockerstate.BridgeName(name)] != ""
 		if n.isManaged() && !isWanted && !inCluster {
 			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})

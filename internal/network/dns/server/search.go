@@ -9,9 +9,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// foundBySearch reports whether the client's resolver would find a name by continuing through its DNS search list. The
-// parameter full is the queried name, which ends in one of Stellar's search domains. The resolver continues with the
-// remaining search domains only if this query gets NXDOMAIN.
+// foundBySearch reports whether a later entry in the client's DNS search list would resolve the queried name. For
+// example, after a query for nas.default.stellar.internal, the client may find nas.corp.example. The client continues
+// its search only if the current query gets NXDOMAIN.
 func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Addr) bool {
 	short, own, ok := s.zone.TrimSearch(strings.ToLower(full), client)
 	if !ok {
@@ -23,11 +23,12 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 			return true
 		}
 	}
-	// Like the client's resolver, finally try the name without a search domain. A name without dots counts as found
-	// only if the reply has records: a name such as "app" is also a top-level domain, and gets an empty NOERROR reply.
+	// Finally, try the name without a search domain, as the client's resolver would.
 	r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
 	if err != nil || r.Rcode != dns.RcodeSuccess {
 		return false
 	}
+	// A name without dots needs at least one record. For example, "app" gets an empty NOERROR reply merely because .app
+	// is a top-level domain.
 	return len(r.Answer) > 0 || strings.Contains(short, ".")
 }

@@ -41,7 +41,8 @@ func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
 	return a
 }
 
-// qualify appends Domain to NAME.NETWORK and NODE.node, and returns other names unchanged.
+// qualify appends the cluster's domain to a name of the form <container>.<network> or <machine>.node. For example,
+// db.prod becomes db.prod.stellar.internal. Other names are returned unchanged.
 func (z *Zone) qualify(name string) string {
 	rest := strings.TrimSuffix(name, ".")
 	dot := strings.LastIndexByte(rest, '.')

@@ -46,9 +46,9 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
-// appendHostEntries appends the entries of all containers with the given fully qualified name. To set an entry's State,
-// it compares the container's Rank only with the replicas in the same compose project. The caller has locked z.
+// appendHostEntries appends the entries of all containers with the given fully qualified name. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
+	// A replica competes only with the replicas in its own compose project, so find each project's best rank.
 	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
 	for _, a := range addrs {
 		h := z.hosts.get(a)
@@ -81,8 +81,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	return out
 }
 
-// omittedState returns Entry.State for a replica that is omitted from answers. A replica on a draining machine is still
-// listed as "answered", because no state describes draining.
+// omittedState returns the Entry.State text that explains why DNS answers omit a replica.
 func omittedState(rank Rank) string {
 	switch rank {
 	case RankDead, RankUnreachable:
@@ -90,6 +89,7 @@ func omittedState(rank Rank) string {
 	case RankUnhealthy, RankNotReady:
 		return "not ready"
 	default:
+		// Entry.State has no value for a draining machine, so fall back to "answered".
 		return answered
 	}
 }

@@ -9,15 +9,16 @@ import (
 // ClientTimeout is the longest time that a query waits for its client to be added to the zone.
 const ClientTimeout = time.Second
 
-// newcomers tracks the clients that have sent a query but are not in the zone. A new container's first query can arrive
-// before the agent has added the container to the zone. Such a query is delayed, because the answer depends on the
-// container's networks, links and compose project.
+// newcomers tracks how long to delay queries from clients that are not yet in the zone. A new container can send a
+// query before the agent has added the container. The query must wait, because the answer depends on the container's
+// networks, links and compose project.
 //
-// Every attached container is eventually added. A client that is never added is delayed only during the first
-// ClientTimeout. The timeout is reset when the allocation of the client's address, or the Host at that address,
-// changes. The map has at most one entry for each address in the node's subnets.
+// The agent eventually adds every attached container. If a client is never added, the delays stop once its first query
+// is older than ClientTimeout.
 type newcomers struct {
-	mu       sync.Mutex // guards deadline
+	mu sync.Mutex // guards deadline
+	// deadline has at most one entry for each address in the node's subnets. An entry is cleared when the address's
+	// allocation or Host changes.
 	deadline map[netip.Addr]time.Time
 }
 
@@ -50,8 +51,8 @@ func (n *newcomers) forgetAll() {
 	clear(n.deadline)
 }
 
-// setPlain applies Update.Plain, which marks the starting containers whose queries can be answered before the container
-// is in the zone. The caller has locked z.
+// setPlain records which starting containers get DNS answers immediately, without waiting to be added to the zone. The
+// argument comes from Update.Plain. The caller has locked z.
 func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 	for a, plain := range changed {
 		z.newcomers.forget(a)

@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HasOutboundNetwork reports whether a client with several networks may resolve external names through at least one of
-// its networks. The parameter forwarded lists the subnets that may resolve external names. The result is always false
-// for a client with a single network.
+// HasOutboundNetwork reports whether the client has a network that allows external DNS lookups. The last argument lists
+// the subnets that allow such lookups. Only clients with several networks are checked; the caller handles all other
+// clients.
 func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -25,9 +25,8 @@ func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 	})
 }
 
-// ResolversOf returns the client's custom upstream resolvers, except resolvers in networks that the client may not
-// access. The server forwards queries from the host, which reaches every network, so using such a resolver would bypass
-// network isolation. The result chosen is true if the client has custom resolvers, even if none is returned.
+// ResolversOf returns the custom DNS servers that are configured for the client. Servers in networks that the client
+// may not access are filtered out. The boolean reports whether the client had custom servers before this filtering.
 func (z *Zone) ResolversOf(client netip.Addr) (servers []netip.Addr, chosen bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -36,6 +35,8 @@ func (z *Zone) ResolversOf(client netip.Addr) (servers []netip.Addr, chosen bool
 			continue
 		}
 		chosen = true
+		// Queries are forwarded from the host, which reaches every network. Without this check, a client could bypass
+		// network isolation.
 		if in := z.network(a).Name; in == "" || z.viewOf(client).source.sees(in) {
 			servers = append(servers, a)
 		}

@@ -19,9 +19,9 @@ const maxProjectServices = 1024
 // project is a compose project with at least one host in the zone.
 type project struct {
 	hosts int
-	// services maps the full name of each of the project's services to the node on which the service was last seen. An
-	// entry outlives the service's containers, so that the name of a stopped or recreated service does not resolve to
-	// another project's container.
+	// services records the node on which each service was last seen, by fully qualified name. Entries remain after the
+	// containers are gone. Otherwise a stopped or recreated service's name could resolve to another project's
+	// container.
 	services map[string]ipam.NodeID
 	// removed holds the short names of the services that the user has removed from all machines. Such a service is
 	// deleted from the services map when its last container leaves the zone.
@@ -57,9 +57,8 @@ func (z *Zone) leaveProject(h Host) {
 	}
 }
 
-// forgetRemoved is called with a container's previous Host after the container has changed or left the zone. If the
-// user has removed the container's service from all machines, and no replica remains, the compose project stops
-// reserving the service's name.
+// forgetRemoved frees the name of a removed compose service once its last replica is gone. Call it whenever a container
+// changes or leaves the zone, and pass the container's previous Host.
 func (z *Zone) forgetRemoved(old Host) {
 	p := z.projects[old.Project]
 	if p == nil || len(p.removed) == 0 {
@@ -123,13 +122,13 @@ func (p PlacedServices) has(project, short string) bool {
 
 func (p PlacedServices) isRemote(project, short string) bool { return p[project][short] }
 
-// setPlaced replaces the list of compose services that are assigned to machines. If a service has dropped off the list,
-// its project stops reserving the service's name once the last replica has stopped. The caller has locked z.
+// setPlaced replaces the list of services in multi-machine compose projects. The caller has locked z.
 func (z *Zone) setPlaced(next PlacedServices) {
 	for name, p := range z.projects {
 		maps.DeleteFunc(p.removed, func(short string, _ bool) bool { return next.has(name, short) })
 		for full := range p.services {
 			if short, _ := splitHostName(full); z.placed.has(name, short) && !next.has(name, short) {
+				// The service was removed from its project. Free its name now, or when its last replica stops.
 				p.removed[short] = true
 				z.forgetService(name, full)
 			}
@@ -153,13 +152,13 @@ func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
 	return node, seen
 }
 
-// hasService reports whether the querying container's compose project has a service, running or not, with the given
-// fully qualified name. The list of services assigned to machines (z.placed) does not record networks. A service on
-// that list is therefore assumed to be in the querying container's first network.
+// hasService reports whether a fully qualified name belongs to a service in the querying container's compose project.
+// Stopped services count too.
 func (z *Zone) hasService(asker *Host, full string) bool {
 	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
 		return true
 	}
+	// z.placed lists services without their networks. Assume that they are in the querying container's first network.
 	first := asker.Network
 	if len(asker.Networks) > 0 {
 		first = asker.Networks[0]
@@ -168,14 +167,14 @@ func (z *Zone) hasService(asker *Host, full string) bool {
 	return network == first && z.placed.has(asker.Project, short)
 }
 
-// HidesFromDocker reports whether a query for a short name must be kept from Docker's DNS server, which could answer
-// with another project's container. The result is true for a service of the client's project in two cases:
+// HidesFromDocker reports whether a query for a service name, such as "db", must bypass Docker's DNS server. Docker
+// could otherwise answer with another project's container. A service in the client's compose project needs the bypass
+// in two cases:
 //   - The service is on another machine.
-//   - The service is on this machine, and a local container outside the project has the same name in a network for
-//     which isDockerNetwork is true.
+//   - A local container outside the project has the same name, and isDockerNetwork accepts that container's network.
 //
-// Other local services are left to Docker, which resolves them even while the agent is down. If network is not empty,
-// only the name in that network is considered.
+// Other local services are left to Docker, which resolves them even while the agent is down. A non-empty network
+// argument limits the check to that network.
 func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDockerNetwork func(string) bool) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -193,8 +192,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	// A stopped Docker container appears in neither z.hosts nor z.stopped. To find its service, also check the services
-	// assigned to machines (z.placed) and the services seen earlier (lastNodeOf).
+	// The service may be stopped, and z.stopped does not cover Docker containers. So also look in the project's service
+	// list (z.placed) and among the services seen earlier (lastNodeOf).
 	isLocalService := network == "" && z.placed.has(asker.Project, short)
 	hasNamesake := false
 	for _, network := range networks {
@@ -211,8 +210,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	return isLocalService && hasNamesake
 }
 
-// preferProject takes the addresses to which a name resolves, and filters that slice in place. If the client's compose
-// project has a service or container with the name, only the addresses of that project's containers remain.
+// preferProject narrows a name's addresses to the containers in the client's compose project. If the project has no
+// service or container with that name, all addresses are kept. The hosts slice is modified in place.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	asker := z.hosts.get(client)
 	name := asker.Project
@@ -226,15 +225,17 @@ func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr)
 	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })
 }
 
-// peerName maps a dotted name outside Domain to a full name in one of the client's networks, or returns "". A match
-// shadows a public DNS name, so only these forms match:
-//   - NAME.stellar, for a container in the default network;
-//   - NAME.CNI-NETWORK, if the client or the container NAME was attached through that CNI network;
-//   - the dotted name of a container in the client's compose project;
-//   - the dotted name of a container on the client's node, if that container shares a CNI network with the client, or
-//     belongs to another compose project and is in a network other than default.
+// peerName expands a dotted name, such as db.stellar, to the fully qualified name of a container in the client's
+// networks. It returns "" if no container matches. A match hides a public DNS name, so only these forms are accepted:
+//   - <container>.stellar, for a container in the default network.
+//   - <container>.<CNI network>, if the client or the container uses that CNI network.
+//   - A container's own dotted name, such as api.example.com, if the container is related to the client (see below).
 func (z *Zone) peerName(name string, v view) string {
 	asker := v.host
+	// The container h is related to the client in three cases:
+	//   - Both are in the same compose project.
+	//   - Both are on the same node and share a CNI network.
+	//   - Both are compose containers on the same node, and h is outside the default network.
 	related := func(h Host) bool {
 		bothInProjects := asker.Project != "" && h.Project != ""
 		if bothInProjects && h.Project == asker.Project {
@@ -249,8 +250,8 @@ func (z *Zone) peerName(name string, v view) string {
 		if asker.CNINetwork == "" || h.CNINetwork == "" {
 			return false
 		}
-		// The client's CNI network is known only for the interface that sent the query. If h is in one of the client's
-		// other Stellar networks, assume that the two containers share a CNI network.
+		// A client can have several interfaces, but asker.CNINetwork describes only the interface that sent the query.
+		// If the client reaches h through another interface, assume that the CNI networks match.
 		return h.CNINetwork == asker.CNINetwork || h.Network != asker.Network
 	}
 	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(&asker, found) {

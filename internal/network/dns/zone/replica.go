@@ -7,9 +7,9 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 )
 
-// Rank orders the running replicas of a name by preference; lower is better. DNS answers with all replicas of the best
-// rank present, and a forwarded port leads to one of these replicas. An unhealthy replica is therefore still used if no
-// better replica exists. See RankReplica for the replicas that DNS always omits.
+// Rank says how suitable a running replica is for receiving traffic; lower is better. DNS returns all replicas that tie
+// for the best rank, and a forwarded port uses one of them. So an unhealthy replica still gets traffic if no better
+// replica exists. See RankReplica for the replicas that DNS always omits.
 type Rank int
 
 // The ranks, from the best to the worst.
@@ -35,8 +35,8 @@ func MachineStateOf(p monitor.Peer) MachineState {
 	return MachineState{Dead: p.Down(), Unreachable: p.RelayDown || p.Missing}
 }
 
-// RankReplica returns the rank of a running container. withheld is true while the container fails the readiness probe
-// that its label stellar.io/ready requests. DNS omits a withheld replica even if no other replica exists.
+// RankReplica returns the rank of a running container. The boolean is true if the container fails its readiness probe
+// (label stellar.io/ready). DNS then omits the container, even if no other replica exists.
 func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	hasReadyLabel := h.Port != 0
 	withheld = h.Unready && hasReadyLabel
@@ -55,10 +55,11 @@ func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	return rank, withheld
 }
 
-// rankAs ranks the host h as a replica of the name n. Readiness affects the rank only if n is a service name or an
-// alias, or if the container has the same name as its service. The caller has locked z.
+// rankAs returns the rank of container h in a lookup of the name n. The caller has locked z.
 func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
 	if h.Unready {
+		// Readiness matters only in lookups of a service name or an alias. If the container is named after its service,
+		// every lookup counts as a service lookup.
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)
 		h.Unready = isSharedName || slices.Contains(h.Services, h.Name)
 	}

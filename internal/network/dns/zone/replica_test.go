@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestReplicaChoice checks which of two replicas on different machines DNS returns for each pair of states, and that
-// Zone.Entries lists the same replicas as answered.
+// TestReplicaChoice checks which replicas DNS returns. Each case sets the states of two replicas on different machines.
+// The listing from Zone.Entries must agree with the DNS answer.
 func TestReplicaChoice(t *testing.T) {
 	t.Parallel()
 	const first, second, both = "172.16.0.2", "172.16.0.3", "172.16.0.2 172.16.0.3"

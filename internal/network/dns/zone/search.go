@@ -7,9 +7,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TrimSearch strips from a queried name the Stellar search domain that the client's resolver has appended. It tries the
-// client's Stellar search domains in order, and ok is false if none matches. The second result lists the client's other
-// search domains, which do not belong to Stellar.
+// TrimSearch removes the client's Stellar search domain from a queried name. For example, db.default.stellar.internal
+// becomes db. The first matching domain is used, and ok is false if none matches. The second result lists the client's
+// non-Stellar search domains.
 func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside []string, ok bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -25,16 +25,18 @@ func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside
 	return "", nil, false
 }
 
-// inNextDomain reports whether the client's resolver will find a name with its next search domain. The resolver first
-// appends NETWORK.stellar.internal, and then stellar.internal. The parameter full must end in the first of these
-// domains. For example, db.prod resolves with the second domain, and so does a container in the client's second
-// network. The caller has locked z.
+// inNextDomain reports whether the client's next search domain would resolve the queried name. The caller has locked z.
+//
+// For example, a client in the default network looks up db.prod. Its first query is db.prod.default.stellar.internal,
+// which fails. Its next query is db.prod.stellar.internal, which succeeds. Containers in the client's second network
+// are found in the same way.
 func (z *Zone) inNextDomain(full string, v view) bool {
 	if len(v.networks) == 0 {
 		return false
 	}
 	short, ok := strings.CutSuffix(full, "."+v.networks[0]+"."+Domain)
 	if !ok {
+		// The query does not use the client's first search domain.
 		return false
 	}
 	typed := short + "." + Domain
