@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestAwaitDNSPoll checks how long the agent waits before it polls the DNS server. The wait normally lasts
-// dnsIdleInterval. If an internal network exists or appears, the wait ends within a second.
+// TestAwaitDNSPoll checks the delay between two polls of the DNS server. Without an internal network, the delay is
+// dnsIdleInterval. Once an internal network exists, the agent polls at the next one-second tick.
 func TestAwaitDNSPoll(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ internalAfter, want time.Duration }{

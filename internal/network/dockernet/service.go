@@ -23,7 +23,7 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 		}
 		c, after := conversionOf(decisions, h), predicted(decisions, h)
 		if !call.DryRun {
-			defer k.Changed() // The conversion may have solved the problems that the last round found.
+			defer k.Changed() // Recheck the networks afterwards: the conversion may have fixed reported problems.
 			if c, after, err = k.apply(ctx, decisions, h, progress); err != nil {
 				return result, err
 			}
@@ -68,8 +68,9 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
 		}
 		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
-		// The only change that Set makes in Docker is to create a missing Stellar-managed network. The client removes
-		// an outdated network, and creates an ordinary network if Stellar cannot manage the network.
+		// Set creates only missing networks that Stellar can manage. Two jobs are left to the client:
+		//   - removing an outdated network;
+		//   - creating an ordinary Docker network where Stellar cannot manage the network.
 		if status.Outdated || d.record.Obstacle != "" {
 			d.replacement = nil
 		} else if d.replacement != nil {

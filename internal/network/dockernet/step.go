@@ -60,8 +60,10 @@ func (c *conversion) next(h host) []step {
 	return nil
 }
 
-// placeholders returns a step that creates a missing placeholder network; see placeholderFor. This phase runs first, so
-// that no container has been stopped yet if Docker rejects the placeholder.
+// placeholders returns a step that creates the next missing placeholder. A placeholder is a dummy network that keeps
+// references to an old network ID working; see placeholderFor.
+//
+// This phase runs first. If Docker rejects a placeholder, the containers are still running.
 func (c *conversion) placeholders(h host) []step {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
@@ -114,9 +116,10 @@ func (c *conversion) creations(h host) []step {
 	return nil
 }
 
-// connections returns the steps that move containers from a removed network to its replacement. The stopped containers
-// are not disconnected first, because Docker's connect call overwrites the old endpoint for the same network name. So a
-// container is never left without its endpoint settings.
+// connections returns the steps that move stopped containers from a removed network to its replacement.
+//
+// Docker's connect call overwrites the old endpoint, because both networks have the same name. Disconnecting first
+// would briefly leave the container without its endpoint settings.
 func (c *conversion) connections(h host) (steps []step) {
 	for _, r := range c.Networks {
 		current := h.networks[r.From.Name]
@@ -177,7 +180,8 @@ func (c *conversion) membersWhere(match func(*member) bool) []*member {
 	return slices.DeleteFunc(slices.Clone(c.Members), func(m *member) bool { return !match(m) })
 }
 
-// unblocked returns the members that wait for no other member of the list. If the members wait in a cycle, it returns all.
+// unblocked returns the containers that need not wait for any other container in the list. If a dependency cycle blocks
+// every container, unblocked returns the whole list.
 func unblocked(list []*member, waitsFor func(m, other *member) bool) []*member {
 	free := slices.DeleteFunc(slices.Clone(list), func(m *member) bool {
 		return slices.ContainsFunc(list, func(other *member) bool { return waitsFor(m, other) })

@@ -20,8 +20,8 @@ const (
 	ConversionFile = "docker-conversion.json" // exists only during a conversion
 )
 
-// store keeps the records and the unfinished conversion on disk. Only one goroutine may write to the store. The records
-// method is safe to call from any goroutine.
+// store persists the network records and any unfinished conversion. Only one goroutine may write to the store, but any
+// goroutine may call store.records.
 type store struct {
 	dir     string
 	current atomic.Pointer[records] // the map is replaced, never modified

@@ -24,7 +24,7 @@ type Endpoint struct {
 	DockerAddress netip.Addr
 	DockerBridge  string
 	PID           int  // the process ID of the container's task; 0 if unknown
-	WithoutTask   bool // the network namespace was attached by its path, so PID is never set
+	WithoutTask   bool // true if the network namespace was given as a file path; PID is then always 0
 }
 
 // deliveries determines how this node delivers forwarded packets to its own containers. The Keeper creates a new value
@@ -42,14 +42,13 @@ func newDeliveries(src Sources, last portforward.Spec) *deliveries {
 	return &deliveries{net: src.Net, endpoints: sync.OnceValue(src.Endpoints), last: last}
 }
 
-// to chooses the address and interface on which a local container receives forwarded packets. The leases parameter
-// lists the container's Stellar addresses. If the container cannot be inspected, the previous choice is kept, so that
-// existing connections survive. The method implements Planner.Delivery.
+// The method "to" implements Planner.Delivery. It chooses the address and interface on which a local container receives
+// forwarded packets. The container is identified by its Stellar addresses (leases).
 func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Delivery {
 	first, replying := leases[0], d.net.ReplyingAddress(leases)
 	if protocol == unix.IPPROTO_TCP && replying == first {
-		// Stellar created the interface with this address, and a routing rule sends TCP replies back through that
-		// interface. So the container's default route does not matter.
+		// TCP needs no inspection here, because Stellar created the container's first interface. A routing rule sends
+		// TCP replies back through that interface, regardless of the default route.
 		return portforward.Delivery{Addr: first, Lease: first}
 	}
 	delivery, err := d.inspect(leases, protocol)
@@ -59,12 +58,14 @@ func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Deliver
 	}
 	d.incomplete = true
 	if kept, ok := d.last.DeliveryTo(first, protocol); ok {
+		// The inspection failed. Keep the previous choice, so that existing connections survive.
 		return kept
 	}
-	// Fall back to the address from which the container replies. An address that Stellar assigned is safe to use. An
-	// address that Docker assigned may pass to another container, so it is normally used only together with the
-	// container's bridge port, which is unknown here. Accept a Docker address anyway if the previous Spec used it: an
-	// earlier release saved no bridge port, and existing connections must survive the upgrade.
+	// As a last resort, forward to the source address of the container's replies:
+	//   - A Stellar address is always safe.
+	//   - A Docker address is risky without the container's bridge port, because Docker may reassign the address. Use
+	//     the address only if the previous Spec did. This keeps connections alive after an upgrade from a release that
+	//     saved no bridge ports.
 	if slices.Contains(leases, replying) || leadsTo(d.last, replying) {
 		return portforward.Delivery{Addr: replying, Lease: first}
 	}
@@ -116,14 +117,12 @@ func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.D
 	return chooseDelivery(attached, link, protocol), nil
 }
 
-// chooseDelivery picks the interface on which a container receives forwarded packets. The attached parameter lists the
-// container's interfaces in Stellar networks, and link is the interface with the container's default route. The
-// function has no side effects.
+// chooseDelivery picks the interface on which a container receives forwarded packets. The goal is that replies leave
+// through the same interface. chooseDelivery has no side effects.
 //
-// Replies must leave through the interface on which the requests arrived, so the interface with the default route is
-// preferred. If that interface is outside Stellar's networks, TCP prefers an interface that Stellar created, where a
-// routing rule sends the replies back. The rule does not work for UDP, because a UDP socket bound to 0.0.0.0 takes its
-// source address from the default route.
+// Parameters:
+//   - attached: the container's interfaces in Stellar networks.
+//   - link: the interface with the container's default route.
 func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portforward.Delivery {
 	withDefaultRoute := slices.IndexFunc(attached, func(e Endpoint) bool { return e.HostIfname == link.HostIfname })
 	withRoutingRule := slices.IndexFunc(attached, func(e Endpoint) bool { return !e.DockerAddress.IsValid() })
@@ -131,6 +130,8 @@ func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portf
 	case withDefaultRoute >= 0:
 		return deliveryBy(attached[withDefaultRoute])
 	case withRoutingRule >= 0 && protocol == unix.IPPROTO_TCP:
+		// Stellar created this interface, so a routing rule sends TCP replies back through it. The rule fails for UDP:
+		// a UDP socket bound to 0.0.0.0 takes its source address from the default route.
 		return deliveryBy(attached[withRoutingRule])
 	case link.Bridge != "":
 		return portforward.Delivery{Addr: link.Addr, Bridge: link.Bridge, BridgePort: link.HostIfname}
@@ -140,7 +141,7 @@ func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portf
 	return delivery
 }
 
-// deliveryBy returns the delivery to the interface of an endpoint.
+// deliveryBy returns a Delivery that sends forwarded packets to the container interface e.
 func deliveryBy(e Endpoint) portforward.Delivery {
 	if e.DockerAddress.IsValid() {
 		return portforward.Delivery{Addr: e.DockerAddress, Bridge: e.DockerBridge, BridgePort: e.HostIfname}

@@ -1,10 +1,11 @@
-// Package forwards applies the cluster's forwarded ports on this node. It resolves the name of each port's target,
-// picks one of the target's containers, and configures address translation in the kernel. Package portforward describes
-// the packet path.
+// Package forwards applies the cluster's forwarded ports on this node. For each port, it finds a target container by
+// name and configures NAT in the kernel. Package portforward describes the packet path.
 //
-// The listener, which is the node that accepts the clients, picks only a target node. Each node that runs the target
-// independently picks a local container and accepts the listener's clients. The nodes therefore never wait for each
-// other, and replacing a container on the same node needs no leader.
+// The container is chosen in two independent steps:
+//   - Clients connect to one node, called the listener. The listener picks a destination node.
+//   - Every possible destination node picks one of its own containers in advance.
+//
+// So nodes never wait for each other, and replacing a container on the same node needs no Raft leader.
 package forwards
 
 import (
@@ -91,7 +92,7 @@ func isTarget(h zone.Host, f ipam.PortForward) bool {
 	return h.Network == f.Network && h.IsCalled(f.Target)
 }
 
-// SetHosts sets d.Hosts to the given hosts, filtered to the containers that are the target of a forwarded port.
+// SetHosts fills d.Hosts from the given DNS entries. It keeps only the containers that a forwarded port points to.
 func (d *Directory) SetHosts(all []zone.Host) {
 	wanted := map[containerKey]bool{}
 	for _, h := range all {
@@ -103,14 +104,14 @@ func (d *Directory) SetHosts(all []zone.Host) {
 	slices.SortFunc(d.Hosts, func(a, b zone.Host) int { return a.Addr.Compare(b.Addr) })
 }
 
-// Container is one replica of a target.
+// Container is one replica of the service behind a forwarded port.
 type Container struct {
 	zone.Host // the container's DNS entry in the forwarded port's network
 	// Leases lists the container's addresses in non-internal networks, in the order of the container's networks.
 	Leases []netip.Addr
 }
 
-// Containers returns the replicas of a forward's target.
+// Containers returns all containers that match the target name of the forwarded port f.
 func (d Directory) Containers(f ipam.PortForward) (all []Container) {
 	for _, h := range d.Hosts {
 		if !isTarget(h, f) {

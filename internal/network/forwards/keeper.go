@@ -34,7 +34,7 @@ const (
 	// minInterval is the minimum delay between reconciliation rounds, so that a burst of changes is handled in a few
 	// rounds.
 	minInterval = 20 * time.Millisecond
-	// retryInterval is the delay before the next round after a round failed or lacked information.
+	// retryInterval is the delay before a failed or incomplete reconciliation is retried.
 	retryInterval = 500 * time.Millisecond
 	// auditInterval is how often a round runs without a change notification, as long as forwarded ports exist.
 	auditInterval = 10 * time.Second
@@ -50,9 +50,9 @@ type Sources struct {
 	Monitor func() monitor.Snapshot
 	// Endpoints returns this node's attached endpoints.
 	Endpoints func() []Endpoint
-	// Tunnel controls WireGuard. The Keeper calls Tunnel.Changed when WireGuard may have to accept different source
-	// addresses; see func Outside. AdmitsOutside reports whether WireGuard currently accepts source addresses from
-	// outside the cluster.
+	// Tunnel connects the Keeper to WireGuard's list of allowed source addresses; see func Outside.
+	//   - Changed signals that the list may need an update.
+	//   - AdmitsOutside reports whether the list currently includes addresses outside the cluster.
 	Tunnel interface {
 		Changed()
 		AdmitsOutside() bool
@@ -121,8 +121,8 @@ func (k *Keeper) TargetsChanged() {
 	}
 }
 
-// Routes returns a Route for each forwarded port that this node listens on or runs a target container for. It also
-// returns the Directory from which the routes were computed.
+// Routes returns a Route for each forwarded port that involves this node, either as the listening node or as a
+// container's host. It also returns the Directory from which the routes were computed.
 func (k *Keeper) Routes() ([]Route, Directory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -176,10 +176,10 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	var all []Route
 	deliveries := newDeliveries(src, last.Spec)
 	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
-	// Forwarded packets keep the client's source address, so WireGuard has to accept sources outside the cluster. That
-	// is safe only while an nftables filter restricts such packets to forwarded ports. When forwarding through the
-	// tunnel begins, func Outside withholds the sources from WireGuard until the filter is installed. When forwarding
-	// ends, GuardTunnel keeps the filter installed until WireGuard rejects these sources again.
+	// Forwarded packets keep the client's source address, so WireGuard must accept external addresses. For safety, an
+	// nftables filter must limit these packets to the forwarded ports the whole time:
+	//   - When forwarding starts, the filter is installed first; see func Outside.
+	//   - When forwarding stops, the filter is removed last. GuardTunnel keeps the filter until WireGuard is updated.
 	mayAdmitOutside := func() bool { return last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside() }
 	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && mayAdmitOutside()
 	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.save(next))
@@ -196,9 +196,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	return err == nil && knowsAll && !next.Spec.GuardTunnel
 }
 
-// observe builds the newest Directory available to this node. Where current data is missing, it keeps the containers
-// from the previous round's result (last). The complete result is false if this node's copy of the cluster state is
-// older than the state that the previous round used.
+// observe collects the current forwarded ports and their containers. Missing data is filled in from the previous round.
+// observe returns false if this node's copy of the cluster state is older than last.Position.
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {
@@ -234,8 +233,8 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	return next, complete
 }
 
-// save writes the state file, or removes the file if no forwarded port remains. It skips the write if only Position has
-// changed.
+// save writes the state file, or removes the file if no forwarded port remains. A change to Position alone does not
+// cause a write.
 func (k *Keeper) save(next saved) error {
 	if len(next.Directory.Ports) == 0 {
 		next = saved{}
@@ -265,9 +264,11 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 	}
 }
 
-// Outside tells WireGuard which packets from clients outside the cluster to accept. It returns the address of the node
-// that forwards such clients to this node through the tunnel, and the source prefixes to accept from that node. The
-// state parameter is the configuration applied to the kernel. The result is meant for reach.Config.Outside.
+// Outside returns what WireGuard must allow so that external clients can reach this node's containers:
+//   - listener: the address of the peer that forwards the clients' packets.
+//   - sources: the source prefixes to accept from that peer.
+//
+// Pass the state that is already applied to the kernel. The results are meant for reach.Config.Outside.
 func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []netip.Prefix) {
 	if listener = state.Spec.TunnelListener(); listener.IsValid() {
 		sources = state.Host.OutsideSources()

@@ -22,8 +22,8 @@ type Route struct {
 	Machine   Machine   // the machine that runs Container
 	Path      routes.Path
 	Problem   cause.Finding // why the port cannot work; zero if no problem is known
-	// Standby means that this port is an inactive spare: another node already forwards to the same container port
-	// through the WireGuard tunnel. The container's node accepts tunneled clients from only one node at a time.
+	// Standby marks an inactive spare port. Only one node at a time may forward to the container's machine over
+	// WireGuard. This port waits because another node already forwards to the same container port.
 	Standby bool
 	// Target is the kernel configuration for the container's node. It is zero on the listening node.
 	Target portforward.Target
@@ -47,8 +47,8 @@ type Planner struct {
 	Last portforward.Spec
 }
 
-// Plan returns this node's kernel configuration. It also returns a Route for each forwarded port that this node listens
-// on or runs a target container for.
+// Plan returns this node's kernel configuration. It also returns a Route for each forwarded port that involves this
+// node, either as the listening node or as a container's host.
 func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	self := p.byID(p.Self)
 	for _, f := range p.Ports {
@@ -82,8 +82,8 @@ type candidate struct {
 // rankUnusable is the rank of a container that cannot receive the forwarded traffic.
 const rankUnusable = zone.RankDead + 1
 
-// candidates returns the target containers of f that pass the keep filter, best rank first. The current parameter is
-// the address to which the port forwards now. A container at that address wins a tie.
+// candidates ranks the target containers of f, best first. It skips a container if keep returns false. In a tie, the
+// port's current destination address wins.
 func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
@@ -142,8 +142,8 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	return out
 }
 
-// path returns the network path between two machines. If one machine is this node and the other is in p.Peers, the
-// result is the path in use, including the peer's address and MTU.
+// path returns the network path between two machines. Between this node and a known peer, it returns the live entry
+// from p.Peers, which includes the MTU. For any other pair, it computes the path from the cluster state.
 func (p Planner) path(a, b Machine) routes.Peer {
 	if b.ID == p.Self {
 		a, b = b, a
@@ -155,23 +155,22 @@ func (p Planner) path(a, b Machine) routes.Peer {
 	return routes.Peer{Path: path, Why: why, Address: b.Link}
 }
 
-// refusePath returns the reason why the given path cannot carry the forwarded port f to machine m, and a suggested fix.
-// Both are "" if the path works.
-//
-// Forwarded packets keep the client's source address, which causes two limits. First, the path cannot cross a router,
-// because the router would not send the replies back to the forwarding node. Second, only one node can forward to m
-// through the tunnel, because WireGuard accepts a given source address from only one peer.
+// refusePath checks whether the port f can be forwarded to machine m over the given path. If not, it returns the reason
+// and a suggested fix. Both are "" if the path works.
 func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
 	switch path {
 	case routes.Direct:
 		return "", ""
 	case routes.Tunnel:
+		// Only one node can forward to m through the tunnel. Forwarded packets keep the client's source address, and
+		// WireGuard accepts each source address from only one peer.
 		if first := p.tunnelListener(m); first != f.Node && !f.Address.IsLoopback() {
 			return fmt.Sprintf("node %s already gets the clients of node %s through the tunnel, and can have only one such node", m.Name, first),
 				fmt.Sprintf("add the port on node %s instead, or remove that node's ports; `stellar port ls` lists them", first)
 		}
 		return "", ""
 	case routes.Router:
+		// Replies are addressed to the client, so a router would not send them back to the forwarding node.
 		return fmt.Sprintf("the replies of node %s would pass a router, which cannot send them back to node %s", m.Name, f.Node), "stellar cluster set encrypt=always"
 	}
 	return fmt.Sprintf("node %s has neither a link nor a tunnel to node %s", f.Node, m.Name), "add the port on a node with a public address; `stellar node ls -o wide` shows the paths"
@@ -242,14 +241,13 @@ func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool)
 	return r, true
 }
 
-// ProbeSource returns the source address that the listening node uses to probe the forwarded port as if it were a
-// client outside the cluster. The result is the listening node's address on its own LAN, or zero if that address is
-// unusable. For example, a private address is unusable through the tunnel, because the same address could exist on the
-// LAN of the container's node.
+// ProbeSource returns the source address for a probe that imitates an external client. The result is the listening
+// node's LAN address, or zero if the probe cannot use that address.
 func (r Route) ProbeSource(listener Machine) netip.Addr {
 	if r.Address.IsLoopback() || !listener.Link.Is4() {
 		return netip.Addr{}
 	}
+	// A probe through the tunnel needs a public address. A private address could also exist on the destination's LAN.
 	publicThroughTunnel := r.Path == routes.Tunnel && !publish.IsPrivate(listener.Link)
 	if r.Path != routes.Direct && !publicThroughTunnel {
 		return netip.Addr{}

@@ -37,7 +37,8 @@ func TestPortChoosesReplica(t *testing.T) {
 	}
 }
 
-// After a reboot, a replica on a machine that has not answered yet ranks below an unhealthy replica, as in DNS.
+// TestPortRanksMachineThatHasNotAnswered simulates a peer that has been silent since this node rebooted. The peer's
+// replica must rank as unreachable, which is worse than unhealthy. DNS uses the same order.
 func TestPortRanksMachineThatHasNotAnswered(t *testing.T) {
 	t.Parallel()
 	transit := netip.MustParseAddr("172.16.4.1")

@@ -9,9 +9,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// tunnelListener returns the name of the node that may forward clients from outside the cluster to m through the
-// tunnel, or "". WireGuard can accept such clients from only one peer. If several nodes need the tunnel, the node with
-// the oldest forwarded port wins.
+// tunnelListener picks the node that may forward external clients to m over WireGuard. Only one node can do so, and the
+// node with the oldest forwarded port wins. The result is the node's name, or "" if no port needs the tunnel to m.
 func (p Planner) tunnelListener(m Machine) string {
 	for _, f := range p.Ports {
 		if p.needsTunnel(f, m) {
@@ -43,12 +42,11 @@ func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 	return active
 }
 
-// duplicatesActivePort reports whether another port already forwards through the tunnel to container c, with the same
-// protocol and target port as f.
+// duplicatesActivePort reports whether f has the same destination as a port that already uses the WireGuard tunnel. The
+// container c, the protocol and the container port must all match.
 //
-// The container's node accepts tunneled clients from only one node, so f has to wait until the tunnel is free. A
-// duplicate can wait safely. If the container stops, both ports lose their target together, so f cannot take over the
-// tunnel by accident.
+// Only one node at a time may forward to c's machine through the tunnel. A duplicate is a safe standby, because it
+// cannot take over by accident: if c stops, both ports lose their destination together.
 func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	isSame := func(other Container) bool { return keyOf(other.Host) == keyOf(c.Host) }
 	return slices.ContainsFunc(p.activePorts(p.byID(c.Node)), func(active ipam.PortForward) bool {

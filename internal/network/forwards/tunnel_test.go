@@ -35,8 +35,8 @@ func tcpPort(node string, port uint16, target string) ipam.PortForward {
 	return ipam.PortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: port, Count: 1}, Network: "default", Target: target, TargetPort: port}
 }
 
-// TestStandbyPort adds a port on a second node while the first node occupies the tunnel to the container's node. The
-// new port may wait as a standby only if the first node forwards to the same container, port and protocol.
+// TestStandbyPort adds a port on node "new" while node "old" already forwards through the tunnel. The added port
+// becomes a standby only if both ports lead to the same container, container port and protocol.
 func TestStandbyPort(t *testing.T) {
 	t.Parallel()
 	udp := tcpPort("new", 2222, "git")

@@ -73,8 +73,8 @@ func (m *Manager) dockerProblem(ctx context.Context, name string) string {
 	return m.cfg.Docker.Await(ctx, name)
 }
 
-// dockerProblemAt finds the network that has the --docker option and was last changed at the given Raft index. It
-// returns the result of dockerProblem for that network, or "" if there is no such network.
+// dockerProblemAt is like dockerProblem, but finds the network by the Raft index of the network's latest change. Only
+// networks with the --docker option are searched. If none matches, the result is "".
 func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 	for _, n := range m.plan.Load().Networks {
 		if n.Docker && n.Access.Changed == index {
@@ -95,8 +95,8 @@ func (m *Manager) checkDocker() []api.Check {
 	return []api.Check{{Name: cause.DockerNetwork, State: api.Warn, Reason: strings.Join(problems[:min(len(problems), maxListed)], "; ")}}
 }
 
-// ownPrefix returns the prefix of n that contains this node's subnet. The Docker network uses only this prefix, because
-// a Docker subnet cannot grow when the Stellar network gains more prefixes.
+// ownPrefix returns the address range of n that contains this node's subnet. A Stellar network can gain more ranges,
+// but a Docker network cannot grow. So Docker gets only this range.
 func (n Network) ownPrefix() netip.Prefix {
 	prefixes := n.Prefixes()
 	return prefixes[max(0, slices.IndexFunc(prefixes, n.Subnet.Prefix.Overlaps))]

@@ -9,17 +9,18 @@ import (
 	"stellar.io/stellar/internal/engine/compose/projectfile"
 )
 
-// maxStrays is the maximum number of stray containers that a node remembers. A stray container runs here with its own
-// data although its compose service belongs to another machine. A container that drops off the list is still classified
-// as stray as long as its service belongs to another machine.
+// maxStrays limits how many stray containers a node remembers. A stray is a container that started on the wrong
+// machine, away from its service's data. A forgotten stray is detected again if its service still belongs to another
+// machine.
 const maxStrays = 256
 
-// PlaceService decides whether a compose container belongs on this node, before the container gets its DNS names.
+// PlaceService decides whether a compose container belongs on this node. It runs before the container gets DNS names.
 //
-// Each machine records which compose services it runs. If the container has started and no machine has recorded its
-// service, PlaceService adds the service to this node's record of the project. If the service belongs to another
-// machine and the container has its own data, PlaceService saves and returns the verdict Stray. PlaceService is
-// idempotent, and needs no leader.
+// Each compose service belongs to the nodes that have claimed it:
+//   - If the service is unclaimed, this node claims it once the container has started.
+//   - If the service belongs elsewhere, a container with writable mounts is rejected. That verdict, Stray, is saved.
+//
+// PlaceService is idempotent, and needs no Raft leader.
 func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	plan := *m.plan.Load()
 	file := m.projects.read(plan)
@@ -60,14 +61,13 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	return verdict
 }
 
-// classify decides whether a compose container belongs on this machine, and has no side effects. If the container
-// mounts a volume or path that belongs to another machine's service, the container counts as a copy of that service,
-// even under a different service name. Without this rule, renaming a database service in the compose file would start
-// an empty database on this machine.
+// classify decides whether a compose container belongs on this machine. It has no side effects.
+//
+// The container's service is recognized by its mounts as well as by its name. Suppose that "db" runs on another
+// machine, and the user renames it to "postgres". Comparing names alone would allow a second, empty database here.
 func classify(c workload.Container, own api.Placement, peers []api.Placement) workload.Verdict {
-	// An earlier Stellar release or Portainer may have deployed the project here first, without recording it. This
-	// machine may then hold the real data. So if there is no local record and only one peer has recorded the project,
-	// ignore that peer's record.
+	// If this machine has no record of the project, require claims from at least two peers. The real data may be here,
+	// because Portainer and older Stellar releases deploy projects without recording them.
 	if !own.Recorded && len(peers) < 2 {
 		peers = nil
 	}
@@ -113,8 +113,8 @@ func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
 	})
 }
 
-// addStray records that a container must get no DNS names, because its service keeps its data on another machine. If
-// the file cannot be written, the record still takes effect in memory.
+// addStray records that container c started on the wrong machine and must get no DNS names. If the file cannot be
+// written, the record still takes effect in memory.
 func (r *projectRecord) addStray(plan Plan, c workload.Container) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

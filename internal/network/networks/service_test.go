@@ -38,9 +38,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// TestStrayLastsUntilAccepted starts with a container that is marked as stray, meaning that its service belongs to
-// another machine. The mark must last until the user adds the service to this node. The test cluster has no other
-// machine, so only the saved mark prevents this node from claiming the service.
+// TestStrayLastsUntilAccepted marks a container as stray (started on the wrong machine). The container must stay stray
+// until the user assigns its service to this node.
 func TestStrayLastsUntilAccepted(t *testing.T) {
 	t.Parallel()
 	c, dir := &cluster{t: t, state: state(t)}, t.TempDir()
@@ -52,6 +51,7 @@ func TestStrayLastsUntilAccepted(t *testing.T) {
 	}
 	add("app")
 	db := workload.Container{ID: "copy", Project: "shop", Service: "db", Started: true, WritableMounts: []string{"/data"}}
+	// No other machine claims "db" in this test. So every Stray verdict below must come from this saved entry.
 	if err := m.projects.addStray(Plan{}, db); err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FDStore keeps listening sockets open while the agent restarts. For a restart of the process, it passes the sockets to
-// systemd's file descriptor store. For a restart within the same process, it keeps a duplicate of each descriptor.
+// FDStore keeps listening sockets open while the agent restarts. It stores each socket in two places:
+//   - in systemd's file descriptor store, which outlives the process;
+//   - in a duplicate descriptor, for when the agent restarts without exiting.
+//
 // FDStore is not safe for concurrent use.
 type FDStore struct{ files map[string]*os.File }
 
@@ -28,7 +30,8 @@ func NewFDStore() *FDStore {
 func (s *FDStore) Inherited() map[string]*net.UnixListener {
 	listeners := map[string]*net.UnixListener{}
 	for name, file := range s.files {
-		l, _ := net.FileListener(file) // On an error the name is left out, and the caller creates a new listener.
+		// If FileListener fails, the socket is skipped. The caller then creates a new listener.
+		l, _ := net.FileListener(file)
 		if listener, ok := l.(*net.UnixListener); ok {
 			listeners[name] = listener
 		}
@@ -53,7 +56,8 @@ func (s *FDStore) Store(name string, l *net.UnixListener) error {
 
 // Remove closes the stored copies of a listener. An unknown name is no error.
 func (s *FDStore) Remove(name string) error {
-	_ = s.files[name].Close() // It fails only for an unknown name.
+	// For an unknown name, the file is nil and Close returns a harmless error.
+	_ = s.files[name].Close()
 	delete(s.files, name)
 	return notifyWithRights("FDSTOREREMOVE=1\nFDNAME="+name, nil)
 }

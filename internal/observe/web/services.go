@@ -29,8 +29,8 @@ func listServices(ctx context.Context, src Source) (api.ServiceList, error) {
 	return src.Services(ctx, "")
 }
 
-// services returns the requested page of the services table. No other handler reads views.services, so the other nodes
-// are queried only while a browser shows the Services view.
+// services returns the requested page of the services table. Only this handler asks the other nodes for their services,
+// so the queries stop when no browser shows the table.
 func (s *Server) services(ctx context.Context, query url.Values) (servicePage, error) {
 	list, err := s.views.services.get(ctx)
 	if err != nil {

@@ -1,9 +1,11 @@
-// Package catalog implements `stellar network set --discovery`. For each network with discovery, it reports this node's
-// containers to the other nodes, merges their reports, and serves the result on a socket with package dockerapi.
+// Package catalog lets a reverse proxy discover containers on all nodes (`stellar network set --discovery`). For each
+// network, the nodes exchange lists of their containers, called reports. Each node serves the merged list on a
+// Docker-compatible socket; see package dockerapi.
 //
-// A reverse proxy deletes the routes of any container that is missing from the served list. So a node's report never
-// expires, and the sockets answer from the saved reports while the agent starts. Container labels can hold secrets, so
-// no log line, error or finding of this package contains a label.
+// A proxy deletes a container's routes when the container disappears from the list. So reports never expire, and a
+// starting agent serves the reports saved on disk.
+//
+// Container labels can hold secrets. This package never puts them in logs, errors or findings.
 package catalog
 
 import (
@@ -23,7 +25,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// retryInterval is the delay before Run retries a socket that failed to open, or a failed or postponed save.
+// retryInterval is how long Run waits before it tries again to open a socket or to save the state file.
 const retryInterval = time.Second
 
 // Config has the settings that are known when the agent starts. Connect supplies the Sources later.
@@ -178,17 +180,17 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	return k.file.save(k.state) && len(failures) == 0
 }
 
-// isListable reports whether the socket may serve the container list. A reverse proxy deletes the routes of unlisted
-// containers, so the first list waits for a saved or received report from every member node.
-//
-// The wait for a peer ends after firstReportTimeout, because a proxy should have no routes to a peer that has never
-// reported. If the saved reports were lost, such routes may exist, so the wait continues while the peer is reachable.
+// isListable reports whether the socket may serve its container list yet. An incomplete list would make a reverse proxy
+// delete routes. So the socket first waits for a report from every node in the network. Saved reports count.
 func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) bool) bool {
 	if chans.Closed(s.list.Ready()) {
 		return true
 	}
 	for _, m := range n.Members {
 		sub := k.subscriptions[subscriptionKey{n.Name, m.ID}]
+		// Give up on a silent peer after firstReportTimeout: a proxy should have no routes to a peer that never
+		// reported. If the saved reports were lost, the peer may have reported earlier. In that case, keep waiting as
+		// long as the peer is reachable.
 		mayHaveRoutes := k.reportsLost && !unreachable(m.ID)
 		isAwaited := sub == nil || !sub.overdue() || mayHaveRoutes
 		if isAwaited && k.state.Reports[n.Name][m.ID] == nil {

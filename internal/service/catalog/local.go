@@ -14,9 +14,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// localReport builds this node's report for a network, and has no side effects. If Docker or containerd does not
-// answer, that engine's containers are copied from the previous report. If there is no previous report to copy from,
-// the result is nil, because a partial report would make proxies delete routes.
+// localReport lists this node's containers in a network. It has no side effects.
+//
+// If Docker or containerd did not answer, the gap is filled from the previous report. If the gap cannot be filled, the
+// result is nil: a partial list would make reverse proxies delete routes.
 func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, previous *report) *report {
 	isPartial := now.DockerErr != nil || now.ContainerdErr != nil
 	if isPartial && previous == nil {
@@ -49,8 +50,8 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	return newReport(entries)
 }
 
-// unanswered returns the entries to carry over from the previous report r, because their engine (Docker or containerd)
-// did not answer when the new snapshot was taken. It omits an entry whose address now belongs to another container.
+// unanswered returns the last known containers of each engine (Docker or containerd) that is not answering. It takes
+// them from r, the previous report. A container is left out if its address has been reassigned.
 func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
 		isUnanswered := now.ContainerdErr != nil
@@ -81,7 +82,8 @@ func newEntry(self ipam.NodeID, c inventory.Container, address netip.Addr) entry
 	e.Labels = publicLabels(c.Labels)
 	for _, text := range c.ExposedPorts {
 		port := dockerapi.Port{Protocol: "tcp"}
-		_, _ = fmt.Sscanf(text, "%d/%s", &port.Number, &port.Protocol) // The protocol is optional.
+		// Ignore Sscanf's error: a bare "80" keeps the default protocol, and invalidPort rejects malformed text.
+		_, _ = fmt.Sscanf(text, "%d/%s", &port.Number, &port.Protocol)
 		if !invalidPort(port) {
 			e.Ports = append(e.Ports, port)
 		}

@@ -11,9 +11,10 @@ import (
 // label, so no container or peer can forge it.
 const nodeLabel = "stellar.io/node"
 
-// merge joins the members' reports into one container list, and has no side effects. A container on an unreachable node
-// stays in the list, so that a proxy keeps its routes and certificates. Such a container is dropped only if its service
-// has another replica that can answer.
+// merge joins the nodes' reports into one container list. It has no side effects.
+//
+// An unreachable container is dropped if its service has a working replica. Without such a replica, the container stays
+// listed, so that a reverse proxy keeps the service's routes and certificates.
 func merge(members []member, reports map[ipam.NodeID]*report, unreachable func(ipam.NodeID) bool) (list []*dockerapi.Container) {
 	accepted := make([][]entry, len(members))
 	served := map[string]bool{} // the services that have a replica that can answer
@@ -43,7 +44,7 @@ func (e entry) canAnswer() bool {
 	return e.State == dockerapi.Running && isHealthy && !e.Stale
 }
 
-// owns reports whether the entry has no address, or an address in the member's subnet.
+// owns reports whether the container's address is in the subnet of node m. A container without an address also passes.
 func (m member) owns(e entry) bool { return !e.Address.IsValid() || m.Subnet.Contains(e.Address) }
 
 // accept returns a report's entries, except the entries with an address outside the member's subnet. It marks the
@@ -61,11 +62,8 @@ func (m member) accept(r *report, unreachable bool) (entries []entry) {
 	return entries
 }
 
-// publish converts one node's entries to the containers that the socket lists. Each container gets the nodeLabel and a
-// unique ID, which is added to the taken set.
-//
-// A sidecar shares the network namespace of another container. If that container is not among the given entries, the
-// sidecar is dropped. Otherwise a sidecar could point a reverse proxy to an address on another node.
+// publish prepares one node's containers for the discovery socket. Each container gets a unique ID and a label with the
+// node's name. The new IDs are added to the set `taken`.
 func (m member) publish(entries []entry, taken map[string]bool) (list []*dockerapi.Container) {
 	ids, owners := make([]string, len(entries)), make(map[string]string, len(entries))
 	for i, e := range entries {
@@ -81,6 +79,8 @@ func (m member) publish(entries []entry, taken map[string]bool) (list []*dockera
 		c := e.Container
 		c.ID, c.NetworkOf = ids[i], owners[e.NetworkOf]
 		if e.NetworkOf != "" && c.NetworkOf == "" {
+			// This sidecar claims to share the network namespace of a container that its node does not list. Drop the
+			// sidecar, because it could point a reverse proxy to an address on another node.
 			continue
 		}
 		c.Labels = make(map[string]string, len(e.Labels)+1)

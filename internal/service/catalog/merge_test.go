@@ -21,7 +21,7 @@ var testMembers = []member{
 	{ID: "b", Name: "b", Subnet: netip.MustParsePrefix("10.1.1.0/24")},
 }
 
-// running returns a running Docker container in the default network. name is both its name and its service name.
+// running returns a running Docker container in the default network. The container and its service have the same name.
 func running(name, address string) inventory.Container {
 	return inventory.Container{
 		Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Status: inventory.Status{State: api.ServiceRunning}, Name: name, Service: name,

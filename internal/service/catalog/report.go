@@ -23,7 +23,8 @@ const (
 // report lists one node's containers in one network. It is immutable.
 type report struct {
 	Containers []entry `json:"containers"` // oldest first
-	// Omitted counts the containers that are over a limit, and OmittedNames names up to maxNamedOmissions of them.
+	// Omitted is the number of containers left out because of a size limit. OmittedNames lists up to maxNamedOmissions
+	// of these containers.
 	Omitted      int      `json:"omitted,omitempty"`
 	OmittedNames []string `json:"omittedNames,omitempty"`
 }
@@ -32,9 +33,11 @@ type entry struct {
 	dockerapi.Container
 	Service string `json:"service,omitempty"` // PROJECT/SERVICE, which all replicas share
 	Docker  bool   `json:"docker,omitempty"`  // Docker manages the container
-	// Stale marks a container that probably cannot be reached. Either its node is unreachable, or the container has
-	// lost its address while its engine (Docker or containerd) is not answering, as during a boot. The merge function
-	// drops a stale container if another replica of the service can answer.
+	// Stale marks a container that is probably unreachable, for one of two reasons:
+	//   - The container's node is unreachable.
+	//   - The container has lost its address, and Docker or containerd is not answering. This happens during a boot.
+	//
+	// A stale container is hidden from proxies if its service has a working replica.
 	Stale bool `json:"stale,omitempty"`
 }
 

@@ -11,10 +11,11 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// Each network's discovery socket is at RUNDIR/discovery/NETWORK/docker.sock. On the host, only root can enter
-// RUNDIR/discovery. The NETWORK directory and the socket are open to all users, so a container that mounts the NETWORK
-// directory may run as any user. The directories are never deleted, because a container's bind mount would still refer
-// to the deleted directory.
+// Each network's discovery socket is at RUNDIR/discovery/NETWORK/docker.sock.
+//   - RUNDIR/discovery is root-only, which keeps out the host's other users.
+//   - Containers bind-mount NETWORK. This directory and the socket are open to all, so non-root containers can connect.
+//
+// The directories are never deleted, because that would break existing bind mounts.
 const (
 	socketsDir = "discovery"
 	socketName = "docker.sock"
@@ -66,7 +67,7 @@ func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (f
 	}
 	for name, l := range s.inherited {
 		s.remove(name)
-		_ = l.Close() // This process has accepted no connection on the listener.
+		_ = l.Close() // A Close error is harmless: this process never used the listener.
 	}
 	s.inherited = nil
 	return failures
@@ -80,7 +81,7 @@ func (s *sockets) listener(network string) (*net.UnixListener, error) {
 		if file, err := os.Lstat(path); err == nil && file.Mode().Type() == fs.ModeSocket {
 			return l, nil
 		}
-		_ = l.Close() // The socket file is gone, so no client can reach the listener.
+		_ = l.Close() // A Close error is harmless: without its socket file, the listener is unreachable.
 	}
 	l, err := listen(path)
 	if err != nil {

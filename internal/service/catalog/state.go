@@ -47,14 +47,14 @@ func (f *stateFile) load() (s state, err error) {
 	return s, nil
 }
 
-// save writes s to the file. A change to s.Networks is written immediately. A change to s.Reports alone is written at
-// most once per retryInterval. save returns false if the caller must retry: either s is not written yet, or the warning
-// about an earlier failed write must still be cleared.
+// save writes s to the file. Changes to s.Networks are written immediately, and other changes at most once per
+// retryInterval. save returns false if the caller must retry.
 func (f *stateFile) save(s state) bool {
 	hadFailed := f.err != nil
 	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {
 		f.flush(s)
 	}
+	// After recovering from a failed write, request one more retry. That retry clears the warning shown to the user.
 	return f.has(s) && !hadFailed
 }
 

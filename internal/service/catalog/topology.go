@@ -55,8 +55,8 @@ func (t topology) advance(v replica.View, self ipam.NodeID) topology {
 			Members: membersOf(v.State, n.Name, self),
 		}
 		for _, m := range t.Networks[n.Name].Members {
-			// After a restore from a backup, keep the nodes that were already members of the network. A node that got
-			// its subnet after the backup does not appear as a member until it claims that subnet again.
+			// Keep the previous members while the cluster recovers from a backup. The backup lacks the nodes that
+			// joined the network later, and these nodes need time to reclaim their subnets.
 			node, _ := v.Node(m.ID)
 			if mayReturn := cluster.Reclaim && !node.Removed; mayReturn && !out.has(m.ID) {
 				out.Members = append(out.Members, m)

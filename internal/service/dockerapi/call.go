@@ -91,7 +91,7 @@ func listContainers(w http.ResponseWriter, r *http.Request, s *snapshot) error {
 // hold the whole encoded list in memory for a slow client.
 func writeSummaries(w http.ResponseWriter, n Network, containers []*Container) error {
 	out, now := bufio.NewWriterSize(w, 32<<10), time.Now()
-	_ = out.WriteByte('[') // Flush returns the first error of a write.
+	_ = out.WriteByte('[') // Write errors can be ignored here, because out.Flush reports them below.
 	for i, c := range containers {
 		if i > 0 {
 			_ = out.WriteByte(',')

@@ -23,8 +23,8 @@ function state(s) {
   ];
 }
 
-// fix renders one suggested fix. The text after the first colon, or the whole text if there is no colon, is shown as a
-// command.
+// fix renders one suggested fix, such as "on node home: stellar check". The part after the first colon is formatted as
+// a command. Without a colon, the whole text is the command.
 function fix(way) {
   const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
   return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
