@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// SurviveHangup lets this process, and the children that RunChild starts, finish their work when the user's connection
-// drops. Normally SIGHUP would kill a process with a terminal, and SIGPIPE would kill a process that writes to a pipe.
+// SurviveHangup keeps this process running when the user's connection drops. It also protects child processes started
+// by RunChild. A dropped connection normally kills a process with SIGHUP (on a terminal) or SIGPIPE (on a pipe).
 func (e *Env) SurviveHangup() {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	e.Stdout, e.Stderr = shieldPipe(e.Stdout), shieldPipe(e.Stderr)

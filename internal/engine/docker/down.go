@@ -49,9 +49,8 @@ func (c *Compose) down(ctx context.Context) error {
 	return nil
 }
 
-// removeContainers removes the containers for `down`, and returns the services to unassign from this machine. These are
-// the services named on the command line. If the project spans several machines, the result also includes their
-// sidecars (services that share their network namespace).
+// removeContainers removes the containers for `down`. It returns the services to unassign from this machine: the
+// services on the command line and, in a multi-machine project, their sidecars.
 func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	services := c.line.Args
 	isPlainDown := len(services) == 0 && c.saved == ""
@@ -62,8 +61,8 @@ func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
 		return services, err
 	}
-	// The user may be moving the named services to another machine, so services that depend on them must keep running.
-	// Only their sidecars, which share their network namespace, are removed too.
+	// `down db` may be the first step of moving db to another machine, so services that depend on db keep running. The
+	// exception is a sidecar: it shares db's network namespace, so it is removed with db.
 	if len(services) > 0 && c.cluster.Share.Split() {
 		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))
 		if err := c.addOverride(override(c.project, nil, nil, withoutDependencies)); err != nil {
@@ -93,10 +92,9 @@ func (c *Compose) removeServices(ctx context.Context, services []string) error {
 	return nil
 }
 
-// saveRemaining runs after `down`, and updates the override file that Stellar saves for plain `docker compose`:
-//   - The file disables the removed services. The user may be moving such a service to another machine, so
-//     `docker compose up` must not restart it here on its old volume.
-//   - The file no longer declares the removed networks as external, so that compose can create them again.
+// saveRemaining updates Stellar's compose override file after `down`, for a later plain `docker compose up`:
+//   - Removed services are disabled. They may be moving to another machine, and must not restart here with old data.
+//   - Removed networks are no longer declared external, so compose can create them again.
 func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	if !c.cluster.Share.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
@@ -107,9 +105,9 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 
-// keepForPlainUp makes this node stay in the Stellar networks of the services that are still assigned to it after
-// `down`. The user may restart those services with a plain `docker compose up`, which cannot rejoin a Stellar network.
-// keepForPlainUp does nothing unless the project also runs on other machines.
+// keepForPlainUp keeps this node in the Stellar networks of its remaining services after `down`. The user may restart
+// these services with a plain `docker compose up`, which cannot rejoin a Stellar network. Only multi-machine projects
+// get this protection.
 func (c *Compose) keepForPlainUp(removed []string) {
 	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return slices.Contains(removed, name) })
 	if len(remaining) == 0 || !c.cluster.Share.HasPeers() {
@@ -128,9 +126,8 @@ func (c *Compose) keepForPlainUp(removed []string) {
 }
 
 // leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to release the
-// corresponding Docker networks, and deletes them from c.inDocker. Releasing normally removes a Docker network. A
-// network that the compose file declares as external gets its original settings back instead, because other projects
-// may use it. The result `released` is true if the agent was asked to release any network.
+// matching Docker networks, and reports whether it sent such a request. These networks are also dropped from
+// c.inDocker.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err
@@ -150,6 +147,8 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 		}
 	}
 	left := c.cluster.Down(ctx, cl, services)
+	// The agent deletes a released network, unless the compose file declares it external. Other projects may use an
+	// external network, so the agent restores its original settings instead.
 	call := api.DockerConversion{Action: api.DockerRelease}
 	for _, name := range slices.Sorted(maps.Keys(c.managed)) {
 		if slices.Contains(left, c.managed[name]) {

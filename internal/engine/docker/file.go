@@ -11,9 +11,8 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// writeProjectFile replaces a file in a project's directory. Even under sudo, the file belongs to the directory's
-// owner. The text goes to a temporary file that is then renamed to path, so the write never follows a symbolic link at
-// path.
+// writeProjectFile atomically replaces a file in a project's directory. It never follows a symbolic link at path. The
+// new file gets the same owner as the directory, even under sudo.
 func writeProjectFile(path string, text []byte) error {
 	if err := refuseSymlink(path); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// errTracked is returned when git tracks a file, so that no pattern can exclude it.
+// errTracked means that git already tracks the file. Ignore patterns have no effect on a tracked file.
 var errTracked = errors.New("git tracks the file")
 
 // hideFromGit makes git ignore the compose override file that Stellar saved at path. The file is then not committed,
@@ -66,8 +66,8 @@ func excludeFromGit(ctx context.Context, path string) (list string, err error) {
 	if text, _ := input.File(list, maxExcludeSize); slices.Contains(strings.Split(string(text), "\n"), pattern) {
 		return "", errors.New("a pattern with ! overrules info/exclude")
 	}
-	// Append the pattern in a shell that runs as the repository's owner, so that a symbolic link cannot redirect a
-	// write with root's privileges.
+	// Append the pattern as the repository's owner. If root did the write, a symbolic link in the repository could
+	// redirect it to any file.
 	const script = `mkdir -p "${1%/*}" && printf '\n# Written by Stellar for this machine.\n%s\n' "$2" >>"$1"`
 	_, err = tree.run(ctx, "/bin/sh", "-c", script, "sh", list, pattern)
 	return list, err

@@ -10,10 +10,10 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// leaveLinksToDocker avoids recreating containers whose `links` Docker already resolves. Stellar normally copies a
-// service's links into the label stellar.io/links, and adding a label makes compose recreate the container. The label
-// is needed only if a link's target may be on another machine. So if an existing container lacks the label and all its
-// targets are local, leaveLinksToDocker deletes the service's links from the parsed project.
+// leaveLinksToDocker keeps compose from needlessly recreating containers that use `links`.
+//
+// Stellar copies a service's links into the label stellar.io/links, so that they work across machines. But a new label
+// makes compose recreate the container, and Docker can resolve local links without help.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
 	hasLinks := func(s compose.ServiceConfig) bool { return len(s.Links)+len(s.ExternalLinks) > 0 }
 	if c.needsOverride(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
@@ -32,15 +32,17 @@ func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Proje
 			return !slices.Contains(strings.Fields(localNames), target)
 		})
 		if allLocal {
+			// Hide the links from Stellar, so that it adds no label to the existing container.
 			s.Links, s.ExternalLinks = nil, nil
 			project.Services[existing.service()] = s
 		}
 	}
 }
 
-// linksToOtherProfile reports whether a service of this machine links to a service that this machine does not run. It
-// returns false unless the project uses compose profiles to assign services to machines. Another machine may start the
-// link's target at any time, so the linking service needs the label stellar.io/links in advance.
+// linksToOtherProfile reports whether a local service has a `links` target that this machine does not run. Another
+// machine may start the target at any time, so the local service needs the label stellar.io/links in advance.
+//
+// The check applies only to projects that use compose profiles to assign services to machines.
 func (c *Compose) linksToOtherProfile(project *compose.Project) bool {
 	share := c.cluster.Share
 	if c.alone || !share.ByProfiles() {

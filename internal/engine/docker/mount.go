@@ -74,9 +74,9 @@ func sameSource(a, b string) bool {
 	return path.Clean(a) == path.Clean(b) || sameHostPath
 }
 
-// guardMounts protects the given services' data when the command runs as root. It returns an error if root's
-// environment variables, such as HOME, would make compose recreate a container with a different mount source. Under
-// sudo it also warns of new mounts in root's home directory.
+// guardMounts checks that running as root will not disconnect containers from their data. For example, sudo changes
+// HOME, so a mount of ~/data becomes /root/data. For an existing mount, such a change is an error. A new mount in
+// root's home directory only causes a warning.
 func (c *Compose) guardMounts(ctx context.Context, services []string) error {
 	sources := mountSources(c.project)
 	maps.DeleteFunc(sources, func(p mountPoint, _ string) bool { return !slices.Contains(services, p.service) })
@@ -103,8 +103,8 @@ func (c *Compose) guardMounts(ctx context.Context, services []string) error {
 	return ctx.Err()
 }
 
-// refuseChangesBy returns an error for the first changed mount whose source depends on the given environment variable.
-// It skips a mount if the user, and not sudo, chose the variable's value.
+// refuseChangesBy returns an error if the given environment variable may have changed a mount's source by accident. A
+// value that the user set on purpose is not an error.
 func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes []mountChange) error {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(m mountChange) bool { return c.isIntended(variable, m) })
 	if len(changes) == 0 {
@@ -126,15 +126,17 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 // identityVariables lists the environment variables that describe the current user. sudo and su set them for root.
 var identityVariables = []string{"HOME", "USER", "LOGNAME", "USERNAME", "MAIL", "XDG_RUNTIME_DIR"}
 
-// isIntended reports whether the user chose the current value of an environment variable. It returns false if sudo may
-// have replaced or dropped the value, and so caused the mount change m.
+// isIntended reports whether the user chose the environment variable's current value. False means that sudo may have
+// caused the mount change by replacing or removing the variable.
 func (c *Compose) isIntended(variable string, m mountChange) bool {
 	value := c.env.Getenv(variable)
 	switch {
 	case value == "":
+		// Compose falls back to an env file such as .env. That fallback is unintended if sudo removed the user's own
+		// value.
 		return c.inEnvFile(variable) && !wasDropped(variable)
 	case variable == "HOME":
-		// If the old source is already under the current $HOME, the change comes from an edit of the compose file.
+		// If the container already mounts a path under the current $HOME, then HOME did not cause the change.
 		return isBelow(m.from, value)
 	case slices.Contains(identityVariables, variable):
 		return slices.Contains(strings.Split(m.from, "/"), path.Base(value))
@@ -144,12 +146,13 @@ func (c *Compose) isIntended(variable string, m mountChange) bool {
 
 func isBelow(file, dir string) bool { return strings.HasPrefix(file+"/", path.Clean(dir)+"/") }
 
-// sourcesWithOtherValue returns the mount sources that compose computes when variable is set to a dummy value. This
-// reveals which mounts depend on the variable. It tries a path and then a number, and returns nil if compose rejects
-// both values.
+// sourcesWithOtherValue reloads the project with the variable set to a dummy value, and returns the mount sources.
+// Callers compare the result with the real sources to see which mounts depend on the variable. The result is nil if the
+// project fails to load.
 func (c *Compose) sourcesWithOtherValue(ctx context.Context, variable string) map[mountPoint]string {
 	// Keep Docker's configuration directory even if HOME changes, because the compose plugin may be installed there.
 	dockerConfig := cmp.Or(c.env.Getenv("DOCKER_CONFIG"), filepath.Join(c.env.Getenv("HOME"), ".docker"))
+	// Try a path first. Compose may require a number instead, so the second attempt appends a digit to the real value.
 	for _, value := range []string{"/nonexistent", c.env.Getenv(variable) + "1"} {
 		cmd := exec.CommandContext(ctx, c.path, c.line.With(c.loadedBy...)...)
 		cmd.Env = append(os.Environ(), "DOCKER_CONFIG="+dockerConfig, variable+"="+value)

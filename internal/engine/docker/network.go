@@ -23,8 +23,8 @@ const (
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 
-// specFor returns the request that asks the agent to give one network of the compose file Stellar's addresses. It sets
-// Obstacle if the network uses a feature that rules this out. Driver options are checked later, by the agent.
+// specFor builds the request to convert one compose network to Stellar's addresses. If the network cannot be converted,
+// the Obstacle field says why. specFor does not check driver options; the agent checks them later.
 func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	c := p.Networks[n.Key]
 	spec := api.DockerNetworkSpec{Name: n.Source, Network: n.Name, External: c.External}

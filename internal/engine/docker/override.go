@@ -59,8 +59,9 @@ func (c *Compose) up(ctx context.Context) error {
 	if c.line.Switch("dry-run") {
 		project = c.withoutAbsentNetworks(project)
 	}
-	// The override disables the services that do not run on this machine if the project spans machines. It also
-	// disables them if an external network is missing, so that compose does not require a network that only they use.
+	// Disable the services that this machine does not run, in two cases:
+	//   - The project spans several machines.
+	//   - An external network is missing. Compose tolerates that if no enabled service uses the network.
 	here := slices.Concat(share.Here(), services)
 	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
@@ -128,13 +129,14 @@ func (c *Compose) runUp(ctx context.Context, cl *client.Client, detached, offlin
 	return nil
 }
 
-// loadAndConnect loads the project, which is slow, and concurrently connects to the agent and lists Docker's networks.
-// It lists the networks only after connecting, because an agent that is starting may still change them.
+// loadAndConnect loads the project, connects to the agent and lists Docker's networks. Loading is slow, so it runs in
+// parallel with the other two steps.
 func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err error) {
 	connecting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var group sync.WaitGroup
 	group.Go(func() {
+		// Connect first, because the agent may still change Docker's networks during its startup.
 		if cl, err = c.env.ConnectOrDial(connecting); err == nil {
 			listing, done := context.WithTimeout(connecting, engine.WaitTimeout)
 			defer done()
@@ -155,14 +157,15 @@ func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err er
 	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
-// withoutAbsentNetworks returns a copy of the project to pass to override(). A Stellar-managed network may not exist in
-// Docker, as in a dry run or after `down`. The override file must omit such a network, so that compose can create it.
-// The copy sets External on these networks only because override() skips external networks.
+// withoutAbsentNetworks returns a copy of the project for generating the override file. That file will omit any
+// Stellar-managed network that is missing from Docker, so compose can create the network. Networks can be missing in a
+// dry run or after `down`.
 func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Project {
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)
 	for key, n := range marked.Networks {
 		isAbsent := c.managed[n.Name] != "" && c.inDocker[n.Name].id == ""
+		// Setting External makes override() skip the network.
 		n.External = n.External || isAbsent
 		marked.Networks[key] = n
 	}

@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// upWith returns a Compose for `up` that runs a shell script in place of docker, and a buffer that captures standard
-// error. The script runs in a temporary directory.
+// upWith prepares a `compose up` command with a fake docker program. The fake runs the given shell script in a
+// temporary directory. The returned buffer captures standard error.
 func upWith(t *testing.T, script string, connect func(context.Context) (*client.Client, error)) (*Compose, *strings.Builder) {
 	t.Helper()
 	dir, stderr := t.TempDir(), new(strings.Builder)

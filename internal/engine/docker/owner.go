@@ -13,9 +13,11 @@ import (
 // nogroup is the group ID to use for a user ID that has no account.
 const nogroup = 65534
 
-// commandAsOwner prepares a command, such as git or compose, that reads a user's files. The files can make the command
-// read, write or run anything. So if this process is root, commandAsOwner finds the first path with a non-root owner.
-// The command then runs as that user, without root's environment.
+// commandAsOwner prepares a command that drops root's privileges before it reads a user's files. Such files can make
+// git or compose read, write or run anything.
+//
+// The command runs as the first non-root owner found among paths, without root's environment. The user is switched only
+// if this process is root.
 func commandAsOwner(ctx context.Context, paths []string, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.WaitDelay = os.Environ(), time.Second

@@ -14,8 +14,8 @@ import (
 // newPlan computes the container labels that Stellar needs to connect a project across machines. It leaves all other
 // settings to Docker. The run argument is nil except for `compose run`.
 //
-// The keys of `managed` are the Docker networks that the agent manages. newPlan adds no labels for these networks, so a
-// plain `docker compose up` sees no change and does not recreate their containers.
+// The map's keys are the Docker networks that the agent manages. Containers get no labels for these networks. A plain
+// `docker compose up` therefore sees no change and does not recreate the containers.
 func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
@@ -45,15 +45,15 @@ func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string)
 	})
 }
 
-// override generates the compose override file that Docker merges over the user's files. It calls more() to get extra
-// YAML lines for each service. The keys of `managed` are the Docker networks that the agent manages. The file declares
-// these networks external, because compose warns about networks that another program has created.
+// override generates Stellar's compose override file. The callback supplies extra YAML lines for each service. The
+// map's keys are the Docker networks that the agent manages.
 func override(p *compose.Project, run *compose.OneOff, managed map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
 	newPlan(p, run, managed).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
 	heading := "networks:\n"
 	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
 		if n := p.Networks[key]; !n.External && managed[n.Name] != "" {
+			// Declare the network external. Otherwise compose warns that another program created it.
 			fmt.Fprintf(b, "%s  %s: !override {name: %s, external: true}\n", heading, compose.Key(key), compose.Value(n.Name))
 			heading = ""
 		}
@@ -61,12 +61,13 @@ func override(p *compose.Project, run *compose.OneOff, managed map[string]string
 	return b.Bytes()
 }
 
-// elsewhereProfile is the name prefix of the profiles that disable the services of other machines. Each service gets a
-// separate profile, because naming a service on the command line enables that service's whole profile.
+// elsewhereProfile is a prefix for compose profile names. If the service db runs on another machine, Stellar disables
+// db here by assigning the profile "elsewhere-db". Each service needs its own profile, because `up db` would enable
+// every service in db's profile.
 const elsewhereProfile = "elsewhere-"
 
-// selection returns a callback for override() that disables every service whose name is not in the `here` list. The
-// callback also makes dependencies on the disabled services optional. If split is false, it generates no lines.
+// selection returns a callback that makes override() disable all services except the listed ones. Dependencies on
+// disabled services become optional. If split is false, the callback does nothing.
 func selection(split bool, here []string) func(*compose.Service) []string {
 	return func(s *compose.Service) (lines []string) {
 		if !split {

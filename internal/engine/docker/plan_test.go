@@ -67,8 +67,8 @@ networks:
   "front": !override {name: "shop_front", external: true}
 `
 
-// TestPlan checks that the override leaves addresses, drivers, ports, resolvers and network_mode to Docker, and adds no
-// label for a network that the agent manages.
+// TestPlan checks the generated override file. The file must not change addresses, drivers, ports, resolvers or
+// network_mode. It must not add labels for networks that the agent manages.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	project, err := compose.Parse([]byte(dockerConfig))

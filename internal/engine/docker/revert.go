@@ -19,8 +19,8 @@ type Reversion struct {
 	DryRun bool `json:"dryRun"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`
-	// Unlocated lists the multi-machine projects that have no container on this machine. Without a container's labels,
-	// Revert cannot find a project's directory, which may still contain an override file.
+	// Unlocated lists the multi-machine projects that Revert could not check for leftover override files. Revert finds
+	// a project's directory through container labels, and these projects have no container on this machine.
 	Unlocated []string `json:"unlocated,omitempty"`
 	// Elsewhere lists, for each of this machine's projects, the services that are assigned only to other machines.
 	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
@@ -34,9 +34,10 @@ type RemoteServices struct {
 	Services []string `json:"services,omitempty"`
 }
 
-// Revert asks the agent to restore the original settings of all managed Docker networks. On a terminal it asks for
-// confirmation before containers restart. docker is the path of the docker program. Revert changes no project file, and
-// does not run compose.
+// Revert asks the agent to restore the original settings of all managed Docker networks. On a terminal, the user must
+// first confirm any container restarts. Revert does not edit project files or run compose.
+//
+// The docker argument is the path of the Docker CLI.
 func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker string, dryRun bool) (r Reversion, err error) {
 	inDocker, err := listNetworks(ctx, docker)
 	if err != nil {
@@ -75,8 +76,8 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 	return r, err
 }
 
-// savedOverrides returns the paths of Stellar's overrides. It searches the containers' compose files, the directories
-// of these files, and the projects' working directories.
+// savedOverrides finds the override files that Stellar saved for the containers' compose projects. It looks in each
+// project's working directory, and in the directory of each compose file.
 func savedOverrides(containers []container) []string {
 	var files []string
 	dirs := map[string]bool{}
@@ -135,7 +136,7 @@ func remoteServices(placements []api.Placement) (list []RemoteServices) {
 	return list
 }
 
-// Describe passes the result to say, one line at a time.
+// Describe explains the result to the user. It calls say() once for each line of output.
 func (r Reversion) Describe(say func(format string, args ...any)) {
 	if len(r.Networks) == 0 {
 		say("No network of Docker has Stellar's addresses.")

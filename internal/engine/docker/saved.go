@@ -75,22 +75,22 @@ func (c *Compose) overridePath() string {
 	return compose.OverrideFile(".")
 }
 
-// needsOverride reports whether a plain `docker compose up` needs the saved override, either to start only this
-// machine's services or to keep the label stellar.io/links on their containers.
+// needsOverride reports whether Stellar must save an override file for a plain `docker compose up`. Without the file,
+// that command could start other machines' services or drop the label stellar.io/links.
 func (c *Compose) needsOverride(project *compose.Project) bool {
 	return c.selects(project) || c.linksToOtherProfile(project)
 }
 
-// selects reports whether the override file must restrict a plain `docker compose up` to this machine's services. A
-// project that spans machines needs the restriction. So does a project in a multi-node cluster once the user has
-// started or removed individual services. Another machine may then start the remaining services at any time, and that
-// machine cannot update this machine's override file.
+// selects reports whether the override file must restrict a plain `docker compose up` to this machine's services. That
+// is always the case for a multi-machine project.
 func (c *Compose) selects(project *compose.Project) bool {
 	share := c.cluster.Share
 	for name, s := range project.Services {
 		userHasChosen := len(share.Here()) > 0 || c.line.Verb == "down"
 		wouldStartUnasked := len(s.Profiles) == 0 && !slices.Contains(share.Here(), name)
 		if !c.alone && userHasChosen && wouldStartUnasked {
+			// The user runs only part of the project here, so another machine may start the rest at any time. That
+			// machine cannot edit the local override file, so restrict `up` now.
 			return true
 		}
 	}
@@ -111,18 +111,19 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 	return override(project, nil, c.managed, selection(c.selects(project), here))
 }
 
-// leavesSelectionToProfiles reports whether compose profiles already select this machine's services, so that the
-// override file does not need to disable any service. The result is always false for a single-machine project whose
-// user has requested an override file. That file must cover the services of all profiles.
+// leavesSelectionToProfiles reports whether the user's compose profiles alone decide which services run on this
+// machine. If so, the override file does not need to disable any service.
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
+	// If the user asked for an override file in a single-machine project, the file must cover every profile.
 	mustCoverAllProfiles := requested && !c.cluster.Share.Split()
 	return c.cluster.Share.ByProfiles() && !mustCoverAllProfiles
 }
 
-// labelsOverride returns the override file for a project that uses compose profiles to assign services to machines. The
-// file only sets Stellar's labels on this machine's services. A service needs labels only for a second network
-// interface or for compose `links`, so the result usually equals emptyOverride.
+// labelsOverride returns an override file that only adds Stellar's labels to this machine's services. That is enough
+// when compose profiles assign the services to machines.
+//
+// The result is usually emptyOverride, because only services with `links` or a second network interface need labels.
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)
@@ -134,11 +135,11 @@ func (c *Compose) labelsOverride(project *compose.Project) []byte {
 
 const emptyOverride = compose.OverrideHeader + "services: {}\n"
 
-// saveSelection saves the override that makes a plain `docker compose up` start only this machine's services. It
-// updates an existing override. It creates a new override only if Docker would load the file automatically, and never
-// overwrites a user's file. It returns the override's path, or "" if no override is saved.
+// saveSelection writes the override file that limits a plain `docker compose up` to this machine's services. It returns
+// the file's path, or "" if no file is saved. It never overwrites a file that the user wrote.
 func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) string {
 	path, isNew := cmp.Or(c.saved, c.overridePath()), c.saved == ""
+	// Create a new file only if compose would load it automatically.
 	readUnasked := !c.listed && c.line.Value("project-name") == ""
 	needsNew := isNew && readUnasked && c.needsOverride(project)
 	wanted := !isNew || needsNew

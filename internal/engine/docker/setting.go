@@ -80,9 +80,11 @@ func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if s.covers(n.OldRange) {
 		return true
 	}
-	// A setting that names only part of the old range, such as the gateway address, also stops matching. Report this
-	// only for an existing network, which has a valid FormerSubnet. For a new network, OldRange is Docker's whole
-	// address pool, so the setting refers to some other network in that pool.
+	// The setting may contain just part of the old range, such as the gateway address. That counts only if the network
+	// already exists (FormerSubnet is valid).
+	//
+	// A new network has no old addresses, so OldRange holds Docker's whole address pool. An address from that pool
+	// belongs to some other network.
 	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, rangeOf(n.OldRange).overlaps)
 }
 

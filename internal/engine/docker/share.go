@@ -18,9 +18,11 @@ import (
 // serviceVerbs are the compose verbs that act on services without creating containers.
 var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
 
-// locate creates c.cluster, and determines which services belong to which machine. Its arguments come from
-// compose.Placements. `all` lists the services recorded for each machine. `offline` means that the agent did not
-// answer. `unreadable` is the error, if any, from reading the agent's records from disk instead.
+// locate works out which services belong to which machine, and stores the answer in c.cluster. It takes the results of
+// compose.Placements:
+//   - all: the services recorded for each machine.
+//   - offline: true if the agent did not answer. The records then come from disk.
+//   - unreadable: the error from reading the records from disk, or nil.
 func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool, unreadable error) error {
 	// If no override is saved, the read fails and text is empty.
 	if text, _ := os.ReadFile(c.saved); unreadable != nil && bytes.Contains(text, []byte(elsewhereProfile)) && c.line.Creates() {
@@ -42,7 +44,7 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 	return c.cluster.Locate(ctx, all, offline)
 }
 
-// ask fetches from the agent which services are assigned to each machine, and passes the answer to c.locate.
+// ask queries the agent for each machine's services, and initializes c.cluster from the answer.
 func (c *Compose) ask(ctx context.Context, cl *client.Client) error {
 	all, offline, unreadable := compose.Placements(ctx, c.env, cl)
 	return c.locate(ctx, all, offline, unreadable)
@@ -60,8 +62,8 @@ func (c *Compose) readWhole(ctx context.Context) (err error) {
 	return err
 }
 
-// planWhole returns a Plan with the services of all compose profiles, and the names of the services that the enabled
-// profiles select. It implements compose.Cluster.ReadWhole.
+// planWhole returns a Plan for every service of the project, regardless of compose profiles. The second result lists
+// only the services that are currently enabled. planWhole implements compose.Cluster.ReadWhole.
 func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled []string, err error) {
 	if err := c.readWhole(ctx); err != nil {
 		return nil, nil, err
@@ -77,9 +79,10 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 	return whole, strings.Fields(out), err
 }
 
-// wholeProject returns the project with all profiles enabled, or c.project if that version is not loaded. It tries to
-// load all profiles only if the command may save an override file.
+// wholeProject returns the project with the services of all compose profiles, if available. Otherwise it returns
+// c.project.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
+	// Load the other profiles only if this command may save an override file.
 	if c.saved != "" || c.needsOverride(c.project) {
 		_ = c.readWhole(ctx) // An error in an unused profile must not fail the command.
 	}
@@ -114,9 +117,9 @@ func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	return c.exec()
 }
 
-// nameServices keeps compose from starting the services of other machines. The override file disables these services by
-// putting them in profiles, but `--profile '*'` enables them again. If any of them is enabled, nameServices adds
-// --no-deps and the given services to the `up` command line. For other verbs it returns an error in that case.
+// nameServices keeps `--profile '*'` from starting other machines' services. Stellar disables these services by moving
+// them to unused profiles, but the wildcard enables every profile. In that case, nameServices restricts `up` to the
+// given services and rejects any other verb.
 func (c *Compose) nameServices(ctx context.Context, services, here []string) error {
 	enabled, err := c.docker(ctx, c.line.With("config", "--services")...)
 	isElsewhere := func(name string) bool { return !slices.Contains(here, name) }
@@ -126,6 +129,7 @@ func (c *Compose) nameServices(ctx context.Context, services, here []string) err
 	if c.line.Verb != "up" {
 		return api.Errorf(api.CodeInvalid, "the enabled profiles would start services of other machines").WithHint("name the profiles in place of `*`")
 	}
+	// List the services explicitly, so that `up` starts nothing else.
 	c.line.Rest = slices.Concat([]string{"--no-deps"}, c.line.Rest, services)
 	return nil
 }

@@ -47,8 +47,9 @@ func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 	return files
 }
 
-// typedCommand returns a shell command, without a verb, that runs `stellar compose` with the current directory,
-// variables and global flags. Call it before this package overwrites the environment variable COMPOSE_FILE.
+// typedCommand reconstructs the user's command up to the compose verb, for example
+// `cd /srv/shop && COMPOSE_PROFILES=web stellar compose -f prod.yaml`. Call typedCommand before this package overwrites
+// the environment variable COMPOSE_FILE.
 func typedCommand(line *compose.Line) string {
 	words := []string{"cd", runline.Quote(absolute(".")), "&&"}
 	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
@@ -68,7 +69,8 @@ func typedCommand(line *compose.Line) string {
 	return strings.Join(words, " ")
 }
 
-// isLostOverride reports whether path is a missing override: a file that Stellar saved earlier, or is about to write.
+// isLostOverride reports whether path refers to a Stellar override file that does not exist. Either the file was
+// deleted, or this command is about to create it.
 func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
 	if !compose.IsMissing(path) {
 		return false
@@ -86,8 +88,8 @@ func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
 	return slices.ContainsFunc(all, func(p api.Placement) bool { return filesOf(p) != nil && filesOf(p).Override == absolute(path) })
 }
 
-// filesOf returns the compose file paths from p, the record of one project on one machine. It returns nil unless that
-// machine is the local machine and Docker runs the project.
+// filesOf returns the recorded paths of a project's compose files. It returns nil unless p describes a Docker project
+// on this machine.
 func filesOf(p api.Placement) *api.ComposeFiles {
 	if p.Source == nil {
 		return nil

@@ -17,12 +17,13 @@ import (
 // and settings that stop matching when a network gets Stellar's addresses. It never prints the value of a setting,
 // which may contain a secret.
 
-// proxyRange is the subnet that Stellar suggests for a shared network. It lies within 172.16.0.0/12, which settings
-// such as TRUSTED_PROXIES commonly trust, and below 172.17.0.0, where Docker's own subnets begin.
+// proxyRange is the subnet that Stellar suggests for a network shared by several projects. Settings such as
+// TRUSTED_PROXIES commonly allow 172.16.0.0/12, which includes this subnet. Docker's own subnets start at 172.17.0.0,
+// so they do not overlap with proxyRange.
 var proxyRange = netip.MustParsePrefix("172.16.0.0/18")
 
-// warnOfOldAddresses warns of the firewall rules and settings that cover a network's old addresses but not its new ones.
-// It reports whether an affected network exists already, in which case the conversion breaks a working setup.
+// warnOfOldAddresses warns about firewall rules and settings that will stop matching when networks get Stellar's
+// addresses. It returns true if a warning concerns an existing network, because a working setup would then break.
 func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Network, call api.DockerConversion, plan api.DockerConversionResult) (breaks bool) {
 	renumbered := slices.DeleteFunc(slices.Clone(plan.Networks), func(n api.DockerNetworkOutcome) bool { return !n.NewRange.IsValid() })
 	if len(renumbered) == 0 {
@@ -55,8 +56,8 @@ func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Net
 	return breaks
 }
 
-// operatorMayCreate reports whether the user can safely create the named network with `stellar network create`. That is
-// not safe if compose generated the name for a project, because that project's `up` would then fail.
+// operatorMayCreate reports whether the user can safely run `stellar network create NAME`. That is unsafe if compose
+// generated NAME for a project, because the project's `up` would then fail.
 func operatorMayCreate(networks []compose.Network, name string) bool {
 	return slices.ContainsFunc(networks, func(n compose.Network) bool {
 		hasChosenName := n.External || n.Named
@@ -64,8 +65,8 @@ func operatorMayCreate(networks []compose.Network, name string) bool {
 	})
 }
 
-// settingsOfBystanders returns the address settings of the containers that a conversion restarts, except for the
-// containers of the services in c.project.
+// settingsOfBystanders searches the settings of bystander containers for IPv4 addresses. A bystander is not part of
+// c.project, but must restart because its network gets new addresses.
 func (c *Compose) settingsOfBystanders(ctx context.Context, networks []api.DockerNetworkOutcome) (settings []setting) {
 	var names []string
 	for _, n := range networks {
@@ -115,8 +116,8 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 		missed := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetworkOutcome) bool { return !s.misses(n) })
 		remark := ""
 		if i := slices.IndexFunc(networks, func(n api.DockerNetworkOutcome) bool { return s.covers(n.Subnet) }); i >= 0 {
-			// The setting covers the new subnet of networks[i], so the user probably wrote it for that network. Drop
-			// this setting's warnings about networks that do not exist yet.
+			// The user probably wrote this setting for networks[i], because it covers that network's new subnet. So
+			// warn only about existing networks, and skip the networks that are about to be created.
 			missed = slices.DeleteFunc(missed, func(n api.DockerNetworkOutcome) bool { return !n.FormerSubnet.IsValid() })
 			remark = "; it still covers the network " + networks[i].Name
 		}
@@ -140,8 +141,8 @@ func proxyRangeCommand(spec api.DockerNetworkSpec, inStellar []api.Network) stri
 	// The --docker flag also creates a Docker network with the Stellar network's name. Avoid the flag if the project
 	// expects a different name in Docker.
 	if spec.Name != spec.Network {
-		// Without --docker, --allow-from defaults to "private". The network would then accept traffic from plain Docker
-		// networks on other machines.
+		// "--allow-from none" blocks traffic from plain Docker networks on other machines. Without --docker, the
+		// default is "private", which admits that traffic.
 		flags = "--subnet-prefix 24 --allow-from none"
 	}
 	return fmt.Sprintf("stellar network create %s %s --subnet %s", spec.Network, flags, proxyRange)

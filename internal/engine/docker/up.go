@@ -68,9 +68,8 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	return c.joinNetworks(ctx, cl, need.Networks)
 }
 
-// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks to Stellar's addresses. It
-// changes nothing until the conversion is approved. The agent completes a conversion even if this command is
-// interrupted, so joinNetworks records which services run on this machine before the conversion starts.
+// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks to Stellar's addresses.
+// Nothing changes until the conversion is approved.
 func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) error {
 	call, err := conversionFor(c.project, networks, c.inDocker)
 	if err != nil {
@@ -82,6 +81,8 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks 
 	if _, err := c.cluster.Create(ctx, cl, networks); err != nil {
 		return err
 	}
+	// Record this machine's services before converting. The agent finishes a conversion even if this command is
+	// interrupted.
 	if err := c.cluster.Record(ctx, cl); err != nil {
 		return err
 	}
@@ -96,10 +97,8 @@ func RefuseIgnored(status api.StatusReport) error {
 	return api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
 }
 
-// matchExternal finds the Stellar network for each network that the compose file declares external, and updates the
-// slice in place. A network that exists only in Docker is marked for creation in Stellar, without being renamed. Its
-// owner is the current project, unless compose generated the network's name for another project. In that case the other
-// project is the owner.
+// matchExternal decides which Stellar network to use for each `external` network of the compose file. It updates the
+// networks slice in place. A network that exists only in Docker is marked for creation in Stellar, without renaming.
 func matchExternal(networks []compose.Network, existing []api.Network, inDocker map[string]listedNetwork) error {
 	for i := range networks {
 		n := &networks[i]
@@ -108,8 +107,10 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 		case !n.External || n.Source == "":
 		case !listed && !inStellar:
 		case !inStellar && d.project != "" && strings.HasPrefix(n.Source, d.project+"_"):
+			// Compose generated this name for another project, so that project will own the Stellar network.
 			n.Owner, n.Internal = d.project, d.internal
 		case !inStellar:
+			// The current project will create and own the Stellar network.
 			n.External, n.Named, n.Internal = false, true, d.internal
 		case d.internal != have.Internal && listed && d.managedFor == "":
 			return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in Stellar", n.Source, d.internal, have.Internal).

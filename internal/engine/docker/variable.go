@@ -24,14 +24,14 @@ func (c *Compose) envFiles() []string {
 
 var variableReference = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
 
-// variables returns the names of the environment variables that may affect the project: HOME (for "~"), the variables
-// that the project's files refer to, PWD and USER.
+// variables lists the environment variables that may affect the project. It collects every variable mentioned in the
+// project's files. HOME (for "~"), PWD and USER are always included.
 func (c *Compose) variables(ctx context.Context) []string {
 	// This output also covers files loaded with `include`. The error is ignored, because some versions of compose fail
 	// on --no-interpolate for some projects.
 	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
 	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
-		content, _ := os.ReadFile(file) // A missing file refers to nothing.
+		content, _ := os.ReadFile(file) // If ReadFile fails, there is no text to search for variables.
 		text += "\n" + string(content)
 	}
 	names := []string{"HOME"}
@@ -52,9 +52,8 @@ func (c *Compose) inEnvFile(variable string) bool {
 	})
 }
 
-// wasDropped reports whether an ancestor process was started with the environment variable. The caller has found the
-// variable empty in this process, so true means that a program such as sudo removed it. The removed value would have
-// overridden the project's env files.
+// wasDropped reports whether a program such as sudo removed the environment variable. It looks for the variable in the
+// ancestors of this process. Call wasDropped only for a variable that is empty in this process.
 func wasDropped(variable string) bool {
 	for p, err := procfs.ReadStat(os.Getppid()); err == nil; p, err = procfs.ReadStat(p.Parent) {
 		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID)) // The process may have ended.

@@ -14,10 +14,12 @@ import (
 // nftables rules tell the two heartbeats apart by their source address.
 var sendUDPHeartbeat, sendTCPHeartbeat = heartbeatFrom(address), heartbeatFrom(TCPSource)
 
-// SendHeartbeat keeps a container's DNS queries redirected to the relay, by sending an empty datagram to Port. socket
-// must come from Open. Set withTCP if the caller also serves the sockets from OpenTCP. SendHeartbeat makes a single
-// non-blocking raw system call, so it is suitable for quiet.Every. Errors are ignored: after Timeout without a
-// heartbeat, the queries go to Docker's DNS server again.
+// SendHeartbeat sends an empty datagram that keeps a container's DNS queries redirected to Stellar. The socket must
+// come from Open. Set withTCP to redirect TCP queries too; the caller must then serve the sockets from OpenTCP.
+//
+// Send errors are safe to ignore: if no heartbeat arrives for Timeout, Docker's DNS server takes over again.
+//
+// SendHeartbeat makes just one non-blocking raw system call, so it can run in a quiet.Every callback.
 func SendHeartbeat(socket syscall.RawConn, withTCP bool) {
 	send := sendUDPHeartbeat
 	if withTCP {

@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// outsideClient is a documentation address (RFC 5737), for which a container has no route but its default route.
+// outsideClient is the destination used to look up a container's default route. The address is reserved for
+// documentation (RFC 5737), so no other route should match it.
 var outsideClient = netip.MustParseAddr("198.51.100.77")
 
 // plainName matches interface names without characters that are special to iptables, such as the wildcard "+".
@@ -23,15 +24,16 @@ var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
 // Link describes the veth pair through which a container's default route leads.
 type Link struct {
 	HostIfname string // the name of the pair's host-side interface
-	// Bridge is the bridge to which the host-side interface is attached, and Addr is the container's address on that
-	// bridge. Both are set only if the host is the container's gateway on the bridge.
+	// Bridge is the name of the host bridge that serves as the container's gateway. Addr is the container's address on
+	// that bridge. Without such a bridge, both fields are empty.
 	Bridge string
 	Addr   netip.Addr
 }
 
-// ContainerLink returns the veth pair that carries a container's default route. namespace is a file descriptor of the
-// container's network namespace, and the caller must run in the host's namespace. The Link is zero if the container has
-// no default route, or if that route does not lead to the host, as with macvlan or a VPN inside the container.
+// ContainerLink returns the veth pair that carries a container's default route. The Link is zero if no default route
+// leads to the host, as with macvlan or a VPN inside the container.
+//
+// The argument is a file descriptor for the container's network namespace. The caller must run in the host's namespace.
 func ContainerLink(namespace int) (Link, error) {
 	guest, err := nlx.Dial(netns.NsHandle(namespace), unix.NETLINK_ROUTE)
 	if err != nil {

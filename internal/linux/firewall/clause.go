@@ -14,8 +14,8 @@ type clause struct {
 	index   int // the index of the rule in its chain
 	matches []match
 	verdict verdict
-	// shape is the rule's text after removing address matches, interface matches, the comment and the counters.
-	// Comparing shapes shows whether two rules agree in the matches and target options that this package cannot parse.
+	// shape is the rule's text without addresses, interfaces, comment and counters. This package cannot parse every
+	// option of a rule, so it compares unknown options through this text.
 	shape string
 }
 
@@ -38,8 +38,8 @@ func clausesOf(c *Chain) (clauses []clause) {
 	return clauses
 }
 
-// expand returns the clause with the given matches added and their named sets resolved. If a match is a concatenation,
-// expand returns a separate clause for each element of the concatenation.
+// expand adds the matches to a copy of c, and replaces named sets with their elements. The result is usually one
+// clause. A concatenation, such as "ip saddr . tcp dport {...}", yields one clause per set element.
 func (c clause) expand(chain *Chain, matches []match) (clauses []clause) {
 	if len(matches) == 0 {
 		return []clause{c}

@@ -12,16 +12,16 @@ import (
 // ErrNoImage is returned by an ImageStore that does not have the image.
 var ErrNoImage = errors.New("no such image")
 
-// ImageStore looks up an image in containerd by its digest, and returns the image's labels. Since version 29, Docker
-// keeps its images in containerd by default. The second parameter holds the container's labels, which are used to pick
-// the right platform of a multi-platform image.
+// ImageStore fetches an image's labels from containerd, where Docker 29 and later store images by default.
+// The map argument holds the container's labels. They identify which platform of a multi-platform image to read.
 type ImageStore func(digest string, container map[string]string) (map[string]string, error)
 
-// imageLabels returns the labels of the container's image for which Matters is true. It first searches Docker's own
-// image directories, one per storage driver. If the image is not there, it asks containerd through the function store.
+// imageLabels reads the labels that Stellar needs from the container's image. It looks for the image in Docker's data
+// root first, and then in containerd.
 func (c *config) imageLabels(dataRoot string, store ImageStore) (map[string]string, error) {
 	algorithm, hex, _ := strings.Cut(c.Image, ":")
 	// The directory may be missing if Docker uses the containerd image store.
+	// If present, the directory has one subdirectory per storage driver.
 	drivers, _ := os.ReadDir(filepath.Join(dataRoot, "image"))
 	missing := ErrNoImage
 	for _, driver := range drivers {

@@ -48,8 +48,9 @@ func TestLabels(t *testing.T) {
 	}
 }
 
-// Compose 5.4 labels a container with the digest of the platform's manifest, whereas Docker's Image field holds the
-// digest of the image index. Read must still recognize the service.
+// TestServiceWithManifestDigest checks that Read recognizes a service's container even when Docker and compose record
+// different image digests. Docker records the digest of the multi-platform index. Compose 5.4 records the digest of one
+// platform's manifest.
 func TestServiceWithManifestDigest(t *testing.T) {
 	t.Parallel()
 	const hash = `"com.docker.compose.config-hash":"1f"`

@@ -7,10 +7,11 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// ImageMemory caches the image labels of each container that has Stellar labels. The agent needs the image labels to
-// distinguish labels that the user set from inherited labels. They are cached because the image may disappear while the
-// container exists: with the containerd image store, Docker deletes an image when its tag moves to another image. The
-// zero value is ready, and safe for concurrent use.
+// ImageMemory caches image labels, because a container can outlive its image. With the containerd image store, moving a
+// tag is enough to delete the old image.
+//
+// The agent uses the cache to tell whether a container's Stellar labels came from the user or from the image. The zero
+// value is ready, and safe for concurrent use.
 type ImageMemory struct {
 	// File is the path at which the cache persists across restarts, or "" for no persistence. Do not change it after
 	// the first use.

@@ -47,12 +47,13 @@ func (l Listed) Name() string {
 	return l.ID
 }
 
-// Compose returns the container's compose project and service. service is "" for a container of `compose run`. Both
-// results are "" if the container lacks compose's config-hash label. Such a container may only have inherited its
-// project and service labels from an image made by `docker compose build`.
+// Compose returns the container's compose project and service. Both are "" if compose did not create the container. A
+// container from `compose run` has a project but no service.
 func (l Listed) Compose() (project, service string) {
 	switch {
 	case l.Labels[composeHash] == "":
+		// Without compose's config-hash label, the project and service labels may just be inherited from an image made
+		// by `docker compose build`.
 		return "", ""
 	case strings.EqualFold(l.Labels[composeOneOff], "true"):
 		return l.Labels[composeProject], ""

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// DaemonPID returns dockerd's process ID as text, or "" while dockerd is stopped. It makes no call of the API,
-// because systemd's docker.socket would answer a call by starting a dockerd that the user has stopped.
+// DaemonPID returns dockerd's process ID as text, or "" while dockerd is stopped. It does not connect to Docker's
+// socket, because systemd would then start a stopped dockerd.
 func (a *API) DaemonPID() string {
 	if text, err := os.ReadFile(filepath.Join(filepath.Dir(a.socket), "docker.pid")); err == nil {
 		return string(text)

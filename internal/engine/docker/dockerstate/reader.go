@@ -54,8 +54,8 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	if owner != id {
 		c.NetworkOf = owner
 	}
-	// Compute the revision before reading the container's files. If a file changes in between, c.Revision is outdated,
-	// so the caller will read the container again.
+	// Scan first, so that c.Revision is never newer than the data read below. After a concurrent change, the caller
+	// then sees an outdated revision and calls Read again.
 	all := r.scan(root)
 	var conf config
 	var host hostConfig
@@ -96,9 +96,11 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	return c
 }
 
-// Revision returns the current digest of all containers' names, networks and ports, for comparison with
-// Container.Revision. It covers the dockerd that the last Read used, and returns 0 before the first Read. It rereads
-// only the files that have changed.
+// Revision returns a hash of all containers' current names, networks and ports. Compare the hash with
+// Container.Revision to see whether a Container is out of date.
+//
+// The hash covers the same Docker data root as the last Read. Before the first Read, the hash is 0. Only changed files
+// are parsed again.
 func (r *Reader) Revision() uint64 {
 	if last := r.last.Load(); last != nil {
 		return r.scan(last.root).revision

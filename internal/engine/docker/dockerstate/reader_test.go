@@ -126,7 +126,8 @@ func TestPeerNames(t *testing.T) {
 	expect("app", "plain")
 }
 
-// TestRevision checks that the revision changes only when data that affects a container's endpoints or names changes.
+// TestRevision checks which edits of Docker's files produce a new revision. A change of name, network or port does. A
+// health check does not.
 func TestRevision(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)

@@ -32,11 +32,15 @@ type Session struct {
 	reader sync.WaitGroup
 }
 
-// OpenSession subscribes to dockerd's events until ctx ends or Close is called. The caller must first check with
-// DaemonPID that dockerd is running, because a connection would make systemd start a stopped dockerd.
+// OpenSession subscribes to dockerd's events until ctx ends or Close is called. First check with DaemonPID that dockerd
+// is running. Otherwise the connection would make systemd start dockerd.
 //
-// The callback `changed` runs after each event and when dockerd ends the stream. It must not block. If dockerd does not
-// answer within timeout, OpenSession returns a pending session, and the callback also runs when the answer arrives.
+// If dockerd does not answer within timeout, OpenSession returns anyway and the session keeps waiting.
+//
+// The callback must not block. It runs:
+//   - after each event;
+//   - when dockerd ends the stream;
+//   - when dockerd's first answer arrives after the timeout.
 func (a *API) OpenSession(ctx context.Context, timeout time.Duration, changed func()) *Session {
 	var dialed atomic.Bool
 	dialOnce := func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -85,5 +89,6 @@ func (s *Session) Close() {
 	s.client.CloseIdleConnections()
 }
 
-// MayBeStopping reports whether dockerd may still be shutting down, given the time when it closed a connection.
+// MayBeStopping reports whether dockerd may still be shutting down. The argument is the time at which dockerd closed
+// the caller's connection.
 func MayBeStopping(closed time.Time) bool { return time.Since(closed) < maxShutdown }

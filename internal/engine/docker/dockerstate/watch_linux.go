@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watcher reports changes to the name, networks and ports of Docker's containers, for which containerd sends no event.
-// It watches each container's config.v2.json, which Docker replaces after every such change. The zero value is ready,
-// and safe for concurrent use.
+// Watcher reports when a Docker container's name, networks or ports change. containerd sends no event for these
+// changes, so Watcher uses inotify to see Docker replace the container's config.v2.json. The zero value is ready, and
+// safe for concurrent use.
 type Watcher struct {
 	reader sync.WaitGroup
 
@@ -24,7 +24,7 @@ type Watcher struct {
 
 type watch struct {
 	namespace, dir string
-	seen           *membership // the state last read, nil before the first change; used only by the reader goroutine
+	seen           *membership // the last parsed config.v2.json, initially nil; only the reader goroutine uses this field
 }
 
 // Start enables the Watcher. The callback `changed` then runs after each change to a container that was registered with
@@ -42,8 +42,9 @@ func (w *Watcher) Start(changed func(namespace, id string)) (stop func()) {
 	}
 }
 
-// Add watches the container directory dir until Docker removes it. It does nothing before Start. Failures, such as
-// reaching the inotify limit, are ignored: the agent then notices a change when it next lists the containers.
+// Add watches a container's directory until Docker removes the directory. Before Start, Add does nothing.
+// Add ignores errors, such as hitting the inotify limit. Without a watch, the agent still sees changes the next time it
+// lists the containers.
 func (w *Watcher) Add(namespace, dir string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// OneOffSuffix marks a container that `stellar compose run` has created. It is appended to the service name in the
-// container's compose service label.
+// OneOffSuffix marks containers created by `stellar compose run`. For the service web, the label
+// com.docker.compose.service is then "web:run".
 const OneOffSuffix = ":run"
 
 var oneOffName = regexp.MustCompile(`-run-[0-9a-f]{12}$`)
