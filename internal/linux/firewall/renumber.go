@@ -11,8 +11,8 @@ import (
 type Renumbering struct {
 	Network  string
 	Old, New Segment
-	// OldIsShared means that other networks have addresses in Old.Subnet too. A firewall rule is then attributed to
-	// this network only if the rule covers all of Old.Subnet.
+	// OldIsShared means that other networks use Old.Subnet too. Firewall rules for only a part of that subnet are then
+	// ignored, because they may be meant for another network.
 	OldIsShared bool
 	// Cluster is the address range of the whole Stellar cluster.
 	Cluster netip.Prefix
@@ -37,9 +37,10 @@ type OutdatedRule struct {
 	Volatile bool
 }
 
-// Outdated returns the user's rules that no longer have their effect on a network after the renumberings. It omits a
-// rule if its chain already has an equivalent rule for the new addresses. The fixes can be run in the returned order:
-// no fix shifts a rule number that a later fix uses.
+// Outdated returns the user's firewall rules that the address changes would break. A rule is omitted if its chain
+// already has an equivalent rule for the new addresses.
+//
+// The fixes are safe to run in the returned order: an earlier fix never shifts a later fix's rule number.
 func (r Ruleset) Outdated(changes []Renumbering) (outdated []OutdatedRule) {
 	for _, c := range r.Chains {
 		if !isUsersChain(c) {
@@ -80,7 +81,7 @@ func updatesOf(c *Chain, changes []Renumbering) (updates []update) {
 	return updates
 }
 
-// isUsersChain reports whether a chain filters IPv4, and may hold rules that the user has asked for.
+// isUsersChain reports whether c is an IPv4 chain that can contain the user's own rules.
 func isUsersChain(c *Chain) bool {
 	managedByDocker := strings.HasPrefix(c.Name, "DOCKER") && c.Name != "DOCKER-USER"
 	ofDocker := c.Table == "docker-bridges" || managedByDocker
@@ -130,18 +131,17 @@ type update struct {
 	clauses []clause // the clauses of all rules in the chain
 
 	networks []string
-	// exemptions lists the new subnets that the existing rule must exclude with negated matches. Each element of
-	// `copies` describes a rule to add: a copy of the existing rule, rewritten for the new addresses or bridge.
+	// exemptions lists the new subnets that the rule must exclude, as with "! -s SUBNET".
 	exemptions []substitution
-	copies     [][]substitution
+	// copies lists the rules to add. Each is a copy of the original rule, rewritten for the new addresses or bridge.
+	copies [][]substitution
 	// position is the index in the chain at which the copies must be inserted.
 	position int
 	// mustPrecede means that the copies cannot be appended to the chain, because another rule could match their packets
 	// first.
 	mustPrecede bool
-	// lastConflict is the index of the last conflicting rule above the original rule, or -1 if there is none. A rule
-	// conflicts if it matches some of the same packets as a copy of the original, but has a different effect. The
-	// copies must be inserted below that rule.
+	// lastConflict is the index of the last rule that must stay above the inserted copies, or -1 if there is none.
+	// noteConflicts computes it.
 	lastConflict int
 	// hasShadowedCopy means that the chain already contains a copy for the new addresses, but an earlier rule matches
 	// the copy's packets first.
@@ -156,8 +156,8 @@ func (u *update) addNetwork(name string) {
 	}
 }
 
-// addExemptions handles negated matches such as "! -s 172.16.0.0/12". If the clause excludes a network's old addresses
-// or bridge but matches the renumbered network, addExemptions records that the new subnet must be excluded too.
+// addExemptions records the new subnets that the rule must exclude. For example, a rule with "! -s 172.16.0.0/12" stops
+// excluding a network when the network moves out of that range.
 func (u *update) addExemptions(own clause, changes []Renumbering) {
 	for _, s := range sides {
 		for _, change := range changes {
@@ -179,8 +179,8 @@ func (u *update) addExemptions(own clause, changes []Renumbering) {
 	}
 }
 
-// addCopies records the copies of the rule that the renumbered networks need: one copy for each combination of source
-// and destination that no existing rule handles in the same way.
+// addCopies records the copies of the rule that the renumbered networks need. Each combination of source and
+// destination gets one copy, unless the chain already has an equivalent rule.
 func (u *update) addCopies(own clause, changes []Renumbering) {
 	for _, source := range own.alternatives(sides[0], changes) {
 		for _, destination := range own.alternatives(sides[1], changes) {
@@ -198,12 +198,12 @@ func (u *update) addCopies(own clause, changes []Renumbering) {
 	}
 }
 
-// noteConflicts updates u.lastConflict for a new copy of the rule at u.index. An earlier rule conflicts with the copy
-// if it matches some of the copy's packets and has a different effect. A rule that matches all of the copy's packets
-// does not count, because the copy will be inserted before such a rule.
+// noteConflicts finds the rules that must stay above a new copy of the original rule. These are the earlier rules that
+// treat some of the copy's packets differently. The highest index is stored in u.lastConflict.
 func (u *update) noteConflicts(copied clause) {
 	for _, other := range u.clauses {
 		isEarlier := other.index < u.index && isUsersRule(u.chain, u.chain.Rules[other.index])
+		// Ignore a rule that matches all of the copy's packets. The copy will be inserted above such a rule.
 		takesSome := other.intersects(copied) && !other.subsumes(copied)
 		if isEarlier && takesSome && !other.hasEffectOf(copied) {
 			u.lastConflict = max(u.lastConflict, other.index)
@@ -211,12 +211,13 @@ func (u *update) noteConflicts(copied clause) {
 	}
 }
 
-// hasEquivalent reports whether the chain already treats the new addresses like the old addresses, so that no copy of
-// the rule is needed. original is the existing clause, and wanted is the same clause with the new addresses. If a copy
-// is needed, hasEquivalent records in u where it must be inserted.
+// hasEquivalent reports whether the chain already treats a network's new addresses like its old addresses. If not, the
+// rule needs a copy, and hasEquivalent records the copy's position in u.
+//
+// `original` is the existing clause. `wanted` is the same clause with the new addresses.
 func (u *update) hasEquivalent(original, wanted clause) bool {
-	// contested becomes true once a rule after the original gives some of the new addresses' packets a different
-	// verdict.
+	// contested becomes true when the loop finds a conflict below the original rule. A conflict is a rule that overlaps
+	// `wanted` but has a different effect.
 	contested := false
 	for i, other := range u.clauses {
 		sameEffect := other.hasEffectOf(wanted)
@@ -225,9 +226,8 @@ func (u *update) hasEquivalent(original, wanted clause) bool {
 		case decidesEarlier && other.subsumes(original) && other.subsumes(wanted):
 			return true // An earlier rule gives the old and the new addresses the same verdict.
 		case sameEffect && other.subsumes(wanted):
-			// The chain already has a rule with the wanted effect, but a conflicting rule may come first (`contested`).
-			// An allow rule that the user wrote for these addresses still counts as equivalent. A deny rule does not,
-			// because the conflicting rule could let packets through first.
+			// `other` already has the wanted effect. An allow rule with explicit addresses always suffices. A deny rule
+			// does not suffice below a conflicting rule, which could let packets through first.
 			isCopiedAllowRule := other.namesAddress() && !wanted.denies()
 			if !contested || isCopiedAllowRule {
 				return true
@@ -243,7 +243,8 @@ func (u *update) hasEquivalent(original, wanted clause) bool {
 			return false
 		case other.index > original.index && other.verdict.kind != "":
 			contested = contested || other.intersects(wanted)
-			// A later rule that overlaps the original rule is copied too, and the two copies must keep the same order.
+			// If `other` overlaps the original rule, both rules get a copy. The copies must be in the same order as the
+			// rules.
 			u.mustPrecede = u.mustPrecede || contested || other.intersects(original)
 		}
 	}

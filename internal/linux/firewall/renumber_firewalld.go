@@ -21,9 +21,10 @@ func isFirewalldDispatch(c *Chain) bool {
 	return strings.Contains(c.Name, "_ZONES") || strings.Contains(c.Name, "_POLICIES")
 }
 
-// firewalldSourceZone returns the name of the firewalld zone to which r sends packets based on their source address.
-// firewalld generates several such rules per source. Only the rule in the input filter yields a name, so that each
-// source is reported once. Every other rule yields "".
+// firewalldSourceZone returns ZONE for a rule that means "send packets from this source address to ZONE". It returns ""
+// for other rules.
+//
+// firewalld repeats such a rule in several chains. Only the input filter counts, so that each source is reported once.
 func firewalldSourceZone(r Rule) string {
 	zone, isInput := strings.CutPrefix(strings.TrimPrefix(r.verdict.target, "filter_"), "IN_")
 	bySource := slices.ContainsFunc(r.matches, func(m match) bool { return m.key == sides[0].address })

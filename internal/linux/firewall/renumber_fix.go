@@ -19,7 +19,7 @@ func (u *update) describe() OutdatedRule {
 	case isFirewalldDispatch(c) || firewalldRichChain.MatchString(c.Name):
 		commands = u.firewalldCommands()
 	case u.lastConflict >= u.position:
-		// Suggest no command: at no position in the chain would the copy have the same effect as the original rule.
+		// Suggest no command, because the new rule has no correct position in the chain.
 	case len(u.exemptions) > 0 && u.position < u.index:
 		// Suggest no command. The command would have to identify the rule by its number, and an insertion suggested for
 		// another rule could change that number first.

@@ -51,7 +51,8 @@ func withoutRejectType(rule string) string {
 	return rule
 }
 
-// command formats the rule. verb is "prepend", "insert NUMBER", "delete", or "" to append the rule.
+// command formats the rule as a ufw command line. verb is "prepend", "insert NUMBER" or "delete". An empty verb appends
+// the rule.
 func (r ufwRule) command(verb string) string {
 	o := r.options
 	sourcePort, port := cmp.Or(o["--sport"], o["--sports"]), cmp.Or(o["--dport"], o["--dports"])
@@ -70,9 +71,7 @@ func (r ufwRule) command(verb string) string {
 	return w.String()
 }
 
-// ufwCommands returns the ufw commands that add the copies of the rule. A copy is appended, or prepended if another
-// rule would otherwise match its packets first. A copy that belongs between other rules uses `ufw insert NUMBER`. The
-// user must fill in that number, because the kernel's ruleset does not show ufw's numbering.
+// ufwCommands returns the ufw commands that add the copies of the rule.
 func (u *update) ufwCommands() (commands []string) {
 	if u.lastConflict >= u.position {
 		return nil
@@ -85,8 +84,10 @@ func (u *update) ufwCommands() (commands []string) {
 		}
 		switch {
 		case u.ufwNeedsNumber():
+			// The user must fill in NUMBER, because the kernel's ruleset does not show ufw's numbering.
 			commands = append(commands, copied.command("insert NUMBER"))
 		case u.mustPrecede:
+			// Appending is unsafe, because another rule could match the packets first.
 			commands = append(commands, copied.command("prepend"))
 		default:
 			commands = append(commands, copied.command(""))

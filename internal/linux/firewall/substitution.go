@@ -45,7 +45,8 @@ func (s substitution) written() netip.Prefix {
 	return s.address
 }
 
-// concerns reports whether the values of an address match name the old network or a part of it.
+// concerns reports whether the addresses in m overlap the network's old subnet. If other networks share that subnet, m
+// must cover the whole subnet.
 func (r Renumbering) concerns(m match) bool {
 	old := value{block: r.Old.Subnet}
 	if r.OldIsShared {
@@ -54,14 +55,14 @@ func (r Renumbering) concerns(m match) bool {
 	return m.contains(old) || m.overlaps(old)
 }
 
-// alternatives returns the ways to rewrite one side (source or destination) of the clause: one element for each
-// renumbered network that needs a rewrite. A final nil element means "leave this side unchanged". The nil is omitted if
-// the side matches only a network's old subnet or bridge, because no packet will match it any more.
+// alternatives returns the ways to rewrite the clause's source or destination, as selected by s. There is one element
+// for each affected network. A final nil element, if present, means "no rewrite".
 func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]substitution) {
 	stillMatches := true
 	for _, change := range changes {
 		if substituted, needed := c.substitute(s, change); needed {
 			alternatives = append(alternatives, []substitution{substituted})
+			// A clause limited to the old subnet or bridge will never match again, so it must be rewritten.
 			stillMatches = stillMatches && !c.isConfinedTo(s, change.Old)
 		}
 	}
@@ -86,8 +87,8 @@ func (c clause) substitute(s side, change Renumbering) (result substitution, nee
 		switch {
 		case m.key != s.address:
 		case m.negate:
-			// A copy of the rule for the new bridge keeps this negated match unchanged. If the match excludes the
-			// network's old addresses, the copy would not exclude the new addresses, and so would not be equivalent.
+			// A negated match such as "! -s OLD_SUBNET" is copied unchanged. The rule for the new bridge would
+			// therefore fail to exclude the new subnet.
 			losesExemption := result.bridge != "" && change.concerns(m)
 			result.isGuess = result.isGuess || losesExemption
 		case !change.concerns(m):
@@ -106,7 +107,7 @@ func (c clause) substitute(s side, change Renumbering) (result substitution, nee
 	return result, result.address.IsValid() || result.bridge != ""
 }
 
-// namesOnlyGateway reports whether the match names no address in the segment's subnet other than the gateway.
+// namesOnlyGateway reports whether m lists no address of s.Subnet except the gateway.
 func (m match) namesOnlyGateway(s Segment) bool {
 	subnet, gateway := value{block: s.Subnet}, value{lo: s.Gateway, hi: s.Gateway}
 	return !slices.ContainsFunc(m.values, func(v value) bool { return v.overlaps(subnet) && !gateway.contains(v) })
@@ -138,8 +139,8 @@ func (c clause) isConfinedTo(s side, segment Segment) bool {
 	return confinedToSubnet || slices.ContainsFunc(c.matches, onBridge.follows)
 }
 
-// exemptsOnlyOld reports whether the clause, on the given side, excludes the old network with a negated match but can
-// match the renumbered network.
+// exemptsOnlyOld reports whether renumbering breaks an exclusion in the clause. For example, "! -s OLD_SUBNET" does not
+// exclude the new subnet. s selects the source or the destination.
 func (c clause) exemptsOnlyOld(s side, change Renumbering) bool {
 	newPackets := clause{matches: []match{
 		{key: s.address, values: []value{{block: change.New.Subnet}}},

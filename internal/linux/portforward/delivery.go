@@ -15,10 +15,11 @@ const chainPin = "pin"
 type Delivery struct {
 	Addr  netip.Addr `json:"addr"`  // the container's address to which the packets are translated
 	Lease netip.Addr `json:"lease"` // the container's Stellar address; identifies the container in later rule updates
-	// Bridge and BridgePort name the container's bridge and the container's host-side interface on that bridge. They
-	// are set if another program, such as Docker, has assigned Addr. That program may give Addr to another container at
-	// any time, so packets are dropped unless they leave through BridgePort. The name in BridgePort is not reused,
-	// because each container start creates an interface with a new name.
+	// Bridge is the container's bridge, and BridgePort is the container's host-side interface. Both are set if another
+	// program, such as Docker, assigned Addr.
+	//
+	// Docker may give Addr to another container at any time, but each container start gets a new interface name.
+	// Packets are therefore dropped unless they leave through BridgePort.
 	Bridge     string `json:"bridge,omitempty"`
 	BridgePort string `json:"bridgePort,omitempty"`
 	// Masquerade replaces each client's address by an address of the host. The container needs that if its default
@@ -70,13 +71,10 @@ func (s Spec) pinned() (all []Delivery) {
 	return all
 }
 
-// pinChains keeps forwarded packets from reaching the wrong container after Docker reassigns an address. It adds IP
-// chains that drop a client's packet unless the packet leaves by the expected bridge. It returns a bridge-family table
-// that checks the bridge port in the same way. Both checks work while the agent is stopped.
-//
-// Only bridge-family rules can match the bridge port, but they cannot use connection tracking to recognize forwarded
-// connections. The IP chains therefore mark the packets with DockerMark. The kernel clears the mark when a packet
-// enters the container.
+// pinChains keeps forwarded packets from reaching the wrong container after Docker reassigns an address. It builds two
+// checks, which work even while the agent is stopped:
+//   - IP chains, added to b, drop packets that leave through the wrong bridge.
+//   - The returned bridge-family table drops packets that leave through the wrong bridge port.
 func (b *builder) pinChains() []rules.Table {
 	var toBridge, toPort []rules.Rule
 	for _, d := range b.pinned() {
@@ -96,6 +94,9 @@ func (b *builder) pinChains() []rules.Table {
 	b.chain("pin-forwarded", rules.Filter, rules.Forward, unmarkPriority+1, fromListener, fromOtherNodes)
 	b.chain("pin-local", rules.Filter, rules.Postrouting, beforeSNATPriority, fromListener) // the host's own programs skip the forward hook
 
+	// Only bridge-family rules can match a bridge port, but they cannot use connection tracking. They recognize
+	// forwarded packets by DockerMark, which the IP chains set. The kernel clears the mark when a packet enters the
+	// container.
 	unmarked := rules.NewRule("not to a forwarded port", rules.LacksMarkBit(DockerMark), rules.Accept())
 	return []rules.Table{{Family: rules.Bridge, IPv4Only: true, Chains: []rules.Chain{
 		{Name: chainPin, Type: rules.Filter, Hook: rules.Postrouting, Rules: slices.Insert(toPort, 0, unmarked)},

@@ -17,8 +17,8 @@ func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protoc
 	defer cancel()
 	c = newClient(c.path, cancel)
 	defer c.Close()
-	// The updates are built for the protocol version in this status, so they must not reach a replacement server with
-	// another version. The client created above therefore cancels the feed when this request's connection closes.
+	// Ask for the server's protocol version. A replacement server may speak another version, so the client cancels the
+	// feed when this connection closes.
 	status, err := c.Status(ctx)
 	if err != nil {
 		return err

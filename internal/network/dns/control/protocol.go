@@ -16,12 +16,15 @@ const (
 	PathProbe   = "/probe"   // POST probes the upstream resolvers and returns []Upstream.
 	PathPeers   = "/peers"   // POST passes a monitor.Update to the node liveness monitor and returns a PeersReply.
 	PathSucceed = "/succeed" // POST replaces the server with the executable whose path is in the body.
-	// PathZone returns the zone as a zone.Update. With ?node=ID, the reply omits the hosts on all other nodes, except
-	// for hosts that were fetched directly from a peer rather than read from the replicated state.
+	// PathZone returns the zone as a zone.Update. With ?node=ID, the reply includes only these hosts:
+	//   - the hosts on that node
+	//   - the hosts learned directly from a peer, rather than from the replicated state
 	PathZone = "/zone"
-	// PathRelay accepts a POST of a Relay, which describes a container whose DNS queries the server should handle. The
-	// server needs a UDP socket in that container's network namespace, and answers with status 101 if it has none yet.
-	// The client then sends one byte with the socket's descriptor attached, and the server confirms with one byte.
+	// PathRelay registers a container, so that the server handles the container's DNS queries:
+	//  1. The client POSTs a Relay.
+	//  2. If the server still needs a UDP socket in the container's network namespace, it answers with status 101.
+	//  3. After status 101, the client sends one byte with the socket's descriptor attached.
+	//  4. The server confirms with one byte.
 	PathRelay = "/relay"
 	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP. Servers of earlier releases
 	// answer with status 404.

@@ -30,9 +30,9 @@ type Relay struct {
 	DockerNames []string          `json:"dockerNames,omitempty"`
 	Links       []DockerLink      `json:"links,omitempty"`
 	Failover    dnsrelay.Failover `json:"-"` // a fallback resolver; set only if the container does not use Docker's DNS
-	// StrayAddrs is set only if the container duplicates a compose service whose data is on another machine. It lists
-	// the addresses that Docker assigned to the duplicate. The DNS server omits these addresses from its answers, so
-	// that other containers do not connect to the duplicate.
+	// StrayAddrs lists the container's Docker-assigned addresses to hide from DNS answers. It is set only for a
+	// container on the wrong machine: the data of its compose service is elsewhere. Other containers must not connect
+	// to such a container.
 	StrayAddrs []netip.Addr `json:"strayAddrs,omitempty"`
 }
 
@@ -76,7 +76,7 @@ func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPCon
 		if err != nil {
 			return err
 		}
-		defer func() { _ = socket.Close() }() // the server has its own descriptor
+		defer func() { _ = socket.Close() }() // Close cannot affect the server, which gets its own descriptor.
 		raw, err := socket.SyscallConn()
 		if err != nil {
 			return err

@@ -27,9 +27,10 @@ func newSavedZone(u zone.Update) *savedZone {
 	return z
 }
 
-// base provides the DNS zone's content before the endpoint lists that nodes report directly are merged in. It normally
-// reads the cluster's replicated state. While the DNS server's saved zone is newer than that state, base reads the
-// saved zone instead.
+// base is the starting point for building the DNS zone. Reports that come directly from nodes are merged on top.
+//
+// The data normally comes from the cluster's replicated state. If the DNS server's saved zone is newer, base reads that
+// zone instead.
 type base struct {
 	state *ipam.State
 	saved *savedZone // nil if the replicated state is the source
@@ -111,8 +112,8 @@ func (b base) peers(self ipam.NodeID) []zone.Peer {
 	return peersOf(b.state, self)
 }
 
-// placedServices returns the services of the compose projects that span machines. A service maps to false if it is
-// assigned to the given node, and to true if it is assigned only to other nodes. The result is never nil.
+// placedServices returns the services of the compose projects that span machines. A service's value is true if the
+// service is assigned only to other nodes. The result is never nil.
 func (b base) placedServices(self ipam.NodeID) zone.PlacedServices {
 	if b.saved != nil && b.saved.Placed != nil { // zones saved by earlier releases lack this field
 		return b.saved.Placed

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestViewSkipsUnusableEndpoints checks that a network is omitted from a container's Host.Networks if the container's
-// endpoint in that network is unusable and has no interface.
+// TestViewSkipsUnusableEndpoints makes one of a container's two endpoints unusable. Once the endpoint's interface is
+// gone too, Host.Networks must omit that endpoint's network.
 func TestViewSkipsUnusableEndpoints(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false
@@ -60,9 +60,8 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 	} {
 		b.endpoints = nil
 		b.sync()
-		// Simulate a late query from the previous container at this address. The query starts a timeout, which the new
-		// container must not inherit. The synctest clock is in the past, so on the real clock that timeout has already
-		// expired.
+		// The new container must not inherit a timeout from the previous container at this address. Create such a
+		// timeout by simulating a query. The timeout expires at once, because synctest's clock is in the past.
 		synctest.Test(t, func(*testing.T) { b.server.Zone().AwaitsHost(addr(at)) })
 
 		b.endpoints = []Endpoint{endpointAt("app", at)}

@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestAAAAIsKept checks that a container's AAAA record is served whether it comes from the replicated state, a peer's
-// report or the saved zone, and that the record disappears when IPv6 is switched off.
+// TestAAAAIsKept checks that a container's AAAA record is served from each source: the replicated state, a peer's
+// report and the saved zone. The record must disappear when IPv6 is switched off.
 func TestAAAAIsKept(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)

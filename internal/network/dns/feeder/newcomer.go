@@ -7,21 +7,22 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// isPlain reports whether the DNS answers for a container that has not started yet depend only on its network. The DNS
-// server can answer such a container before the container is in the zone. A Docker container never qualifies: the names
-// that Docker resolves for it (Host.FallbackNames) are unknown until the container is attached.
+// isPlain reports whether the DNS server can answer a new container's queries before the container is in the zone. That
+// is possible if the answers depend only on the container's network.
 func isPlain(h zone.Host, e Endpoint) bool {
 	if !e.Known || e.Unusable || e.Multihomed {
 		return false
 	}
+	// A Docker container never qualifies, because its Host.FallbackNames are unknown until it is attached.
 	isDocker := dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace
 	hasDNSSettings := len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) > 0
 	return !isDocker && h.Project == "" && !hasDNSSettings
 }
 
-// pendingSince returns the entries of o.pending that differ from earlier.pending, for use as Update.Plain. Each key is
-// the address of a container that is not attached, and the value is the result of isPlain. An address that has left
-// o.pending is returned with the value false. If earlier is nil, all entries are returned.
+// pendingSince returns the changes to o.pending since an earlier observation, for use as Update.Plain. A removed entry
+// is returned as false. If earlier is nil, all entries are returned.
+//
+// o.pending maps the address of each unattached container to the result of isPlain.
 func (o *observation) pendingSince(earlier *observation) map[netip.Addr]bool {
 	if earlier == nil {
 		return o.pending

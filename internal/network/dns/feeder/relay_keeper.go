@@ -50,11 +50,12 @@ func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
 	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
 }
 
-// Set makes the DNS server answer a Docker container's queries. pid identifies a process in the container. The callback
-// exited must report whether that process has ended, because its PID may then be reused. Set fills in config.Namespace.
+// Set makes the DNS server answer a Docker container's queries. The caller need not fill in config.Namespace. pid
+// identifies a process in the container. To guard against PID reuse, exited() must report whether that process has
+// ended.
 //
-// If the server is not running, Set returns nil, and the server gets the container's DNS sockets after the next Resend.
-// If Set returns an error, Run retries in the background.
+// A stopped server is not an error: the container is registered after the next Resend. If Set returns an error, Run
+// retries in the background.
 func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, exited func() bool) error {
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
@@ -96,7 +97,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	var stat unix.Stat_t
 	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", r.pid))
 	if err == nil {
-		defer func() { _ = namespace.Close() }() // the file is read-only
+		defer func() { _ = namespace.Close() }() // Close cannot lose data, because the file is read-only.
 		err = unix.Fstat(int(namespace.Fd()), &stat)
 	}
 	if err == nil && !r.exited() {
@@ -121,8 +122,8 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 		return err
 	}
 	return k.client.SetRelayTCP(ctx, config, func() ([]int, error) {
-		// The server already had the UDP socket if rulesWritten is false. The container's nftables rules may then come
-		// from an earlier release, which did not redirect TCP queries.
+		// Update the container's nftables rules, unless dnsrelay.Open has just written them. Rules from an earlier
+		// release may not redirect TCP queries.
 		if !rulesWritten {
 			if err := dnsrelay.WriteRules(namespace, config.Failover); err != nil {
 				return nil, err

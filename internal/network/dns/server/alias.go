@@ -37,8 +37,10 @@ func (s *Server) follow(ctx context.Context, q *query, a *zone.Answer) {
 	}
 }
 
-// reenter reports whether an upstream resolver's reply contains a CNAME whose target is in the cluster's zone. If so,
-// reenter appends to a.RRs the reply's records up to that CNAME, and then the zone's records for the target.
+// reenter follows a CNAME that leads from an upstream resolver's reply into the cluster's zone. It returns false if the
+// reply has no such CNAME.
+//
+// The reply's records up to the CNAME are appended to a.RRs, followed by the target's records from the zone.
 func (s *Server) reenter(q *query, a *zone.Answer, reply *dns.Msg) bool {
 	question := q.msg.Question[0]
 	for i, rr := range reply.Answer {

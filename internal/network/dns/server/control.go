@@ -20,8 +20,8 @@ import (
 
 type peerKey struct{}
 
-// Control serves the control socket until ctx ends, and closes l. It calls stop when a client stops or replaces the
-// server. The argument of stop is the PID of the replacement server, or 0 if there is none.
+// Control serves the control socket until ctx ends, and then closes l. A shutdown request calls stop(0). A request to
+// replace the server calls stop with the new server's PID.
 func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successor int)) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+control.PathNames, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.zone.Entries()) })

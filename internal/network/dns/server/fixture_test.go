@@ -35,8 +35,8 @@ const (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// someZone returns a zone with the host db and nine replicas of web. The replicas make the zone's snapshot larger than
-// a few journal entries.
+// someZone returns a zone with the host "db" and nine replicas of "web". The replicas are padding: the journal tests
+// need a saved zone that is larger than a few journal entries.
 func someZone() *zone.Zone {
 	hosts := []zone.Host{leaseHost("172.16.0.2", "db", ipam.Service{}, ipam.LeaseNames{})}
 	for i := range 9 {

@@ -26,11 +26,10 @@ const (
 	handoverInterval = 10 * time.Millisecond
 )
 
-// policyOf decides whether a client's queries may go to the host's resolver. It relies mainly on Settings.Forwarded.
-// That list arrives together with the list of subnets that may query the server, so the two lists always agree. The
-// zone can lag behind: until it learns of a new network, it treats the network's addresses as part of the default
-// network.
+// policyOf decides whether a client's queries may go to the host's resolver.
 func (s *Server) policyOf(client netip.Addr) policy {
+	// Settings.Forwarded is always current: it arrives in the same update that lets a new subnet query the server. The
+	// zone alone is not enough, because it can lag behind and mistake a new network for the default network.
 	subnets := s.settings.Load().Forwarded
 	if s.zone.HasOutboundNetwork(client, subnets) {
 		return forwarded
@@ -46,8 +45,8 @@ func (s *Server) policyOf(client netip.Addr) policy {
 	return undecided
 }
 
-// awaitPolicy returns the forwarding policy for a client. Just after an upgrade, it waits until the new agent's
-// settings decide the policy or s.handoverEnd passes, so that the upgrade does not make queries fail.
+// awaitPolicy returns the forwarding policy for a client. After an upgrade, the policy may be undecided until the new
+// agent sends its settings. Rather than fail the query, awaitPolicy waits for these settings until s.handoverEnd.
 func (s *Server) awaitPolicy(ctx context.Context, client netip.Addr) policy {
 	for {
 		p := s.policyOf(client)

@@ -10,9 +10,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// query answers the DNS query in the request body as if a container on this node had sent it. The URL parameter
-// "client" gives the container's address. Without that parameter, query uses an address in the network that the
-// parameter "network" names, or in the default network.
+// query answers the DNS message in the request body as if a local container had sent it. The URL selects the sender:
+//   - ?client=ADDRESS uses that address, and takes precedence.
+//   - ?network=NAME uses an address in that network.
+//   - Without either parameter, the sender is in the default network.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuestion))
 	if err != nil {

@@ -11,10 +11,8 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answerInDocker answers a question that a container has addressed to Docker's embedded DNS server. ours is false if
-// the question should be passed on to Docker. In particular, a name is left to Docker if Docker knows every container
-// with that name. The exception is a name that Docker could resolve to the wrong compose project; see
-// zone.Zone.HidesFromDocker.
+// answerInDocker answers a query that a container sent to Docker's embedded DNS server. If `ours` is false, the caller
+// should pass the query on to Docker. That is the usual result when Docker knows every container with the queried name.
 func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ours bool) {
 	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
@@ -34,6 +32,7 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	}
 	a, addrs := s.resolveAs(q, full, r.Client)
 	isDockerNetwork := func(network string) bool { return r.DockerNetwork(network) != "" }
+	// Answer here if Docker could resolve the name to a container of the wrong compose project.
 	if a.Ours && s.zone.HidesFromDocker(r.Client, strings.TrimSuffix(name, "."), network, isDockerNetwork) {
 		return s.withDockerAddrs(a, r), true
 	}
@@ -42,16 +41,16 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	}
 	dockerHas := r.DockerHas(name)
 	unknownToDocker := func(addr netip.Addr) bool {
-		// Each container has a snapshot of the names that Docker resolves. The client's snapshot may have been taken
-		// before the container at addr started, so check that container's snapshot too.
+		// The client's list of Docker names may be older than the container at addr. Check that container's list too.
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil {
 			return !dockerHas && !peer.DockerHas(name)
 		}
 		if !dockerHas {
 			return true
 		}
-		// For a query NAME.NETWORK, ignore an address from a different network. The zone can return such an address if
-		// NETWORK is the client's first network, because it prefers containers of the client's own compose project.
+		// A query such as db.NETWORK is only about NETWORK, so ignore addresses in other networks. Such addresses can
+		// appear when NETWORK is the client's first network. The zone then prefers the db of the client's own compose
+		// project.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
 		return inAskedNetwork && isDockerNetwork(found)
@@ -92,8 +91,8 @@ func (s *Server) answerBySearch(q dns.Question, r *control.Relay) (_ zone.Answer
 	return s.withDockerAddrs(a, r), resolvedInZone && hasRecords
 }
 
-// resolveAs looks up name instead of q.Name, and renames the resulting records to q.Name. It also returns the IPv4
-// addresses of name, regardless of the question's type.
+// resolveAs answers q with the records of a different name. The returned records still carry q.Name. addrs holds the
+// IPv4 addresses found, even if q asks for another record type.
 func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zone.Answer, addrs []netip.Addr) {
 	a = s.zone.Resolve(dns.Question{Name: name, Qtype: q.Qtype, Qclass: q.Qclass}, client)
 	for _, rr := range a.RRs {

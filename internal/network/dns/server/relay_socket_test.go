@@ -23,8 +23,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// relayBed is a test fixture that simulates a container with a DNS relay. It also acts as Docker's DNS server: it
-// answers with a CNAME that names the query's transport ("udp." or "tcp."), and never answers queries for dead.test.
+// relayBed simulates a Docker container whose DNS queries are redirected to Stellar's server.
+//
+// The fixture also mocks Docker's DNS server. The mock answers with the CNAME "udp." or "tcp.", depending on the
+// query's transport. Queries for dead.test get no answer.
 type relayBed struct {
 	t       *testing.T
 	ns      *testx.NetNS
@@ -52,7 +54,7 @@ func newRelayBed(t *testing.T) *relayBed {
 	l, err := net.Listen("unix", socket)
 	b.must(err)
 	keeper := feeder.NewRelayKeeper(socket, s.log)
-	// All tasks end with the test, and a failure shows as a missing answer.
+	// These tasks run until the test ends. Their errors can be ignored: if a task fails, a test query fails too.
 	var tasks errgroup.Group
 	tasks.Go(udp.ActivateAndServe)
 	tasks.Go(tcp.ActivateAndServe)
@@ -87,7 +89,7 @@ func (b *relayBed) must(err error) {
 func (b *relayBed) send(network, name string) (c *dns.Conn) {
 	b.t.Helper()
 	b.must(b.ns.Do(func() (err error) { c, err = dns.Dial(network, dnsrelay.Resolver.String()); return err }))
-	b.t.Cleanup(func() { _ = c.Close() }) // nothing is buffered
+	b.t.Cleanup(func() { _ = c.Close() }) // A Close error does not matter after the test.
 	b.must(errors.Join(c.SetDeadline(time.Now().Add(wait.Timeout)), c.WriteMsg(new(dns.Msg).SetQuestion(name, dns.TypeA))))
 	return c
 }

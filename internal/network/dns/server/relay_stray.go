@@ -9,13 +9,12 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// A stray copy is a container of a compose service whose data is on another machine. The zone omits the copy's names,
-// but Docker on the copy's machine still resolves them. The relay therefore removes the copy's addresses from Docker's
-// answers.
+// This file hides stray containers from DNS. A stray container runs on the wrong machine: the data of its compose
+// service is elsewhere. Stellar's zone omits such a container, but the local Docker still resolves its names. The
+// server therefore removes the container's addresses from Docker's answers.
 
-// strayAddrs returns the Docker-assigned addresses to hide from the client. They belong to stray copies: containers
-// that run on this machine although their compose service has its data on another machine. The client's own addresses
-// are never hidden.
+// strayAddrs returns the Docker-assigned addresses to hide from the client. They belong to containers that run on the
+// wrong machine, away from their service's data. The client's own addresses are never hidden.
 func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
 	s.relays.mu.RLock()
 	strays := slices.Clone(s.relays.strays)
@@ -38,7 +37,7 @@ func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
 		return reply
 	}
 	var m dns.Msg
-	// A malformed reply comes from an upstream resolver and needs no filtering. Docker's own replies are well-formed.
+	// Pass a malformed reply through. Only Docker's own replies need filtering, and they are always well-formed.
 	if m.Unpack(reply) != nil {
 		return reply
 	}
@@ -53,7 +52,7 @@ func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
 	m.Compress = true
 	filtered, err := m.Pack()
 	if err != nil {
-		return reply[:headerSize] // The client rejects a bare header, and does not learn the addresses.
+		return reply[:headerSize] // Keep the addresses hidden: send a bare header, which the client rejects.
 	}
 	return filtered
 }

@@ -21,9 +21,8 @@ const maxRelayConns = 256
 type relayTCP struct {
 	listener net.Listener
 	dialers  []*os.File
-	// These two pools hold the idle sockets for connections to Docker's DNS server. Any query may use forAll. Only
-	// lookups of container names may use forContainers, so these lookups proceed even while every socket of forAll is
-	// waiting for an unresponsive upstream resolver.
+	// These two pools hold idle sockets for connecting to Docker's DNS server. Any query may use forAll, so an
+	// unresponsive upstream resolver can exhaust that pool. forContainers is reserved for looking up containers.
 	forContainers, forAll chan dnsrelay.Dialer
 }
 
@@ -53,7 +52,7 @@ func (t *relayTCP) close() {
 func (r *relay) serveTCP(ctx context.Context, t *relayTCP) {
 	var conns errgroup.Group
 	conns.SetLimit(maxRelayConns)
-	defer func() { _ = conns.Wait() }() // no connection returns an error
+	defer func() { _ = conns.Wait() }() // Wait cannot fail, because every goroutine returns nil.
 	for {
 		c, err := t.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -126,9 +125,9 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 	return reply
 }
 
-// askDocker sends the query to Docker's DNS server over TCP, and returns the reply, or SERVFAIL after a failure. TCP is
-// required because Docker forwards a query over the transport on which it arrived, and UDP would truncate a large
-// answer again.
+// askDocker sends the query to Docker's DNS server over TCP. It returns the reply, or SERVFAIL after a failure.
+//
+// If asked over UDP, Docker would also use UDP upstream, and large answers would be truncated.
 func (t *relayTCP) askDocker(q *query, isContainerName bool) []byte {
 	var reserved chan dnsrelay.Dialer
 	if isContainerName {

@@ -70,8 +70,8 @@ func TestAnswerInDocker(t *testing.T) {
 	}
 }
 
-// TestOwnServiceInDocker checks that a query for the client's own service db is not passed to Docker if Docker could
-// answer with another project's db.
+// TestOwnServiceInDocker looks up "db", a service in the client's own compose project. If Docker could answer with
+// another project's db, the query must not be passed to Docker.
 func TestOwnServiceInDocker(t *testing.T) {
 	t.Parallel()
 	db := func(at, project string, node ipam.NodeID) zone.Host {

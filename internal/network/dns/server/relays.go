@@ -32,13 +32,13 @@ type relays struct {
 
 	mu      sync.RWMutex // guards the fields below
 	byOwner map[string]*relay
-	byLease map[netip.Addr]*control.Relay // each container's configuration, by each Stellar address in Relay.Links
+	byLease map[netip.Addr]*control.Relay // maps each Stellar address of a container to its configuration
 	strays  []*control.Relay              // the containers whose addresses (StrayAddrs) are hidden from DNS answers
 }
 
-// neighbor finds a local Docker container by its Stellar address, given in the parameter lease. A container can have
-// both a Stellar address and an address that Docker assigned. neighbor returns the container's configuration and its
-// Docker-assigned address. It returns nil if the client is not on the Docker network of that address.
+// neighbor looks up the local Docker container whose Stellar address is `lease`. It returns the container's
+// configuration and its address in the corresponding Docker network. The result is nil unless the client is on that
+// Docker network too.
 func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Relay, netip.Addr) {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
@@ -70,7 +70,7 @@ func (rs *relays) update(config *control.Relay) bool {
 // add starts a relay that answers a container's queries on socket, and closes the container's previous relay, if any.
 // Once add returns, the container's queries reach the new relay.
 func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
-	raw, _ := socket.SyscallConn() // it fails only for a nil socket
+	raw, _ := socket.SyscallConn() // SyscallConn fails only for a nil socket.
 	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}}
 	rs.mu.Lock()
 	if old := rs.byOwner[config.Owner]; old != nil {
@@ -131,7 +131,7 @@ func (rs *relays) unlink(r *relay) {
 func (rs *relays) close(r *relay) {
 	rs.unlink(r)
 	delete(rs.byOwner, r.config.Load().Owner)
-	_ = r.socket.Close() // nothing is buffered for sending
+	_ = r.socket.Close() // Close cannot lose data on a UDP socket.
 	if sockets := r.tcp.Load(); sockets != nil {
 		sockets.close()
 	}
