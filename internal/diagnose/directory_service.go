@@ -11,11 +11,11 @@ import (
 )
 
 // findWithServices resolves a name that the user has typed. Unlike d.find, it also finds a compose service that has no
-// network endpoint. For such a service, the result contains only the name, project and service.
+// network endpoint. For such a service, only the result's name, project and service fields are set.
 //
-// As in Stellar's DNS, a service in the same project as the trace's source (d.asker) wins over other containers with
-// that name. Also as in DNS, a service name resolves to the containers in the best state, so a healthy replica wins
-// over an unhealthy replica.
+// If several containers match, the rules of Stellar's DNS apply:
+//   - Prefer a service in the same project as the trace's source (d.asker).
+//   - Among replicas, prefer the healthiest.
 func (d directory) findWithServices(typed string) (place, error) {
 	at, err := d.find(typed)
 	if err == nil && d.needsNoServices(typed, at) {
@@ -41,9 +41,8 @@ func (d directory) findWithServices(typed string) (place, error) {
 	return d.findInstance(typed, named)
 }
 
-// preferredByAsker returns the instances that take precedence when the trace's source (d.asker) resolves a name. The
-// first choice is a service with that name in the source's own project. The second choice is the instances that share a
-// network with the source, but only if no endpoint in the source's networks matches the name.
+// preferredByAsker narrows the matching instances to the ones closest to the trace's source (d.asker). It looks first
+// in the source's project, then in the source's networks.
 func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) []api.ServiceInstance {
 	own := filter(named, func(s api.ServiceInstance) bool {
 		return s.Project == d.asker.project && strings.EqualFold(s.Service, typed)
@@ -54,14 +53,15 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	askerIsIn := func(network string) bool {
 		return slices.ContainsFunc(d.asker.alternatives(), func(e place) bool { return e.network == network })
 	}
+	// If an endpoint in the source's networks already matches the name, do not override that match.
 	if slices.ContainsFunc(d.endpoints, func(e place) bool { return askerIsIn(e.network) && e.fit(typed) != server.NoFit }) {
 		return nil
 	}
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
 }
 
-// needsNoServices reports whether `at`, the result of d.find(typed), cannot be changed by looking at compose services.
-// If so, the caller can skip asking the nodes for their services.
+// needsNoServices reports whether the result of d.find is final. If so, the caller need not ask the nodes for their
+// compose services.
 func (d directory) needsNoServices(typed string, at place) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isContainer := at.ref != api.EndpointRef{}
@@ -141,8 +141,8 @@ func namesService(typed string, s api.ServiceInstance) bool {
 // shortIDLength is the number of digits with which engines list a container's ID.
 const shortIDLength = 12
 
-// usability ranks the instances of one service; lower is better. The best instance is the instance that serves the
-// clients or, if the service is down, the instance whose state best explains the outage.
+// usability ranks the instances of one service; lower is better. Instances that serve clients come first. The rest are
+// ranked by how well their state explains an outage.
 func usability(s api.ServiceInstance) int {
 	const (
 		healthy = iota

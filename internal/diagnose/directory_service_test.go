@@ -39,8 +39,8 @@ func serviceDirectory() directory {
 	return d
 }
 
-// TestCrashedServiceOfSharedNetwork checks that, in a trace from a proxy, the name "app" resolves to the crashed
-// service in the proxy's network and not to a running service in another network.
+// TestCrashedServiceOfSharedNetwork resolves the name "app" for a trace that starts at a proxy. Two services have that
+// name. The crashed service must win, because only that service shares a network with the proxy.
 func TestCrashedServiceOfSharedNetwork(t *testing.T) {
 	t.Parallel()
 	d := serviceDirectory()

@@ -30,8 +30,7 @@ func parseTCPPort(text string) (uint16, error) {
 }
 
 // withConnection tests the destination's TCP port and adds the result to the trace. It skips the test if no port was
-// given or the path is already known to be broken. `there` holds the trace results from the destination's node, and may
-// be nil.
+// given or the path is already known to be broken. The last argument is the report from the destination's node, or nil.
 func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.TraceSide) api.Trace {
 	if w.port == 0 || t.Cause != nil {
 		return t
@@ -104,9 +103,11 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 	return hop
 }
 
-// inspectListeners returns a hop that says whether the local container listens on the traced port. It returns nil if
-// the trace has no port or the container is not the destination. It also returns nil if the sockets cannot be read,
-// because the hop only adds detail to the result of the connection attempt.
+// inspectListeners checks whether the local container listens on the traced port, and returns the answer as a hop. The
+// result is nil in these cases:
+//   - The trace has no port.
+//   - The container is not the destination.
+//   - The sockets cannot be read. This is harmless, because the hop only adds detail to the connection test.
 func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
 	if f.Port == 0 || !f.Answering || place.NS < 0 {
 		return nil

@@ -14,8 +14,8 @@ func isUnavailable(s api.ServiceInstance) bool {
 	return !mayRun || s.Copy == api.CopyStray
 }
 
-// unavailableServices returns the compose services at the given trace ends that lack an endpoint or serve no clients.
-// For such a service there is no network path to trace.
+// unavailableServices returns the compose services for which there is no network path to trace. Such a service either
+// has no network endpoint or serves no clients.
 func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 	for _, end := range ends {
 		// A rejectCode means that the agent refused to attach the container to the network. Skip such a container: the
@@ -31,7 +31,7 @@ func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 	return services
 }
 
-// withTargetService adds the state of the service behind a forwarded port to the port's trace.
+// withTargetService extends the trace of a forwarded port with the state of the target service.
 func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance) api.Trace {
 	samePort := func(o api.PortForward) bool { return o.Node == f.Node && o.Listen() == f.Listen() }
 	targets := filter(all, func(s api.ServiceInstance) bool {
@@ -44,7 +44,7 @@ func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance
 		return t
 	}
 	target := mostUsable(targets)
-	// The service's state does not explain other problems of the port, such as a firewall rule or an unreachable agent.
+	// Do not blame the service if the port has an unrelated problem, such as a firewall rule or an unreachable agent.
 	serviceExplainsPort := f.Problem == nil || f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortSilent
 	if isUnavailable(target) && serviceExplainsPort {
 		return trace.PortToUnavailable(t, f, target)

@@ -73,9 +73,8 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 // takesFastPath reports whether this node's fast path carries the traffic between the two ends of a trace.
 func (p *parts) takesFastPath(s api.TraceSideSpec, f *trace.Facts, ipv6 bool) bool {
 	local, remote := s.Local.Address, s.Remote.Address
-	// A Docker container has both a Docker-assigned address (f.Local.Address) and a Stellar address (f.Lease).
-	// Containers on the same bridge (f.Switched) resolve each other's names to the Docker-assigned addresses, so check
-	// the fast path for these addresses.
+	// A Docker container has two addresses: one from Docker, and one from Stellar (f.Lease). Between containers on the
+	// same bridge (f.Switched), DNS returns Docker's addresses. Check the fast path for Docker's addresses in that case.
 	if f.Switched && f.Lease.IsValid() {
 		local, remote = f.Local.Address, f.Remote.Address
 	}
@@ -102,8 +101,8 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	return f
 }
 
-// wayTo returns the tunnel or the router through which this node reaches the given node. t.Wrong is the first known
-// problem of that path. Both results are zero if the node is reached directly on the same LAN, or is not a known peer.
+// wayTo returns the tunnel or router that leads to the given peer. t.Wrong holds the first known problem on that path.
+// Both results are zero for an unknown peer, and for a direct connection within the LAN.
 func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
 	w := p.Routes.Wants()
 	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })

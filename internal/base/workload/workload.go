@@ -1,6 +1,5 @@
-// Package workload describes the container of a compose service. The agent builds this description when it inspects a
-// container. Package networks, which records the nodes that each service is assigned to, uses the description to decide
-// whether the container belongs on this node.
+// Package workload describes the container of a compose service. The agent inspects the container to build this
+// description. The `networks` package then decides whether the container belongs on this node.
 package workload
 
 import "path"
@@ -14,19 +13,20 @@ type Container struct {
 	WritableMounts   []string // the host paths of the container's writable mounts
 }
 
-// Verdict says whether a container belongs on this machine, given the machines on which its service is recorded to run.
+// Verdict says whether a container belongs on this machine. Each machine keeps a list of the services assigned to it,
+// and these lists determine the verdict.
 type Verdict int
 
 // The possible verdicts. projectfile.Classify chooses the verdict for a container.
 const (
-	Placed  Verdict = iota // The service is recorded for this machine.
-	Adopted                // The service is recorded for no machine, so this machine may record it.
-	Replica                // The service is recorded only for other machines, and the container keeps no data.
-	Stray                  // The service is recorded only for other machines, and the container has its own data.
+	Placed  Verdict = iota // The service is assigned to this machine.
+	Adopted                // The service is not assigned to any machine, so this machine may claim it.
+	Replica                // The service is assigned only to other machines, and the container stores no data.
+	Stray                  // The service is assigned only to other machines, and the container stores its own data.
 )
 
-// StorageName returns the volume name if source, the host path of a mount, is a Docker or nerdctl volume. Otherwise it
-// returns the cleaned path.
+// StorageName turns the host path of a mount into a name. For a Docker or nerdctl volume, the result is the volume
+// name. For any other mount, the result is the cleaned path.
 func StorageName(source string) string {
 	if IsVolume(source) {
 		return path.Base(path.Dir(source))

@@ -66,8 +66,8 @@ func checkMoved(id Identity, from, to string) error {
 		WithHint(fmt.Sprintf("copy the data first: `systemctl stop stellar && cp -aT %s %s`, then repeat the command", from, to))
 }
 
-// checkNoStore returns an error if the data directory contains a Raft store. It guards a switch to the router role: an
-// agent that is configured as a router refuses to start with such a directory (see loadRouter).
+// checkNoStore returns an error if the data directory contains a Raft store. A node must pass this check before it
+// becomes a router. A router refuses to start with a Raft store (see loadRouter).
 func checkNoStore(dir string, member bool) error {
 	if has, _ := raftstore.Initialized(filepath.Join(dir, "raft")); !has {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// renumbered warns about firewall rules that match a Docker network's original addresses or bridge, and no longer match
-// since Stellar has renumbered the network.
+// renumbered warns about outdated firewall rules. When Stellar gives a Docker network a new subnet or bridge, rules for
+// the old subnet or bridge stop matching.
 func (j *judgement) renumbered() {
 	for _, rule := range j.f.Filters.Outdated(j.f.Docker.Renumberings) {
 		var networks []string

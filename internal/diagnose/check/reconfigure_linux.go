@@ -24,7 +24,7 @@ func ConfigChange(old, next config.Config) error {
 	case next.Bridge != old.Bridge:
 		return bridgeRenamable(old.Bridge, next.Bridge)
 	case next.Listen != old.Listen:
-		// addressOnHost is not needed here: if the host lacks the listen address, the agent waits for it and does not exit.
+		// Check only the port. If the host lacks the IP address, the agent just waits for the address to appear.
 		return portFree(next.Listen, next.MetricsListen, next.Web.Listen)
 	case next.MetricsListen != old.MetricsListen:
 		return cmp.Or(portFree(next.MetricsListen, peerPortOf(next), next.Web.Listen), addressOnHost(next.MetricsListen))
@@ -52,8 +52,8 @@ func portFree(want netip.AddrPort, agentListeners ...netip.AddrPort) error {
 		}
 	}
 	_, owner := listener(want)
-	// An empty owner means that the port is free, or that the listening process could not be identified. Only root can
-	// identify the processes of all sockets. Accept the port in both cases, and also if the owner is the running agent.
+	// Accept the port unless another program is known to use it. The owner is empty for a free port. Without root
+	// privileges, the owner may also be empty for a port in use.
 	if owner == "" || strings.HasPrefix(owner, "stellar (") {
 		return nil
 	}
@@ -91,9 +91,9 @@ func addressOnHost(at netip.AddrPort) error {
 		WithHint("`ip -brief address` lists this host's addresses")
 }
 
-// bridgeRenamable returns an error if the new bridge name belongs to another program's interface. It also returns an
-// error if Stellar's bridge still exists under the old name, because that bridge would keep the subnet's address and
-// route.
+// bridgeRenamable checks that the agent can switch to a new bridge name. It returns an error in two cases:
+//   - Another program's interface already has the new name.
+//   - Stellar's old bridge still exists, and would keep the subnet's address and route.
 func bridgeRenamable(from, to string) error {
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

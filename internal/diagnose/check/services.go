@@ -9,9 +9,12 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// WithServices returns a copy of the report that also lists the problems of the compose services on all nodes. Each
-// root cause appears once. Replicas with the same failure on one node share a finding. If a service has failed, its
-// finding replaces the findings about the ports that are forwarded to it. WithServices has no side effects.
+// WithServices returns a copy of the report, extended with the problems of compose services on all nodes. It has no
+// side effects.
+//
+// Each root cause appears once:
+//   - Replicas with the same failure on one node share a finding.
+//   - If a forwarded port fails because its service has failed, only the service is reported.
 func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckReport {
 	r.Items = slices.Clone(r.Items)
 	for _, s := range services {
@@ -45,9 +48,8 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:
-		// This finding suggests `stellar compose up` to connect the container to Stellar's networks. Hide it if the
-		// container is a stray copy, which duplicates another node's service with separate data. The command would
-		// direct clients to that copy.
+		// Hide the advice to run `stellar compose up` for a stray container. A stray container duplicates another node's
+		// service, but has separate data. The command would send clients to the wrong data.
 		return s.Copy == api.CopyStray && isAbout(f, s)
 	}
 	return false
@@ -74,8 +76,7 @@ func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
 	return f.Node == s.Node && namesContainer
 }
 
-// insertFinding inserts f, a finding of error severity, into a sorted list of findings. Errors come first in the list,
-// and are ordered by the position of their code in cause.Order.
+// insertFinding inserts the error f into a sorted list of findings. Errors come first, sorted by cause.Order.
 func insertFinding(all []api.CheckFinding, f api.CheckFinding) []api.CheckFinding {
 	for i, other := range all {
 		if other.Severity != api.SeverityError || cause.Place(other.Code) > cause.Place(f.Code) {

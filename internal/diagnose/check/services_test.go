@@ -44,7 +44,7 @@ func TestServiceRecordedByTwoAgents(t *testing.T) {
 	for _, tt := range []struct {
 		name            string
 		adopted         []projectfile.Service
-		recorded, named []string // the services assigned to the other node, and the subset that the user chose by name
+		recorded, named []string // the Services and Named fields for the node "server" below
 		want            int
 	}{
 		{"recorded on both at once", adopted, jobs, nil, 1},

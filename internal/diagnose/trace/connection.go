@@ -53,8 +53,8 @@ func NoConnection(node string, port uint16, reason string) api.TraceHop {
 	return unknown("port %d was not tested: %s", port, reason).hop(node, WhatConnection, fmt.Sprint(port))
 }
 
-// Listener returns a hop that says whether any of the local container's listening TCP sockets accepts connections to
-// f.Port. It has no side effects.
+// Listener checks whether the local container listens on f.Port, and returns the answer as a hop. The caller passes in
+// the container's listening TCP sockets. Listener has no side effects.
 func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
 	return listenerVerdict(netip.AddrPortFrom(f.Local.Address, f.Port), sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
 }
@@ -103,13 +103,12 @@ func socketList(sockets []netip.AddrPort) string {
 	return strings.Join(names, ", ")
 }
 
-// WithConnection adds the hop for the traced TCP port to t. It has no side effects.
+// WithConnection adds the result of the TCP port test to the trace, as one hop. It has no side effects.
 //
-// The hop combines two results. `connection` is the result of the connection attempt, and determines the hop's state.
-// `listener` says whether the destination has a socket listening on the port, and is used to explain a refusal. If no
-// attempt was possible and no socket listens, the hop is marked as broken.
-//
-// `listener` is nil if the sockets are unknown. `service` is nil if the destination is not a compose service.
+// The hop is built from three inputs:
+//   - `connection` is the result of the attempt to connect. It normally decides the hop's state.
+//   - `listener` says whether the destination listens on the port, which helps to explain a refusal. Nil means unknown.
+//   - `service` is the destination's compose service, or nil.
 func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop, service *api.ServiceInstance) api.Trace {
 	h := connection
 	refused := connection.Code == cause.PortClosed
@@ -120,6 +119,7 @@ func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop
 		h = *listener
 		h.Detail = connection.Detail + ": " + listener.Detail
 	case listener.State == api.TraceBroken && untested:
+		// Nothing listens on the port, so the hop is broken even without an attempt to connect.
 		h = *listener
 	case refused:
 		h.Node, h.Detail = listener.Node, h.Detail+", although "+listener.Detail

@@ -12,9 +12,8 @@ import (
 // WhatService labels the hop that shows the state of a compose service at the source or destination of a trace.
 const WhatService = "service"
 
-// Unavailable returns the trace for a source or destination whose compose service has no usable container. The trace
-// has one hop per service, and reports the first broken hop as the cause of the failure. Unavailable has no side
-// effects.
+// Unavailable builds the trace when the source or destination is a compose service without a usable container. Each
+// service becomes one hop. The first broken hop is reported as the cause. Unavailable has no side effects.
 func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Trace {
 	t := api.Trace{From: from, To: to}
 	for _, s := range services {
@@ -23,18 +22,17 @@ func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Tra
 	return t
 }
 
-// WithServices checks the running services at the trace's source (`from`) and destination (`to`), and adds a hop for
-// each service that has a problem. Either service may be nil. WithServices has no side effects.
-//
-// The destination's problem becomes the cause of the failure only if the trace has no cause yet, because a failed
-// health check may be just a symptom of a broken network path. The source's problem is always just a warning, because
-// the source can still send packets.
+// WithServices adds the problems of the source and destination services to a trace, one hop each. It is meant for
+// running services. Either service may be nil. WithServices has no side effects.
 func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	for _, s := range []*api.ServiceInstance{to, from} {
 		if s == nil || s.Problem == nil {
 			continue
 		}
 		h := serviceHop(*s)
+		// Downgrade the problem to a warning in two cases:
+		//   - The trace has already found a cause. A failed health check may be just a symptom of a broken network path.
+		//   - The problem is at the source. An unhealthy source can still send packets.
 		if t.Cause != nil || s == from {
 			h.State = api.TraceWarn
 		}
@@ -43,8 +41,8 @@ func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	return t
 }
 
-// PortToUnavailable returns the trace through a forwarded port whose target service has no usable container. It has no
-// side effects.
+// PortToUnavailable builds the trace of a forwarded port when the service behind the port has no usable container.
+// PortToUnavailable has no side effects.
 func PortToUnavailable(t api.Trace, f api.PortForward, s api.ServiceInstance) api.Trace {
 	t.Hops, t.To = nil, ServiceEnd(s)
 	t = withHop(t, fine("%s", describeForward(f)).hop(f.Node, WhatPort, f.Listen()))

@@ -30,16 +30,16 @@ type Cluster struct {
 	// Remove stops and removes the containers of services that were deleted from the compose file. It keeps their
 	// volumes.
 	Remove func(ctx context.Context, services []string) error
-	// ReadWhole returns a Plan that includes the services of all profiles, and the names of the services that the
-	// enabled profiles select.
+	// ReadWhole reads the project as if all compose profiles were enabled. The second result lists the services that are
+	// really enabled.
 	ReadWhole func(context.Context) (whole *Plan, enabled []string, err error)
 
-	Keep  []string // the networks that Down must not take this node out of
+	Keep  []string // this node stays in these networks even after Down
 	Share *Share   // which services belong to which machine; set by Locate
 
 	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
-	// dockerAllowFrom is the default allow-from setting (the permitted source addresses) for a new network of a Docker
-	// project. Cluster.Leave copies the value from the agent's response.
+	// dockerAllowFrom is the agent's default --allow-from value for new networks of Docker projects. Cluster.Leave sets
+	// this field.
 	dockerAllowFrom ipam.AllowFrom
 }
 
@@ -76,14 +76,14 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 	return added, nil
 }
 
-// projectSpecs returns the UpProject requests for the networks: one request for the project's own networks, then one
-// request for each network that another project owns. A node gets a subnet of such a network only by joining the owning
-// project.
+// projectSpecs builds the UpProject requests that put this node on the given networks. The first request covers the
+// project's own networks. A network of another project needs a separate request, because the node must join that
+// project to get a subnet.
 func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
 	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Share.Split()}
 	if c.Namespace == dockerstate.Namespace {
-		// Register the project under nerdctl's namespace, so that machines that run nerdctl can join the project. A
-		// project network that allows this namespace also allows Docker's containers.
+		// Use nerdctl's containerd namespace even for Docker, so that machines with nerdctl can join the project. Docker's
+		// containers can still use the networks (see admits).
 		own.Namespace = nerdctlNamespace
 		own.Docker = true
 	}
@@ -92,8 +92,8 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 		have, exists := NetworkNamed(existing, n.Name)
 		switch {
 		case n.Owner != "" && !exists:
-			// The network belongs to another project, n.Owner, but does not exist yet. Create the network in that
-			// project's name. If the current project owned the network, a later `up` of n.Owner would fail.
+			// The network belongs to another project, but does not exist yet. Create it on that project's behalf. Claiming
+			// the network for the current project would make the other project's `up` fail.
 			c.change.Uses = append(c.change.Uses, n.Owner)
 			shared = append(shared, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
 			continue
@@ -114,15 +114,16 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.Namespace, n.Name).
 				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace " + strings.Join(append(have.Namespaces, c.Namespace), ",") + "`")
 		}
-		// To get a subnet of the network, this node must join the project that owns the network. Skip a network with a
-		// fixed `ipam` subnet, because its whole address range belongs to one node.
-		//
-		// The Join field permits joining a project that runs on another machine. An accidental name match must not
-		// connect two machines, so Join requires --join, an `external` network, or earlier use of the owner's networks.
+		// Join the project that owns the network, so that this node gets a subnet. Skip networks with a fixed `ipam`
+		// subnet, because they cannot be divided among nodes.
 		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
 			if have.Project != own.Name {
 				c.change.Uses = append(c.change.Uses, have.Project)
 			}
+			// An accidental name match must not connect two machines. So allow the connection only in these cases:
+			//   - The user passed --join.
+			//   - The compose file declares the network as `external`.
+			//   - This project has used the other project's networks before.
 			shared = append(shared, api.ProjectSpec{
 				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Share.own.Uses, have.Project),
 				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}}, Docker: own.Docker,
@@ -145,19 +146,20 @@ func NetworkNamed(networks []api.Network, name string) (api.Network, bool) {
 
 const nerdctlNamespace = "default"
 
-// admits reports whether containers of a containerd namespace may use the network. A project network that allows
-// nerdctl's default namespace also allows Docker's namespace.
+// admits reports whether containers in the given containerd namespace may use the network.
 func admits(n api.Network, namespace string) bool {
 	if slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*") {
 		return true
 	}
+	// If a compose project's network is open to nerdctl's default namespace, it is also open to Docker.
 	allowsNerdctlProject := n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
 	return namespace == dockerstate.Namespace && allowsNerdctlProject
 }
 
-// Down cleans up after the engine's `down` has removed containers. It removes the named services, if any, from this
-// machine's placement record. It then takes this node out of the networks that no local container uses, and returns
-// their names. If the agent or the leader is unavailable, Down keeps the networks and prints a warning.
+// Down cleans up after Docker or nerdctl has run `compose down`. It removes the given services from this machine's
+// service list. It then takes this node out of the networks that no local container uses, and returns their names.
+//
+// If the agent or the cluster leader is unavailable, Down keeps the networks and prints a warning.
 func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) (left []string) {
 	c.forget(ctx, cl, services)
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
@@ -174,7 +176,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
 	}
-	// This listing is needed only for the warnings, so an error is ignored.
+	// An error from cl.Networks is safe to ignore: only the warnings are lost.
 	if remaining, _, err := cl.Networks(ctx); err == nil {
 		for _, warning := range c.endedSettings(existing, remaining, grants) {
 			c.Env.Warn("%s", warning)
@@ -207,8 +209,7 @@ func (c *Cluster) endedSettings(before, after []api.Network, grants []api.Networ
 	return list
 }
 
-// defaultAllowFrom returns the allow-from setting (the permitted source addresses) that network n would get if the next
-// `up` created the network again.
+// defaultAllowFrom returns the --allow-from value that the network gets when `up` recreates it.
 func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
 	if c.Namespace == dockerstate.Namespace && !n.Internal {
 		return cmp.Or(c.dockerAllowFrom, ipam.AllowPrivate)
@@ -216,14 +217,12 @@ func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
 	return ipam.DefaultAllowFrom(n.Internal)
 }
 
-// leaveAll takes this node out of the project's networks, and out of other projects' networks that the compose file
-// uses. The result `left` lists the networks that the node is no longer in, and `kept` lists the project's networks
-// that are still in use.
-//
-// leaveAll skips a network that does not allow the containerd namespace c.Namespace. Such a network belongs to an
-// unrelated project of the same name.
+// leaveAll takes this node out of the project's networks. That includes networks borrowed from other projects. It
+// returns two lists:
+//   - left: the networks that the node has left.
+//   - kept: the project's own networks that are still in use.
 func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
-	// Ignore the error, because `down` must work even if the compose file has errors.
+	// Ignore Select's error: `down` must work even with an invalid compose file.
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false))
 	byProject := map[string][]string{}
 	for _, have := range existing {
@@ -233,6 +232,7 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 		})
 		sharedByProject := have.Project != "" && shared
 		isUsed := have.Project == c.Plan.Project || sharedByProject
+		// A network that rejects this containerd namespace belongs to an unrelated project with the same name.
 		if isUsed && admits(have, c.Namespace) && !slices.Contains(c.Keep, have.Name) {
 			byProject[have.Project] = append(byProject[have.Project], have.Name)
 		}
@@ -250,8 +250,10 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 	return left, kept, nil
 }
 
-// Leave takes this node out of the given networks of a project, and returns the networks that containers still use. It
-// retries for up to engine.CallTimeout while the agent still lists endpoints of removed containers.
+// Leave takes this node out of the given networks of a project. The node stays in any network that a container still
+// uses, and Leave returns these networks.
+//
+// The agent may be slow to notice removed containers, so Leave retries for up to engine.CallTimeout.
 func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
 	var remaining []string
 	listed := false

@@ -12,21 +12,24 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// verdict classifies a service that is about to start on this machine. Each machine records which services it runs, and
-// the verdict depends on these records. The agent applies the same rules to containers that other tools start. In the
-// table, "named" means named on the command line.
+// verdict decides whether a service belongs on this machine. The agent applies the same rules to containers that other
+// tools start.
 //
-//	Service is recorded for          Verdict  When `up` starts and records the service here
-//	this machine                     Placed   always
-//	no machine                       Adopted  if named, needed by a named service, or selected by the profiles
-//	others only; no writable mount   Replica  if named, or selected by the profiles
-//	others only; has writable mount  Stray    if named, after a warning and a confirmation prompt
+// The table shows when `up` starts a service here and assigns it to this machine. "Named" means typed on the command
+// line.
 //
-// A renamed service counts as another machine's service if its former name is recorded only for other machines. As an
-// exception to the table, the first --join without service names starts all services, unless the user assigns services
-// to machines with compose profiles.
+//	Currently assigned to  Writable mount  Verdict  Starts here
+//	this machine           yes or no       Placed   always
+//	no machine             yes or no       Adopted  if named, needed by a named service, or selected by the profiles
+//	other machines only    no              Replica  if named, or selected by the profiles
+//	other machines only    yes             Stray    if named, after a warning and a confirmation prompt
+//
+// There are two special cases:
+//   - A service that is assigned only to other machines still belongs to them after a rename.
+//   - The first `up --join` without service names starts every service, unless the machines are set up with separate
+//     compose profiles.
 func (s *Share) verdict(service string) workload.Verdict {
-	// Another machine's placement record may list a volume that the image declares and the compose file does not.
+	// The compose file does not show volumes that the image declares. Another machine may know of such a volume.
 	hasVolumeElsewhere := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
 	return projectfile.Classify(projectfile.Start{
 		RecordedHere:      s.has(service),
@@ -35,8 +38,8 @@ func (s *Share) verdict(service string) workload.Verdict {
 	})
 }
 
-// homeOf returns the names of the other machines for which a service is recorded, under its current or its former name.
-// It returns "" if there is no such machine.
+// homeOf returns the names of the other machines that a service is assigned to, or "" if there are none. A renamed
+// service is also looked up under its old name.
 func (s *Share) homeOf(service string) string {
 	if former := s.formerName(service); s.OnlyElsewhere(former) {
 		return cmp.Or(s.machinesOf(service), s.machinesOf(former))
@@ -44,14 +47,13 @@ func (s *Share) homeOf(service string) string {
 	return s.machinesOf(service)
 }
 
-// decision holds the services that a command starts on this machine, the resulting change to this machine's placement
-// record, and the messages for the user.
+// decision describes what a compose command will do on this machine, and what it will tell the user.
 type decision struct {
 	services []string // the services to start, sorted
 	change   api.PlacementChange
 	notes    []string
 	warnings []string
-	copies   []string // the services that this command duplicates here while their data is on another machine
+	copies   []string // the services that will start here without their data, which is on another machine
 }
 
 func (d *decision) note(format string, args ...any) {
@@ -62,7 +64,7 @@ func (d *decision) warn(format string, args ...any) {
 	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
 }
 
-// decide selects the services that the command starts, and computes the change to this machine's placement record.
+// decide selects the services to start. It also computes the update to this machine's saved service list.
 func (s *Share) decide() (d decision, err error) {
 	if err := s.requireJoin(); err != nil {
 		return d, err
@@ -87,8 +89,8 @@ func (s *Share) decide() (d decision, err error) {
 	return d, nil
 }
 
-// requireJoin returns an error that asks for --join if other machines share a project of the same name, and this
-// machine has not joined that project.
+// requireJoin keeps this machine from joining a project by accident. If other machines already share a project with the
+// same name, the user must pass --join once. Until then, requireJoin returns an error.
 func (s *Share) requireJoin() error {
 	i := slices.IndexFunc(s.namesakes, func(p api.Placement) bool { return p.Joined })
 	if i < 0 || s.Split() || !s.hasOwnNetworks() {
@@ -98,16 +100,18 @@ func (s *Share) requireJoin() error {
 		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes")
 }
 
-// recordPredatesSplit reports whether this machine's recorded list of services is out of date. That is the case if the
-// machine once ran the project alone, has taken the project down, and is now running its first --join.
+// recordPredatesSplit reports whether this machine's saved service list is out of date. That happens after these steps:
+//  1. This machine ran the project alone.
+//  2. The user took the project down.
+//  3. The user now passes --join for the first time.
 func (s *Share) recordPredatesSplit() bool {
 	joinsNow := s.line.Switch("join") && !s.own.Joined && s.Split()
 	isDown := !s.own.Up && len(s.own.Running) == 0
 	return joinsNow && s.own.Recorded && isDown
 }
 
-// choose returns the services to start on this machine. The second result lists services that the command might have
-// started if the project ran on only one machine. The caller uses that list to tell the user about skipped services.
+// choose returns the services to start on this machine. It also returns the candidates that it considered, so that the
+// caller can tell the user which services were skipped.
 func (s *Share) choose(named []string) (services, candidates []string, err error) {
 	joinsNow := !s.own.Joined && (s.line.Switch("join") || !s.hasOwnNetworks())
 	switch {
@@ -129,8 +133,10 @@ func (s *Share) choose(named []string) (services, candidates []string, err error
 	return services, all, err
 }
 
-// succeedsLocal reports whether the given service is a renamed local service that can now replace its predecessor. That
-// requires two things: no machine has recorded the new name, and the old container is gone or this command removes it.
+// succeedsLocal reports whether a renamed service can now start here under its new name. Three conditions must hold:
+//   - The old name is assigned to this machine.
+//   - The new name is not assigned to any machine.
+//   - The old container is gone, or this command removes it.
 func (s *Share) succeedsLocal(service string) bool {
 	former := s.formerName(service)
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
@@ -161,11 +167,13 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 	return services, skipped, nil
 }
 
-// mayAdoptUnasked reports whether a dependency that is recorded for no machine may start here.
+// mayAdoptUnasked reports whether this machine may automatically start a dependency that belongs to no machine yet.
 func (s *Share) mayAdoptUnasked(service string) bool {
-	// Another machine may still hold data of a service that is no longer in the compose file. The given service could
-	// be that service under a new name, so do not start it here with an empty volume. s.formerName is not enough to
-	// rule this out: it misses a rename if this machine has never read a compose file with the old name.
+	// Do not start a renamed service on an empty volume. For example, "db" may have become "postgres" in the compose file
+	// while another machine holds the data of "db".
+	//
+	// s.formerName detects a rename only if this machine has seen the old compose file. So treat any deleted service with
+	// data on another machine as a possible old name.
 	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false
@@ -173,8 +181,8 @@ func (s *Share) mayAdoptUnasked(service string) bool {
 	return !s.peersUnknown() && !slices.Contains(s.own.Removed, service)
 }
 
-// explainSkipped adds notes to d that tell the user what to do about each skipped service. A service that is recorded
-// only for other machines needs no note.
+// explainSkipped adds a note with advice for each skipped service. Services that belong only to other machines get no
+// note.
 func (s *Share) explainSkipped(d *decision, skipped []string) {
 	var unplaced []string
 	for _, name := range filter(skipped, s.whole.Has) {
@@ -199,8 +207,8 @@ func (s *Share) explainSkipped(d *decision, skipped []string) {
 	}
 }
 
-// place sets d.change, which records the selected services for this machine. It also adds notes and warnings about the
-// services that are already recorded for another machine.
+// place fills in d.change to assign the selected services to this machine. If a service already belongs to another
+// machine, place adds a note or warning for the user.
 func (s *Share) place(d *decision, named []string) {
 	placed := d.services
 	if run := s.line.OneOff(); run != nil {

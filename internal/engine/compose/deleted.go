@@ -9,9 +9,8 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// This file handles services that the user has deleted from the compose file, but that are still in this machine's
-// recorded list of services. Docker and nerdctl reject the name of such a service. Stellar's DNS reserves the name
-// until the service is removed from the list.
+// This file cleans up after the user deletes a service from the compose file. Docker and nerdctl then reject the
+// service's name. But the name is still in this machine's saved service list, so Stellar's DNS keeps it reserved.
 
 func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 
@@ -26,11 +25,12 @@ func (c *Cluster) findLeftovers(ctx context.Context) error {
 	return err
 }
 
-// ForgetDeleted is the last step of `up`. It removes from this machine's record the services that have neither an entry
-// in the compose file nor a container. The old name of a renamed service stays until the new name is recorded, because
-// the record tells other machines where the data is.
+// ForgetDeleted drops obsolete services from this machine's saved service list. A service is obsolete once both its
+// compose file entry and its containers are gone. ForgetDeleted is the last step of `up`.
 func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	s, gone := c.Share, c.Share.deleted()
+	// Keep the old name of a renamed service until some machine claims the new name. The old entry tells other machines
+	// where the data is.
 	for _, name := range s.whole.Services(nil, false) {
 		if len(gone) > 0 && !s.has(name) && s.machinesOf(name) == "" {
 			gone = without(gone, []string{s.formerName(name)})
@@ -44,8 +44,8 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	if gone = without(gone, existing); err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
 		return
 	}
-	// Replace the whole list. PlacementChange.Remove would mark the services as removed by the user, which would keep them
-	// off this machine if the user added them to the compose file again.
+	// Replace the whole list instead of using PlacementChange.Remove. That field would keep the services off this machine
+	// even after they return to the compose file.
 	kept := without(s.own.Services, gone)
 	change := api.PlacementChange{Project: c.Plan.Project, Replace: true, Add: kept, Named: without(s.own.Named, gone), Volumes: filter(kept, s.keepsData)}
 	if err := c.save(ctx, cl, change); err != nil {
@@ -70,9 +70,12 @@ func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) erro
 	return nil
 }
 
-// RemoveDeleted handles `down SERVICE…` for services that were deleted from the compose file, whose names the engine
-// would reject. It acts only if every named service is deleted, and is still recorded or has a container on this
-// machine. It reports whether it handled the command.
+// RemoveDeleted handles `down SERVICE…` for services that were deleted from the compose file. Docker and nerdctl would
+// reject that command.
+//
+// RemoveDeleted returns false and does nothing unless every SERVICE meets both conditions:
+//   - The service is no longer in the compose file.
+//   - The service still has a container here, or is still assigned to this machine.
 func (c *Cluster) RemoveDeleted(ctx context.Context) (bool, error) {
 	named := c.Line.Args
 	if len(named) == 0 || slices.ContainsFunc(named, c.Plan.Has) {

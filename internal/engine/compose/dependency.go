@@ -42,7 +42,7 @@ const (
 	failed
 )
 
-// These grace periods limit how long `up` waits for a dependency whose state is usually transient but may be permanent.
+// These grace periods limit how long `up` waits for a dependency that may be stuck.
 const (
 	creationGrace = 10 * time.Second // for a container that does not exist
 	startGrace    = 30 * time.Second // for a container that has not started, or is restarting
@@ -88,9 +88,9 @@ func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessme
 	return a
 }
 
-// blockerOf looks for the reason why a service has not started. `unstarted` is that service's assessment. If a required
-// dependency of the service is pending or has failed, blockerOf returns the dependency's assessment. Otherwise it
-// returns its first argument unchanged.
+// blockerOf finds the dependency that keeps a service from starting, and returns that dependency's assessment. A
+// required dependency counts if it is pending or has failed. If nothing blocks the service, blockerOf
+// returns its first argument.
 func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
 	// Omit this service's instances, so that a dependency cycle cannot cause endless recursion.

@@ -52,8 +52,8 @@ type Choice struct {
 	ProjectName func(context.Context) string
 }
 
-// Line returns the command line as parsed for Docker. If the line uses a nerdctl-only flag and nerdctl is installed,
-// Line returns the line as parsed for nerdctl.
+// Line returns the parsed command line. Docker's syntax is the default. nerdctl's syntax applies if nerdctl is
+// installed and the user typed a nerdctl-only flag.
 func (c Choice) Line() *Line {
 	if line := c.Engines[engine.Nerdctl].Line(); line.Exclusive && c.Installed[engine.Nerdctl] != "" {
 		return line

@@ -57,8 +57,8 @@ func IsOverride(path string) bool {
 	return err == nil && bytes.HasPrefix(text, []byte(strings.TrimSpace(OverrideHeader)))
 }
 
-// ListedOverride is the file name that Stellar suggests for its override when the user's own override occupies the
-// default name. The user must list this file in COMPOSE_FILE.
+// ListedOverride is the fallback name for Stellar's compose override file. Stellar suggests this name if the user
+// already has an override file. The user must then add the name to COMPOSE_FILE.
 const ListedOverride = "compose.stellar.yaml"
 
 // IsMissing reports whether a path is known not to exist.
@@ -67,8 +67,8 @@ func IsMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// IsOverrideOrLost reports whether path is an override that Stellar wrote, or is a missing file with the name
-// ListedOverride. `git clean`, for example, may have deleted that file.
+// IsOverrideOrLost reports whether path is, or was, an override file that Stellar generated. A missing file counts if
+// its name is ListedOverride, because a tool such as `git clean` may have deleted it.
 func IsOverrideOrLost(path string) bool {
 	if IsOverride(path) {
 		return true

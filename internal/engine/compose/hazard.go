@@ -15,8 +15,8 @@ import (
 // A hazard is a warning about a configuration that works on one host, but breaks when the project is split across
 // machines. The warning names the affected services and suggests a fix.
 
-// fileHazards returns sorted warnings about the compose settings that cannot work between the local services and the
-// services on other machines: shared data, volumes_from and fixed addresses.
+// fileHazards returns sorted warnings about compose settings that do not work across machines: shared data,
+// volumes_from and fixed addresses. It checks the local services against the services on other machines.
 func (s *Share) fileHazards(local []string) []string {
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
 	// `compose run SERVICE` starts a container here even if SERVICE belongs to another machine. Such a service is in
@@ -75,16 +75,15 @@ func (s *Share) borrowedVolumes(borrower, lender string) []string {
 	return nil
 }
 
-// fixedAddresses warns about the service's fixed IP addresses that other machines cannot reach. `clients` lists
-// services that run on a different machine than this service. An address gets a warning only if a client is in the same
-// network.
+// fixedAddresses warns when clients on other machines cannot reach a service's fixed IP address. `clients` lists the
+// services on those machines. A client is ignored unless it is in the same network as the address.
 func (s *Share) fixedAddresses(service string, clients []string) (hazards []string) {
 	planned := s.whole.services[service]
 	for _, n := range planned.Networks {
 		options := planned.Config.Networks[n.Key]
 		address := cmp.Or(options.IPv4Address, options.IPv6Address)
-		// One kind of fixed address is reachable from other machines: a nerdctl container's address in an `external`
-		// network. Stellar assigns that address, as requested by the IP label.
+		// With nerdctl, Stellar assigns the fixed addresses in an `external` network, using the IP label. Other machines
+		// can reach these addresses, so no warning is needed.
 		isRouted := n.External && planned.Labels[labels.IP+"."+n.Name] != ""
 		var affected []string
 		for _, name := range clients {
@@ -100,26 +99,27 @@ func (s *Share) fixedAddresses(service string, clients []string) (hazards []stri
 	return hazards
 }
 
-// plainHazards returns warnings about the project's services that other machines run outside Stellar's networks, or
-// about a --join that found no project to join.
+// plainHazards returns warnings about two mistakes:
+//   - The user passed --join, but the project was not found on any other machine.
+//   - Another machine runs some of the project's services on plain Docker or nerdctl, outside Stellar's networks.
 func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards []string) {
 	s := c.Share
 	if c.Line.Switch("join") && !s.Split() && !s.offline {
 		return s.nothingToJoin(c.networks(ctx, cl))
 	}
-	// p.Running lists the peer's services that have a Stellar address. If every service of every peer has such an
-	// address, no service runs outside Stellar's networks, and the query below is unnecessary.
+	// Skip the query if all services on the other machines are in Stellar's networks. p.Running lists only the services
+	// with a Stellar address.
 	if !slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(without(p.Services, p.Running)) > 0 }) {
 		return nil
 	}
-	instances, _ := c.instances(ctx, cl) // After an error the list is empty, and no warning is produced.
+	instances, _ := c.instances(ctx, cl) // If this query fails, only the warnings are lost.
 	for _, peer := range s.peers {
 		var plain []string
 		for _, i := range instances {
 			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
 			isPlain := i.PlainEngine && i.State == api.ServiceRunning
-			// A non-empty i.Copy marks a container whose service is not recorded for that machine. Skip such a
-			// container, because the command suggested below would assign the service to that machine permanently.
+			// Skip extra copies of a service that belongs elsewhere. The command in the warning below would assign the
+			// service to this peer permanently.
 			isRecordedThere := i.Node == peer.Node && i.Copy == ""
 			if isPlain && needsNetwork && isRecordedThere {
 				plain = append(plain, i.Service)
@@ -133,10 +133,10 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 	return hazards
 }
 
-// nothingToJoin returns the warning for a --join that found the project on no other machine. It returns nil if the user
-// may have passed --join to join another project's network.
+// nothingToJoin returns a warning that --join did not find the project on any other machine. It returns nil if the flag
+// may have been meant for another project's network.
 func (s *Share) nothingToJoin(existing []api.Network) []string {
-	// Ignore the error here. Errors are reported later, and only for the services that the command starts.
+	// Ignore Select's error. A later call reports the errors of the services that actually start.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	for _, n := range need.Networks {
 		have, _ := NetworkNamed(existing, n.Name)

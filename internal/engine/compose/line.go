@@ -19,7 +19,7 @@ const OwnFlagsHelp = "      --join      up, create, run: join a project of anoth
 // Line holds the arguments of `stellar compose`, parsed with the flag table of one engine.
 type Line struct {
 	Verb  string
-	Args  []string // services, or for `run` and `exec` a service and its command
+	Args  []string // the positional arguments: SERVICE… for most verbs, SERVICE COMMAND… for `run` and `exec`
 	Flags []Flag
 	// Rest holds the arguments after the verb exactly as typed, without Stellar's own flags.
 	Rest   []string
@@ -37,7 +37,7 @@ type Flag struct {
 	Bare      bool   // the flag was typed without a value
 	Short     bool   // the flag was typed in its one-letter form
 	AfterVerb bool
-	Typed     []string // the original arguments; in a group such as -dt, set only on the last flag
+	Typed     []string // the arguments as typed; for a group such as -dt, only the last flag (t) holds them
 }
 
 // Own reports whether Stellar handles the flag itself, instead of passing it to the engine.
@@ -143,7 +143,7 @@ func (l *Line) Value(name string) string {
 
 // Switch reports whether the named boolean flag is true.
 func (l *Line) Switch(name string) bool {
-	on, _ := strconv.ParseBool(l.Value(name)) // false for a bad value, which the engine reports
+	on, _ := strconv.ParseBool(l.Value(name)) // An invalid value counts as false. Docker or nerdctl reports the error.
 	return on
 }
 
@@ -152,7 +152,7 @@ func (l *Line) Creates() bool {
 	return slices.Contains([]string{"up", "create", "run", "scale", "watch"}, l.Verb)
 }
 
-// Services returns the services that the command line names.
+// Services returns the service names given on the command line.
 func (l *Line) Services() (names []string) {
 	switch l.Verb {
 	case "run", "exec", "port":

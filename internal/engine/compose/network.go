@@ -20,12 +20,12 @@ const cniNetwork = "stellar"
 type Network struct {
 	api.ProjectNetwork
 	Key      string // the network's key under `networks` in the compose file
-	Source   string // the engine's name for the network; "" if only a stellar.io/network label refers to it
+	Source   string // the name in Docker or nerdctl; "" for a network that appears only in a stellar.io/network label
 	External bool   // the project uses the network but does not create it
 	Named    bool   // the compose file sets an explicit name, so other projects may declare the same network
-	IPv6     bool   // enable_ipv6: its services get AAAA records
+	IPv6     bool   // enable_ipv6 is set, so services in this network get AAAA records
 	// Owner is the project that an external network belongs to, such as "shop" for the network shop_default. Owner is
-	// set only if compose generated the network's name, and is "" if the project is unknown.
+	// empty if the project is unknown or the network has a custom name.
 	Owner string
 
 	mode string // "host", "none" or "bridge" for a built-in network of the engine; otherwise ""

@@ -14,8 +14,8 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// Plan is a project translated for Stellar. Planning cannot fail, so that a project can always
-// be taken down; Select reports what keeps a service from starting.
+// Plan is a compose project translated for Stellar. Building a Plan never fails, so `down` works even for an invalid
+// project. The Select method reports the errors instead.
 type Plan struct {
 	Project  string
 	services map[string]*Service
@@ -46,9 +46,11 @@ func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), ser
 	return plan
 }
 
-// Services returns the named services that exist, or all services if no names are given. The result is sorted. If deps
-// is true, the result includes transitive dependencies. If a returned service runs in another service's network
-// namespace, that other service is always included.
+// Services expands names into a sorted list of services:
+//   - If no names are given, all services are returned.
+//   - Unknown names are dropped.
+//   - If deps is true, direct and indirect dependencies are added.
+//   - A service with `network_mode: service:X` always brings in X.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
 		return slices.Sorted(maps.Keys(p.services))
@@ -152,8 +154,8 @@ func (p *Plan) ServiceOf(container string) string {
 // Has reports whether the service exists and its profile is enabled.
 func (p *Plan) Has(service string) bool { return p.services[service] != nil }
 
-// Owner returns the service that owns the given service's network namespace, as with `network_mode: service:OWNER`. It
-// returns "" if the given service does not use another service's namespace.
+// Owner returns X for a service with `network_mode: service:X` or an equivalent setting. It returns "" if the service
+// does not use another service's network namespace.
 func (p *Plan) Owner(service string) string {
 	if s := p.services[service]; s != nil {
 		return s.Owner

@@ -21,8 +21,8 @@ func (p *Plan) profilesOf(services ...string) (profiles []string) {
 	return profiles
 }
 
-// ByProfiles reports whether the user assigns services to machines with compose profiles. In that case this machine
-// runs the services that its enabled profiles select. It returns false if the profiles only enable optional services.
+// ByProfiles reports whether compose profiles decide which services run on which machine. Profiles that merely switch
+// on optional services do not count.
 func (s *Share) ByProfiles() bool {
 	disabled := without(s.whole.Services(nil, false), s.enabled)
 	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByName) {
@@ -34,8 +34,8 @@ func (s *Share) ByProfiles() bool {
 	return allHaveProfiles || profilesSeparateMachines
 }
 
-// isExcludedByName reports whether the user has kept a service off this machine, either with `down SERVICE` or by
-// starting only other services by name.
+// isExcludedByName reports whether the user has kept a service off this machine. For example, `down db` excludes db.
+// `up web` can also exclude db, by leaving it out.
 func (s *Share) isExcludedByName(service string) bool {
 	if s.has(service) {
 		return false
@@ -54,8 +54,7 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 			return nil, api.Errorf(api.CodeConflict, "the enabled profiles select %s, which keeps its data on %s; nothing was changed", name, s.homeOf(name)).
 				WithHint(s.profilesHint() + "; to start a copy on an empty or old volume, type `stellar compose up -d " + name + "`")
 		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name):
-		// Skip the service. No machine is known to run it, but the service list of some machine is unavailable, and
-		// that machine may hold the service's data.
+			// Skip the service. Its data may be on a machine whose service list is unknown.
 		default:
 			services = append(services, name)
 		}
@@ -71,8 +70,8 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 	return services, s.requireLocalProfile()
 }
 
-// requireLocalProfile returns an error if the compose file still has a service that is recorded for this machine. It is
-// called when a command has selected none of this machine's services.
+// requireLocalProfile rejects a command that has selected none of this machine's services. It returns nil only if no
+// service in the compose file is assigned to this machine.
 func (s *Share) requireLocalProfile() error {
 	local := filter(s.own.Services, s.whole.Has)
 	if len(local) == 0 {
@@ -82,7 +81,8 @@ func (s *Share) requireLocalProfile() error {
 		WithHint(s.profilesHint() + "; to take the services off this machine, type `stellar compose down " + strings.Join(local, " ") + "`")
 }
 
-// profilesHint suggests the profiles that select this machine's services, and no service of another machine.
+// profilesHint suggests a COMPOSE_PROFILES value for this machine. It omits profiles that would also start another
+// machine's services.
 func (s *Share) profilesHint() string {
 	foreign := s.whole.profilesOf(filter(s.whole.Services(nil, false), s.OnlyElsewhere)...)
 	if own := without(s.whole.profilesOf(s.own.Services...), foreign); len(own) > 0 {
@@ -91,9 +91,10 @@ func (s *Share) profilesHint() string {
 	return "set COMPOSE_PROFILES in .env to this machine's profile"
 }
 
-// isRequired reports whether the failure of a dependency keeps a service from starting. It ignores `required: false` on
-// a dependency in another machine's profile. Compose demands that setting for a dependency whose profile is disabled,
-// so the setting does not show that the user considers the dependency optional.
+// isRequired reports whether the failure of a dependency keeps a service from starting.
+//
+// A dependency in another machine's profile counts as required, even with `required: false`. That profile is disabled
+// here, so Compose forces the user to write `required: false`.
 func (s *Share) isRequired(service string, dep Dependency) bool {
 	if dep.Required || !s.whole.hasProfile(dep.Service) {
 		return dep.Required

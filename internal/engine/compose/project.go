@@ -1,9 +1,11 @@
-// Package compose puts a compose project on Stellar's networks without changing the project's files. It contains the
-// code that Docker and nerdctl share: it parses the command line and the output of `compose config`, manages the
-// project's networks, and computes Stellar's labels for each service. An Engine applies the labels with a compose
-// override file.
+// Package compose puts a compose project on Stellar's networks without changing the project's files. The package does
+// the work that is common to Docker and nerdctl:
+//   - It parses the command line and the output of `compose config`.
+//   - It manages the project's networks.
+//   - It computes Stellar's labels for each service.
 //
-// The override is deterministic, because a container is recreated whenever the hash of its service changes.
+// An Engine applies the labels through a compose override file. That file must be deterministic, because compose
+// recreates a container whenever its configuration changes.
 package compose
 
 import (
@@ -23,8 +25,8 @@ type Project struct {
 	Volumes  map[string]SourceConfig  `yaml:"volumes"`
 	Secrets  map[string]SourceConfig  `yaml:"secrets"`
 	Configs  map[string]SourceConfig  `yaml:"configs"`
-	// Profiles is the value of COMPOSE_PROFILES, which may come from .env. To read the variable with nerdctl, Stellar
-	// adds a compose file that sets x-stellar-profiles to the variable's value.
+	// Profiles is the value of COMPOSE_PROFILES, which may come from .env. nerdctl ignores that variable. To read it,
+	// Stellar passes nerdctl an extra compose file with `x-stellar-profiles: "${COMPOSE_PROFILES:-}"`.
 	Profiles string `yaml:"x-stellar-profiles"`
 }
 
