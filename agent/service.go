@@ -7,19 +7,19 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// servicePlacer is an optional interface of Config.Networks. It detects containers that run on this node although their
-// compose service is assigned to another node. Without this interface, the agent publishes the DNS names of every
-// compose container.
+// servicePlacer detects compose containers that run on the wrong node. It is an optional interface of Config.Networks.
+// Without this interface, the agent publishes the DNS names of every compose container.
 type servicePlacer interface {
-	// PlaceService decides whether a container belongs on this node. After Agent.NetworksChanged, the agent calls
-	// PlaceService again for each container whose last verdict was not workload.Placed.
+	// PlaceService decides whether a container belongs on this node. Any verdict except workload.Placed is provisional:
+	// the agent asks again after the next call of Agent.NetworksChanged.
 	PlaceService(workload.Container) workload.Verdict
 }
 
-// placeService reports whether the container is a stray copy. A stray copy keeps its own data, although its compose
-// service is assigned to another node. The list parameter holds the container's settings for each of its networks. For
-// a stray copy, placeService clears the DNS names in these settings, so that no DNS answer and no forwarded port on any
-// node leads to the copy.
+// placeService reports whether the container is a stray copy of another node's compose service. An example is a second
+// database with its own empty volume.
+//
+// Clients must not reach a stray copy through DNS or a forwarded port. placeService therefore clears the copy's DNS
+// names in every element of list.
 func (in *inspector) placeService(c *events.Container, list []membership) (stray bool) {
 	placer, ok := in.agent.cfg.Networks.(servicePlacer)
 	project, service := composeServiceOf(c, labels.Trust{Prior: in.c.initial.prior})
@@ -32,8 +32,8 @@ func (in *inspector) placeService(c *events.Container, list []membership) (stray
 	for _, m := range list {
 		w.Networks = append(w.Networks, m.network)
 	}
-	// Agent.NetworksChanged queues every container that is marked as unplaced for another inspection. Set the mark
-	// before calling PlaceService, because the service may be assigned to a different node during the call.
+	// The service may move to another node while PlaceService runs. Mark the container first, so that such a move
+	// triggers another inspection through Agent.NetworksChanged.
 	in.setUnplaced(true)
 	verdict := placer.PlaceService(w)
 	in.setUnplaced(verdict != workload.Placed)

@@ -1,6 +1,6 @@
 package api
 
-// DiscoverySocket describes the socket at which a node lists a network's containers in the format of Docker's API.
+// DiscoverySocket describes a Docker-compatible API socket that lists the containers of one network.
 type DiscoverySocket struct {
 	Path       string                `json:"path"`
 	Containers []DiscoveredContainer `json:"containers"`

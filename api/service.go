@@ -28,8 +28,8 @@ const (
 	HealthUnhealthy ServiceHealth = "unhealthy"
 )
 
-// ServiceCopy classifies a container whose service is assigned only to other nodes. It is empty if the service is
-// assigned to the container's own node, or is not assigned to any node.
+// ServiceCopy classifies an extra copy of a service. For example, if "db" is assigned only to node A, a "db" container
+// on node B is a copy. The value is empty for a container that is not a copy. An unassigned service has no copies.
 type ServiceCopy string
 
 // The kinds of copies.
@@ -41,9 +41,10 @@ const (
 	CopyStray ServiceCopy = "stray"
 )
 
-// ServiceInstance is one container of a compose service. If no container is known on the node to which a service is
-// assigned, a placeholder instance represents the service: its Container is empty, and its State is ServiceAbsent or
-// ServiceUnknown.
+// ServiceInstance is one container of a compose service.
+//
+// A service may have no known container on its assigned node. The instance is then a placeholder: Container is empty,
+// and State is ServiceAbsent or ServiceUnknown.
 type ServiceInstance struct {
 	Project string `json:"project"`
 	Service string `json:"service"`
@@ -70,8 +71,8 @@ type ServiceInstance struct {
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp
 	PublishedPorts []PublishedPort `json:"publishedPorts"` // the ports that the container publishes on its own node
-	// ForwardedPorts are the node ports that Stellar forwards to this service. Each element sets only Network, Target
-	// and the fields that describe the listening node and port.
+	// ForwardedPorts are the node ports that Stellar forwards to this service. Each element is only partly filled in:
+	// it holds Network, Target, and the listening node and port.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
 	// Problem is what `stellar check` reports about the instance. It is set if the container is crashed, restarting or

@@ -41,9 +41,10 @@ func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
 	}
 }
 
-// stellarMesh starts a client and two servers in a Stellar network, and returns the two client-server pairs to measure.
-// Each container has one address from Docker and one from Stellar. The client uses the address that DNS would return:
-// Docker's address for the server on the same machine, and Stellar's address for the server on the other machine.
+// stellarMesh starts a client and two servers in a Stellar network, and returns the two client-server pairs. The client
+// uses the addresses that DNS would return:
+//   - The server on the same machine is reached at its Docker-assigned address.
+//   - The server on the other machine is reached at its Stellar-assigned address.
 func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	beds[0].cli("network", "create", meshNetwork, "--docker")
 	for _, bed := range beds {
@@ -89,7 +90,7 @@ func (b *dockerBed) meshGuest(t *testing.B, name string) guest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = ns.Close() }) // Nothing was written to the file.
+	t.Cleanup(func() { _ = ns.Close() }) // A failed Close loses no data, because the file is read-only.
 	addr := b.docker("inspect", "-f", "{{.NetworkSettings.Networks."+meshNetwork+".IPAddress}}", name)
 	return guest{&testx.NetNS{Path: ns.Name(), FD: int(ns.Fd())}, netip.MustParseAddr(addr)}
 }

@@ -50,8 +50,10 @@ var splitNamesGroups = [][]string{
 	{"shard1", "app", "one", "store1", "store2"}, {"shard2", "db", "store3"}, {"shard3", "two", "broken", "sound", "sentinel"},
 }
 
-// healthHidesNoName checks that a service's name resolves even if its health check has not passed. The check of "db"
-// has not run yet, and the check of "broken" always fails. The checks of "one" and "two" fetch a page from each other.
+// healthHidesNoName verifies that a service's name resolves even if the service is not healthy. It covers three cases:
+//   - "db" is still waiting for its first health check.
+//   - "broken" always fails its health check.
+//   - "one" and "two" must reach each other by name to become healthy.
 func healthHidesNoName(s *splitSide) {
 	for service, want := range map[string]string{"db": "starting", "broken": "unhealthy", "one": "healthy", "two": "healthy"} {
 		m := s.at(service)
@@ -71,9 +73,9 @@ func redisFormsCluster(s *splitSide) {
 		create += " " + shard + ":6379"
 	}
 	s.at("app").is("the creation of the cluster", s.sh("app", create+" | tail -n 1"), "[OK] All 16384 slots covered.")
-	// The keys a, b and c are in different shards, so Redis redirects the client. The client runs in a shard's
-	// container, and may be redirected to that same container. This must work with both of the container's addresses:
-	// the address from Docker, and the address from Stellar that other machines use.
+	// The keys a, b and c are in different shards, so Redis redirects the client. Some redirects lead back to the
+	// client's own container. The container must therefore reach itself at both its Docker-assigned and its
+	// Stellar-assigned address.
 	for _, client := range shards {
 		for _, entry := range shards {
 			cli := "timeout 3 redis-cli -c -h " + entry
@@ -83,9 +85,9 @@ func redisFormsCluster(s *splitSide) {
 	}
 }
 
-// sentinelCountsReplicas checks that Redis Sentinel lists each replica only once after a failover. A container has one
-// address for its own machine and another address for other machines. The old and the new master may therefore see the
-// replica store2 under different addresses.
+// sentinelCountsReplicas checks that Redis Sentinel lists each replica only once after a failover. Duplicates are a
+// risk because the replica store2 has two addresses. A master on the same machine sees one address, and a master on
+// another machine sees the other.
 func sentinelCountsReplicas(s *splitSide) {
 	const replicas = "redis-cli sentinel replicas store"
 	s.answers("sentinel", replicas+" | grep -A1 -x master-link-status | grep -cx ok", "2")
@@ -97,8 +99,8 @@ func sentinelCountsReplicas(s *splitSide) {
 	s.at("sentinel").is("Sentinel's replicas", s.sh("sentinel", "echo $("+replicas+" | sed -n '/^name$/ {n;p}' | sort)"), "store1:6379 store2:6379")
 }
 
-// namesakeStaysApart starts a second project that also has a service named "db", in a network shared with the first
-// project's app. While both databases run, the name "db" must lead the app to its own project's database.
+// namesakeStaysApart checks that the app does not confuse its database with another project's database. Both services
+// are named "db", and the app shares a network with each. While both run, "db" must resolve to the app's own database.
 func namesakeStaysApart(s *splitSide) {
 	m := s.at("app")
 	other := m.docker.project("other", splitPageService+`

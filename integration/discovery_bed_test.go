@@ -108,7 +108,7 @@ func (b *discoveryBed) startTraefik() {
 // Importing these files as an image would take seconds.
 func traefikMounts(t testing.TB) []string {
 	mounts := []string{testx.Unpacked(t, "traefik") + "/usr/bin/traefik:/traefik:ro"}
-	loaders, _ := filepath.Glob("/lib*/ld-linux*") // The pattern is valid.
+	loaders, _ := filepath.Glob("/lib*/ld-linux*") // Glob fails only for a malformed pattern.
 	for _, loader := range loaders {
 		mounts = append(mounts, loader+":"+loader+":ro")
 	}
@@ -142,8 +142,7 @@ func (b *discoveryBed) visit(url string) string {
 	return strings.TrimSpace(string(body))
 }
 
-// serves waits until repeated requests for the URL return every answer in want and no other answer. want must be
-// sorted.
+// serves requests the URL repeatedly until the set of responses equals want. The caller must sort want.
 func (b *discoveryBed) serves(url string, want ...string) {
 	b.t.Helper()
 	b.server.eventually(url+" answers", func() error {
@@ -160,8 +159,8 @@ func (b *discoveryBed) serves(url string, want ...string) {
 	})
 }
 
-// underLoad runs the callback while it sends HTTP requests in the background. The answers map holds the URLs to request
-// and the expected response for each URL. Any other response fails the test.
+// underLoad sends HTTP requests in the background for as long as the callback runs. The map gives the expected response
+// for each URL. Any other response fails the test.
 func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	var visitors sync.WaitGroup

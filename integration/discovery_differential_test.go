@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// comparesWithDockerd checks that the server's discovery socket describes the containers of labelledApps as the home
-// machine's dockerd does. It also checks that discovery sockets hide environments and commands, and are read-only.
+// comparesWithDockerd checks that the discovery socket and dockerd describe the same containers in the same way. The
+// socket must also be read-only, and must hide each container's environment and command.
 func (b *discoveryBed) comparesWithDockerd() {
 	b.comparesFields()
 	b.comparesFilters()

@@ -135,8 +135,9 @@ func TestDiscoveryClients(t *testing.T) {
 	b.lists(b.home.node, "traefik-traefik-1@a", "plain@c")
 }
 
-// TestDiscoveryHidesStrayCopy starts a second copy of a database, with its own volume, on a machine to which the
-// service is not assigned. The discovery socket must omit the copy until the user accepts it with `stellar compose up`.
+// TestDiscoveryHidesStrayCopy checks that the discovery socket hides a database that was started on the wrong machine.
+// That copy has its own volume, and thus different data. It must be listed only after the user accepts it with
+// `stellar compose up`.
 func TestDiscoveryHidesStrayCopy(t *testing.T) {
 	t.Parallel()
 	const file = composeServer + "name: shop\nvolumes: {data: {}}\nservices: {web: {<<: *server}, db: {<<: *server, volumes: ['data:/data']}}\n"

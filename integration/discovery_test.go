@@ -104,8 +104,8 @@ func (b *discoveryBed) startWiki(m *dockerBed, text string) *composeDir {
 	return wiki
 }
 
-// restartAgents stops both agents, and then starts the server's agent before the home machine's agent. After each start
-// it runs a new container and waits for its route, which proves that Traefik has reread the container list.
+// restartAgents stops both agents, and starts them again one at a time, the server first. After each start, Traefik
+// must route requests to a new container. This proves that Traefik has reread the container list.
 func (b *discoveryBed) restartAgents() {
 	_ = b.home.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 	if err := b.server.stopAgent(syscall.SIGTERM); err != nil {

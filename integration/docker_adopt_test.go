@@ -99,9 +99,10 @@ volumes: {cache: {name: "cache-${USER}"}}`)
 	if b.startTimes() != before || b.isManaged("mounts_default") {
 		b.t.Fatal("a refused up has changed the project")
 	}
-	// The variables LOGS and MEDIA each set the host path of a mount, and both paths change here. LOGS changes because
-	// the user edits .env, so Stellar accepts the change. MEDIA changes because it is dropped from the environment, as
-	// sudo would drop it, and falls back to the value in .env. Stellar refuses that change.
+	// Change the host paths of two mounts:
+	//   - $LOGS changes on purpose, through an edit of .env. Stellar must accept this change.
+	//   - $MEDIA changes by accident: it is unset, as under sudo, so the value in .env applies. Stellar must refuse
+	//     this change.
 	project.write(".env", "LOGS=./other\nMEDIA=./media\n")
 	wantOutput(b.t, project.with(user, "sh", "-c", `env -u MEDIA "$0" compose up -d; exit`, binary), 7, "depends on $MEDIA")
 	wantOutput(b.t, project.with(user, binary, "compose", "up", "-d"), 0)
@@ -151,9 +152,9 @@ func (b *adoptionBed) overrideIsHarmless() {
 	}
 }
 
-// rejectionRestoresOriginal checks that Stellar restores the original Docker network if a container cannot start after
-// the network's conversion to Stellar. The container publishes a port on the network's gateway address. The conversion
-// changes that address, so Docker can no longer bind the port.
+// rejectionRestoresOriginal checks that Stellar undoes the conversion of a Docker network if a container then fails to
+// start. To cause this failure, the container publishes a port on the network's gateway address. The conversion changes
+// that address, so Docker can no longer bind the port.
 func (b *adoptionBed) rejectionRestoresOriginal() {
 	const file = composeServer + "services: {app: {<<: *server}}"
 	project := b.project("refused", file)

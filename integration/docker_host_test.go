@@ -11,14 +11,15 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// dockerHosts is a public server and a machine behind a NAT, both with Docker, and a client on the internet.
+// dockerHosts is a test setup with two Docker machines and a client on the internet. The server has a public address,
+// and the home machine is behind a NAT.
 type dockerHosts struct {
 	t            *testing.T
 	server, home *dockerBed
 	client       visitor
 }
 
-// newDockerHosts starts both machines and joins them into a cluster. packages selects the Docker version.
+// newDockerHosts starts both machines and joins them into a cluster. The last argument selects the Docker version.
 func newDockerHosts(t *testing.T, packages string) *dockerHosts {
 	in, images := newInternet(t), nodeOptions{images: []testx.Image{testx.MustProbe(t)}}
 	h := &dockerHosts{t: t}
@@ -97,8 +98,8 @@ func ufwDockerRules(t *testing.T, packages string) {
 	}
 }
 
-// openPortsAsListed runs the ufw commands that `stellar port ls` suggests, each on the node that the suggestion names.
-// It repeats until both forwarded ports are listed as ok.
+// openPortsAsListed opens two forwarded ports in the nodes' firewalls. It runs the ufw commands suggested by
+// `stellar port ls` until both ports are listed as ok.
 func (h *dockerHosts) openPortsAsListed(shells map[string]*firewalls) {
 	fix := regexp.MustCompile(`fix: on node (\S+): (?:sudo )?(ufw .*)`)
 	fixed := map[string]int{}
@@ -118,9 +119,9 @@ func (h *dockerHosts) openPortsAsListed(shells map[string]*firewalls) {
 	}
 }
 
-// TestForwardedPortWithDockerNetworks checks that a forwarded port works regardless of which Docker network provides
-// the target container's default route. It also checks that the port never leads to another container that takes over
-// the target's address.
+// TestForwardedPortWithDockerNetworks checks port forwarding to containers that are in several Docker networks. The
+// port must work whichever network provides the default route. After the target container stops, Docker may give its
+// address to a new container. The port must not lead to that new container.
 func TestForwardedPortWithDockerNetworks(t *testing.T) {
 	t.Parallel()
 	forwardedPortWithDockerNetworks(t, debianDocker)
@@ -149,8 +150,8 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	gateway := home.docker("inspect", "-f", "{{.NetworkSettings.Networks.proxy.Gateway}}", "inside")
 	for name, port := range ports {
 		client := h.client
-		// The macvlan container would send its replies to an internet client through the LAN's router, bypassing the
-		// host. Stellar therefore replaces the client's source address with the gateway address of the network "proxy".
+		// The macvlan container sees the gateway's address instead of the client's address. Stellar rewrites the source
+		// address so that replies return through the host. Otherwise they would go straight to the LAN's router.
 		if name == "macvlan" {
 			client.address = gateway
 		}
@@ -201,8 +202,8 @@ func (b *dockerBed) startResponder(name string, flags ...string) {
 	b.docker(append(run, testx.ProbeName, "/bin/probe", "respond", name, "7000")...)
 }
 
-// giveAddressAway stops the named container, and starts a new container to which Docker assigns the freed address in
-// the given network.
+// giveAddressAway stops the named container and starts a new container in the given network. The new container must
+// receive the stopped container's address.
 func (b *dockerBed) giveAddressAway(name, network string) {
 	b.t.Helper()
 	addressOf := func(name string) netip.Addr {

@@ -24,9 +24,11 @@ networks:
   default: {name: %[2]s, external: true}
 `
 
-// TestDockerProxyRange runs the `stellar network create` command that `stellar compose up` suggests for keeping a
-// shared network in Docker's address range. Services that trust only that range must then reach each other across
-// machines. Containers on Docker's default bridge and in other Docker networks must not reach the services.
+// TestDockerProxyRange checks that a shared network can stay in Docker's address range. The test creates the network
+// with the command suggested by `stellar compose up`.
+//
+// The services accept only clients in Docker's range, and must reach each other across machines. They must be
+// unreachable from other Docker networks, including the default bridge.
 func TestDockerProxyRange(t *testing.T) {
 	t.Parallel()
 	for _, network := range []string{"proxy", "proxy_net"} {

@@ -44,8 +44,10 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	}
 }
 
-// TestDockerRevertObstacles checks that a network conversion survives a power failure. It then checks how `stellar
-// docker revert` handles an original subnet that is now in use, and containers that it cannot restart.
+// TestDockerRevertObstacles checks that the conversion of a Docker network to Stellar survives a power failure. It then
+// runs `stellar docker revert` against two obstacles:
+//   - Another network has taken the original subnet.
+//   - Some containers cannot be restarted.
 func TestDockerRevertObstacles(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
@@ -80,9 +82,8 @@ func TestDockerRevertObstacles(t *testing.T) {
 	b.docker("start", "broken-app-1")
 	b.docker("rm", "--force", "licensed-app-1", "broken-app-1")
 	b.docker("network", "prune", "--force")
-	// shop-db-1 still refers to its network by the ID from before the conversion. To keep such a container startable,
-	// the agent has created an empty placeholder network whose name is the old ID. The restart proves that the prune
-	// has not removed this placeholder.
+	// Check that shop-db-1 can still start after the prune. The container refers to its network by an outdated ID. That
+	// ID resolves only because the agent has created a placeholder network with the ID as its name.
 	b.docker("restart", "shop-db-1")
 	project.plain("up", "-d", "--force-recreate")
 	b.revert()
@@ -112,7 +113,9 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 			t.Fatal("up has ended without the hint")
 		}
 	}
-	_, _ = cmd.Process.Kill(), cmd.Wait() // The agent must restore the network without help from the CLI.
+	// Kill the CLI, so that the agent must restore the network alone. The errors of Kill and Wait say only how the CLI
+	// ended.
+	_, _ = cmd.Process.Kill(), cmd.Wait()
 	b.daemon.stop(syscall.SIGTERM)
 	b.daemon.start(b.node)
 	b.awaitConversion(false)
@@ -138,9 +141,10 @@ func (b *adoptionBed) powerFailsDuring(project *composeDir) {
 	b.powerOn(false)
 }
 
-// TestDockerUpgradeAndRevert upgrades two agents from release 690196b6, and checks that no container of their shared
-// project restarts. It then runs `stellar docker revert` on the home machine while the leader is down, and on the
-// server after `stellar agent reset`.
+// TestDockerUpgradeAndRevert checks that upgrading two agents from release 690196b6 restarts no container. It then runs
+// `stellar docker revert` in two situations:
+//   - on the home machine, while the Raft leader is down;
+//   - on the server, after `stellar agent reset`.
 func TestDockerUpgradeAndRevert(t *testing.T) {
 	t.Parallel()
 	old := release{"690196b6", 4}.build(t)

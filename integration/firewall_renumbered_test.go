@@ -129,8 +129,8 @@ func (b *renumberedBed) fix(rules string) {
 		t.Fatalf("%s: the rules treat both subnets alike", rules)
 	}
 	outdated := b.outdated()
-	// Every ufw rule with "from 172." matches the old subnet, and must be reported as outdated. A test case without
-	// that text has exactly one outdated rule.
+	// Each occurrence of "from 172." is a ufw rule for the old subnet, and must be reported. Test cases without that
+	// text expect exactly one report.
 	if written := strings.Count(rules, "from 172."); len(outdated) != max(written, 1) {
 		t.Errorf("%s: %+v", rules, outdated)
 	}

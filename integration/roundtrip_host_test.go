@@ -23,8 +23,8 @@ type homelab struct {
 
 type labNetwork struct {
 	name string
-	// flags holds the settings of a network that `docker network create` creates. yaml holds the settings of a network
-	// that a compose file defines.
+	// The next two fields hold the network's settings, either as flags for `docker network create` or as YAML for a
+	// compose file.
 	flags    []string
 	yaml     string
 	owner    *labProject // nil if the user has created the network
@@ -193,9 +193,10 @@ func (p *labProject) file() string {
 	return composeServer + services + networks + volumes
 }
 
-// recreated reports whether `stellar compose up` may recreate the service's container. If Stellar cannot convert one of
-// the service's Docker networks, the container is recreated with a second interface for traffic to other machines.
-// Compose may then also recreate the services that depend on the recreated service.
+// recreated reports whether `stellar compose up` may recreate the service's container. There are two causes:
+//   - The service uses a Docker network that Stellar cannot convert. The container then needs a second interface to
+//     reach other machines.
+//   - The service depends on another service that may be recreated.
 func (s *labService) recreated() bool {
 	if slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) {
 		return true

@@ -19,10 +19,12 @@ import (
 	"testing"
 )
 
-// dockerProxy is an HTTP proxy between the agent and dockerd. Tests use it to intercept API calls. There is no
-// docker.pid file next to the proxy's socket, so the agent must search /proc for dockerd, as with Ubuntu's Docker snap.
+// dockerProxy is an HTTP proxy that lets tests intercept the agent's calls to dockerd.
+//
+// Like Ubuntu's Docker snap, the proxy has no docker.pid file next to its socket. The agent must therefore find dockerd
+// by searching /proc.
 type dockerProxy struct {
-	// intercept, if set, handles every request other than GET. It can use forward to pass the request on to dockerd.
+	// intercept is an optional handler for all non-GET requests. Its last argument passes a request on to dockerd.
 	intercept atomic.Pointer[func(w http.ResponseWriter, r *http.Request, forward http.Handler)]
 }
 
@@ -39,7 +41,7 @@ func (p *dockerProxy) serve(d *dockerd) {
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", d.socket())
 		}},
-		// If dockerd is down, drop the connection without an HTTP status, as the agent would see without the proxy.
+		// If dockerd is down, drop the connection. The agent must see a connection error, not the proxy's HTTP status.
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:     log.New(io.Discard, "", 0),
 	}
@@ -54,10 +56,11 @@ func (p *dockerProxy) serve(d *dockerd) {
 	d.t.Cleanup(func() { _ = server.Close() })
 }
 
-// holdAt makes the proxy block the agent's Nth non-GET request, where N is the number argument and starts at 1. If the
-// executed argument is true, the request reaches dockerd and only the response is withheld. The proxy sends a
-// description of the request on the returned channel. When the release channel is closed, the proxy drops the
-// connection without a response.
+// holdAt makes the proxy block one of the agent's non-GET requests. The returned channel delivers a description of the
+// blocked request. The parameters are:
+//   - number: which non-GET request to block, counting from 1.
+//   - executed: if true, dockerd receives the request, and only the response is blocked.
+//   - release: closing this channel makes the proxy drop the connection.
 func (p *dockerProxy) holdAt(number int, executed bool, release <-chan struct{}) <-chan string {
 	held := make(chan string, 1)
 	var calls atomic.Int64
@@ -103,9 +106,9 @@ func killAtEachStep(t *testing.T, l *homelab) {
 			if into {
 				cmd = project.composeCommand("up", "-d")
 			}
-			// Interrupt the first API call in both step 0 and step 1. In step 0, that call creates a placeholder
-			// network for containers that refer to the old network ID. Later conversions skip this creation, so they
-			// begin with a different call.
+			// Interrupt the first API call twice, in steps 0 and 1. In step 0, that call is a one-time setup: it
+			// creates a placeholder network for the old network ID. Step 1 skips the setup, and so begins with a
+			// different call.
 			release := make(chan struct{})
 			held := proxy.holdAt(max(1, step), l.oneIn(2), release)
 			if killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release); killed {
@@ -124,8 +127,9 @@ func killAtEachStep(t *testing.T, l *homelab) {
 	}
 }
 
-// killWhenHeld runs cmd, waits until the proxy blocks an API call, and then kills the victim: "command", "agent" or
-// "dockerd". It restarts a killed daemon, as systemd would. It returns false if cmd exits before a call is blocked.
+// killWhenHeld runs cmd, and kills the victim as soon as the proxy blocks an API call. The victim is "command", "agent"
+// or "dockerd". A killed daemon is restarted, as under systemd. The result is false if cmd exits before any call is
+// blocked.
 func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan string, release chan<- struct{}) bool {
 	b.t.Helper()
 	var output strings.Builder
@@ -154,14 +158,14 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 		defer b.daemon.start(b.node)
 	}
 	// Always kill the command too. Otherwise compose could start containers that the agent has wrongly left stopped.
-	_ = cmd.Process.Kill() // The command may already have exited when the agent died.
+	_ = cmd.Process.Kill() // Kill fails harmlessly if the command has already exited.
 	<-ended
 	close(release)
 	return true
 }
 
-// awaitConversion waits until the agent has finished converting networks, and checks that the containers of
-// killedProject work. managed says whether their network must now be managed by Stellar.
+// awaitConversion waits until the agent has finished converting networks. It then checks that the test's containers
+// work. Pass true to expect a Stellar-managed network, or false to expect an ordinary Docker network.
 func (b *dockerBed) awaitConversion(managed bool) {
 	b.t.Helper()
 	b.eventually("the conversion is complete", func() error {

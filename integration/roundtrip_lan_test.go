@@ -10,9 +10,10 @@ import (
 // lanDevice is the private IP address of a simulated device on the same LAN as the Docker host.
 const lanDevice = "192.168.77.2"
 
-// checkClosedToLAN checks that a device on the LAN cannot reach containers in Stellar's networks, even if it has a
-// route to them. It then opens one network to the LAN, as earlier releases did, and checks that the command suggested
-// by `stellar check` closes the network again.
+// checkClosedToLAN checks that a LAN device cannot reach containers in Stellar's networks, even with a route to them.
+//
+// Earlier releases left networks open to the LAN, so the test also opens one network. `stellar check` must then suggest
+// a command that closes the network.
 func (h *homelabTrip) checkClosedToLAN() {
 	h.outside.Run(h.t, "ip", "address", "add", lanDevice+"/32", "dev", "lo")
 	var addresses []string

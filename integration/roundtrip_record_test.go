@@ -17,7 +17,8 @@ import (
 // shop-db-1 HostConfig.Binds.0" to the value at that path.
 type hostRecord map[string]string
 
-// add records each leaf of a JSON value. Empty values are left out, because Docker prints null, {} and "" for the same thing.
+// add stores each leaf of a JSON value under its path. Empty values are skipped, because Docker uses null, {} and ""
+// interchangeably.
 func (r hostRecord) add(path string, value json.RawMessage) {
 	var object map[string]json.RawMessage
 	var list []json.RawMessage
@@ -86,8 +87,10 @@ func (b *dockerBed) recordSettings() hostRecord {
 	return r
 }
 
-// insideScript runs in a container, and prints its marker files, reachable servers and interfaces as "KEY VALUE" lines.
-// Its arguments are the HTTP servers to try, each as LABEL=HOST.
+// insideScript describes a container from the inside. It prints "KEY VALUE" lines for:
+//   - the contents of two files that the test wrote earlier;
+//   - the response of each HTTP server, given as a LABEL=HOST argument;
+//   - internet access and each network interface.
 const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
 for arg; do echo "reaches:${arg%=*} $(timeout 2 wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
 timeout 2 ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes
@@ -143,8 +146,9 @@ func (b *dockerBed) recordBehavior() hostRecord {
 	return r
 }
 
-// allowance is a documented change that a network conversion may cause. row names the change's table row in
-// docs/docker-networks.md, and paths is a regular expression for the hostRecord paths that may differ.
+// allowance is a change that Stellar may cause when it converts a Docker network. Its fields are:
+//   - row: the title of the table row that documents the change in docs/docker-networks.md.
+//   - paths: a regular expression for the hostRecord keys whose values may change.
 type allowance struct{ row, paths string }
 
 var (
@@ -170,8 +174,8 @@ func recreationAllowance(container string) allowance {
 		`HostConfig\.(NetworkMode|Mounts\..*)|Config\.Labels\.(stellar\.io/.*|com\.docker\.compose\.(config-hash|replace|project\.config_files)))$`}
 }
 
-// unlisted compares two records, and returns an error that lists the differences that no allowance permits. It fails
-// the test if an allowance is not documented in docs/docker-networks.md.
+// unlisted reports unexpected differences between two snapshots as an error. The allowances describe the expected
+// differences. Each allowance must be documented in docs/docker-networks.md, or the test fails.
 func unlisted(t testing.TB, before, after hostRecord, allowances ...allowance) error {
 	t.Helper()
 	manual, err := os.ReadFile("../docs/docker-networks.md")

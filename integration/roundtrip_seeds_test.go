@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestRoundTripSeeds moves ten generated Docker hosts into Stellar and back. STELLAR_SEED replaces the seeds.
+// TestRoundTripSeeds migrates ten randomly generated Docker hosts to Stellar and back. To generate other hosts, set
+// STELLAR_SEED to a comma-separated list of seeds.
 func TestRoundTripSeeds(t *testing.T) {
 	t.Parallel()
 	for text := range strings.SplitSeq(cmp.Or(os.Getenv(faults.EnvSeed), "1,2,3,4,5,6,7,8,9,10"), ",") {

@@ -18,8 +18,9 @@ func TestRoundTrip(t *testing.T) {
 	roundTrip(t, 1)
 }
 
-// roundTrip moves a generated Docker host into Stellar and back, with both Docker versions. On a second host with the
-// same settings, it kills a process at each step of a network conversion.
+// roundTrip generates a Docker host from the seed, and runs two subtests for each Docker version:
+//   - "compare" migrates the host to Stellar and back, and looks for unexpected changes.
+//   - "kill" interrupts each step of a network's migration by killing a process.
 func roundTrip(t *testing.T, seed uint64) {
 	for _, packages := range []string{debianDocker, newDocker} {
 		t.Run(packages+"/compare", func(t *testing.T) {
@@ -52,8 +53,8 @@ func (h *homelabTrip) populate() {
 	for _, n := range h.homelab.networks[:2] {
 		h.docker(slices.Concat([]string{"network", "create"}, n.flags, []string{n.name})...)
 	}
-	// Sometimes restart dockerd, because a restart changes its API output: it then also reports a gateway for networks
-	// with a user-configured subnet.
+	// Restart dockerd in half of the runs, to cover both forms of its API output. Only a restarted dockerd reports the
+	// gateway of a user-configured subnet.
 	if h.oneIn(2) {
 		h.daemon.stop(syscall.SIGTERM)
 		h.daemon.start(h.node)
@@ -145,7 +146,8 @@ func (b *dockerBed) awaitHealthChecks() {
 	})
 }
 
-// checkPrediction checks that the output of a dry run names exactly the containers that the real run restarted.
+// checkPrediction compares a dry run with the real run. The dry run's output must list exactly the containers that were
+// later restarted.
 func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 	var predicted []string
 	for line := range strings.Lines(output) {

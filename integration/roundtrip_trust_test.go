@@ -40,8 +40,9 @@ func (h *homelabTrip) trustDockerRange() {
 	h.host.Run(h.t, "iptables", "-A", "INPUT", "-p", "tcp", "--dport", hostPort, "-j", "REJECT")
 }
 
-// checkTrustWarnings checks that the output of a network conversion warns about the firewall rule and the environment
-// variable that trust Docker's address range. The output must not reveal the variable's value.
+// checkTrustWarnings checks the warnings that Stellar prints when containers leave Docker's address range. Two settings
+// rely on that range: a firewall rule and $TRUSTED_PROXIES. The output must mention both, without revealing the
+// variable's value.
 func (h *homelabTrip) checkTrustWarnings(output string) {
 	h.t.Helper()
 	const rule = "--dport " + hostPort + " -j ACCEPT"

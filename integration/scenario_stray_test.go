@@ -11,10 +11,10 @@ import (
 	"stellar.io/stellar/internal/testx/scenario"
 )
 
-// startStrayCopy starts a copy of a compose service, with its own volume, on a node to which the service is not
-// assigned. No DNS answer may change as a result. The expected answers come from the model in c.world, so the copy is
-// deliberately left out of that model. The function does nothing unless the cluster is healthy and a project spans
-// several nodes.
+// startStrayCopy starts a copy of a compose service on the wrong node, with its own volume. DNS must ignore the copy,
+// so the copy is not added to the expected state in c.world.
+//
+// This step runs only in a healthy cluster with a project that spans several nodes.
 func (c *scenarioCluster) startStrayCopy() {
 	w := c.world
 	original, neighbor, found := splitServices(w)

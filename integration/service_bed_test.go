@@ -19,8 +19,8 @@ func (n *node) listedServices(project string) []api.ServiceInstance {
 	return list.Items
 }
 
-// seesServices repeats `stellar service ls PROJECT` on n until the rows for one node equal want. The parameter "on"
-// selects that node. Each element of want has the form "SERVICE STATE [HEALTH] [replica|stray]".
+// seesServices waits until `stellar service ls PROJECT` shows the wanted rows. The command runs on n. The second
+// argument selects the node whose rows are compared. Each row has the form "SERVICE STATE [HEALTH] [replica|stray]".
 func (n *node) seesServices(project string, on *node, want ...string) {
 	n.t.Helper()
 	n.eventually("the services on "+on.name, func() error {

@@ -4,8 +4,8 @@ package integration
 
 import "testing"
 
-// TestServiceStatesWithNerdctl runs compose services with nerdctl on a machine behind a NAT, and checks that a server
-// with Docker reports their states.
+// TestServiceStatesWithNerdctl checks that a server reports the states of another machine's compose services. The
+// server uses Docker. The other machine uses nerdctl and is behind a NAT.
 func TestServiceStatesWithNerdctl(t *testing.T) {
 	t.Parallel()
 	liveServiceStates(t, false)

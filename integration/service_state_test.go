@@ -22,8 +22,8 @@ services:
   sick: {<<: *server, healthcheck: {test: [CMD, "false"], interval: 1s, retries: 1}}
 `
 
-// TestServiceStates runs compose services with Docker on a machine behind a NAT, and checks that a server with nerdctl
-// reports their states.
+// TestServiceStates checks that a server reports the states of another machine's compose services. The server uses
+// nerdctl. The other machine uses Docker and is behind a NAT.
 func TestServiceStates(t *testing.T) {
 	t.Parallel()
 	liveServiceStates(t, true)
@@ -54,7 +54,7 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 	cloud.findsExactly("--all-nodes")
 
 	before := home.servedReports() + cloud.servedReports()
-	time.Sleep(6 * time.Second) // Wait longer than the interval at which an agent publishes its assigned services.
+	time.Sleep(6 * time.Second) // Wait for a full cycle of the agents' background work, which takes up to 5 seconds.
 	if sent := home.servedReports() + cloud.servedReports() - before; sent != 0 {
 		t.Errorf("the idle cluster has sent %d reports", sent)
 	}
@@ -71,7 +71,7 @@ func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 	if !dockerAtHome { // Without systemd, nerdctl schedules no health checks.
 		home.output(home.command("/", "nerdctl", "container", "healthcheck", "shop-sick-1"))
 	}
-	_, _ = home.shell("shop-app-1", "echo >/tmp/crash") // The container may end before the shell does.
+	_, _ = home.shell("shop-app-1", "echo >/tmp/crash") // The shell command may fail, because the crash can kill it.
 	cloud.seesServices("shop", home.node, "app crashed", "job completed", "loop restarting", "sick running unhealthy")
 	t.Log("\n" + cloud.cli("service", "ls"))
 	want := []string{"service-crashed shop/app", "service-restarting shop/loop", "service-unhealthy shop/sick"}
@@ -90,9 +90,10 @@ func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 	cloud.findsExactly("")
 }
 
-// acceptStrayAfterLoss starts a second copy of the server's database, with separate data, on the home machine. No
-// client may reach the copy. The test then stops the server's agent, which is the only Raft voter. Even without a
-// leader, `stellar compose up` must be able to accept the copy, so that clients reach it.
+// acceptStrayAfterLoss checks that a user can switch to a copy of a database after losing the server:
+//  1. The copy starts on the home machine, with separate data. Clients must not reach it yet.
+//  2. The server's agent stops, which leaves the cluster without a Raft leader.
+//  3. The user accepts the copy with `stellar compose up`. Clients must now reach it.
 func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
 	t := cloud.t
 	cloud.cli("port", "add", "8001", "database:80")

@@ -41,8 +41,10 @@ type splitRepository struct {
 	homeBed      *dockerBed
 	byProfiles   bool
 
-	// The fields below determine the compose file of the next commit. The database and worker fields hold service
-	// names. If the worker field is empty, the file has no worker service. The migration field holds an SQL statement.
+	// The next commit's compose file is generated from these fields:
+	//   - database: the name of the database service.
+	//   - worker: the name of the worker service, or "" to omit that service.
+	//   - migration: an SQL statement.
 	database, worker, migration string
 	release                     int // the value of $RELEASE in the app and the worker
 }
@@ -148,8 +150,9 @@ func (r *splitRepository) selectProfiles(m *composeDir, profiles string) {
 	}
 }
 
-// appFinds queries the database from the app under each host name, and waits until every result equals want: "real" for
-// the real data, or "error" for a failed query. Reaching an empty database fails the test at once.
+// appFinds waits until the app's database queries give the wanted result. Pass "real" to expect the real data, or
+// "error" to expect a failure. The app tries each of the given host names. Reaching an empty database fails the test at
+// once.
 func (r *splitRepository) appFinds(step, want string, names ...string) {
 	r.t.Helper()
 	if len(names) == 0 {
@@ -206,8 +209,8 @@ func (r *splitRepository) addRenameAndDeleteWorker() {
 	r.home.plain("up", "-d")
 	r.runsRelease(r.home, "worker", r.release)
 	r.server.plain("up", "-d")
-	// Without profiles, Stellar's compose override file disables the other machine's services. The server's override
-	// file was written before the worker service existed, so the server has just started a second worker.
+	// Without profiles, the server has just started an unwanted second worker. A compose override file normally
+	// disables the home machine's services on the server. That file does not list the new worker yet.
 	if !r.byProfiles {
 		r.home.seesServices("shop", r.server.node, "app running", "worker running replica")
 		r.server.compose("down", "worker")
@@ -250,9 +253,12 @@ func (r *splitRepository) failMigration() {
 	r.appFinds("the corrected migration", "real")
 }
 
-// cleanAndLoseHome simulates a user who starts all services on the server by mistake. Either `git clean` has deleted
-// the compose override file that disables the home machine's services, or .env selects the wrong profiles. The server
-// then runs a second, empty database. The app must not reach that database, even while the home machine is off.
+// cleanAndLoseHome starts all services on the server by mistake, including a second, empty database. The app must not
+// reach that database, even while the home machine is off.
+//
+// The cause of the mistake depends on the test's mode:
+//   - With profiles, .env selects the profiles of both machines.
+//   - Without profiles, `git clean` deletes the override file that disables the home machine's services.
 func (r *splitRepository) cleanAndLoseHome() {
 	r.git(r.server.path, "clean", "-fdx")
 	r.selectProfiles(r.server, "server,home")
@@ -278,9 +284,9 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.appFinds("the repair", "real")
 }
 
-// renameDatabase renames the database service, which runs on the home machine, and deploys the change on the server
-// first. Neither the server's compose override file nor the cluster state knows the new name yet, so the server may
-// start an empty database under that name. The app must not reach the empty database.
+// renameDatabase checks that renaming the database service never leads the app to an empty database. The real database
+// runs on the home machine, but the server deploys the rename first. The new name is not yet assigned to any machine,
+// so the server may start its own empty database.
 func (r *splitRepository) renameDatabase() {
 	r.database = "database"
 	r.commitAndPull()

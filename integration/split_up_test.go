@@ -19,7 +19,7 @@ type upBed struct {
 	server, home *composeBed
 }
 
-// newUpBed starts the cluster. docker selects the Docker version of both machines; if it is empty, they use nerdctl.
+// newUpBed starts the cluster. Both machines run the given Docker version. An empty version selects nerdctl instead.
 func newUpBed(t *testing.T, docker string) *upBed {
 	need.Programs(t, "git", "script")
 	in := newInternet(t)
@@ -129,8 +129,8 @@ func (b *upBed) overrideIsRepaired(server, home *composeDir) {
 	wantOutput(b.t, server.typed("stellar compose override -o local.yaml; rm local.yaml; stellar compose up -d; docker compose up -d"), 0)
 	server.hasContainers("app files")
 
-	// In the first round, plain `docker compose up` starts the new service "jobs". In the second round, the same
-	// command must update the service, although `stellar compose up` has run in between.
+	// Plain `docker compose up` must create the service "jobs" (v1) and later update it (v2). Running
+	// `stellar compose up` in between must not prevent the update.
 	for _, version := range []string{"v1", "v2"} {
 		home.write("compose.yaml", composeServer+proxiedFile+"  jobs: {<<: *server, environment: {WHO: "+version+"}}")
 		home.plain("up", "-d")
@@ -259,9 +259,9 @@ func (b *upBed) profiles() {
 	}
 }
 
-// strayCopy starts the server's service "files" on the wrong machine (home), and removes that copy with `stellar
-// compose down`. It then starts the copy again and stops the server's agent. After `stellar compose up` on the home
-// machine, clients must reach the copy.
+// strayCopy starts the server's service "files" on the wrong machine. It checks both ways to resolve this mistake:
+//   - `stellar compose down` removes the copy.
+//   - `stellar compose up` makes the copy reachable for clients, even while the server's agent is stopped.
 func (b *upBed) strayCopy(server, home *composeDir) {
 	home.plain("up", "-d", "files")
 	home.compose("down", "files")

@@ -22,9 +22,11 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// BenchmarkTargetDiscovery measures how soon Traefik routes to a started container, and compares the time to list
-// containers through the discovery socket and through dockerd. The home machine has 200 containers. Only ten of them
-// are started, which favours dockerd.
+// BenchmarkTargetDiscovery measures two durations:
+//   - The time from a container's start until Traefik routes requests to it.
+//   - The time to list 200 containers through the discovery socket, compared with dockerd.
+//
+// Only ten of the containers run. This favours dockerd in the comparison.
 func BenchmarkTargetDiscovery(b *testing.B) {
 	const containers, starts = 200, 10
 	bed := newDiscoveryBed(b)
@@ -84,7 +86,7 @@ func serveGenerated(b *testing.B, count int) listing {
 		b.Fatal(err)
 	}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Run(b.Context(), l) }) // If the server fails, the client's requests fail too.
+	serving.Go(func() { _ = server.Run(b.Context(), l) }) // An error from Run shows up as failed client requests.
 	b.Cleanup(serving.Wait)
 	return listing{l.Addr().String(), count}
 }

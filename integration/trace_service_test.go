@@ -43,16 +43,19 @@ func TestTraceServices(t *testing.T) {
 	traceBlockedPorts(server, home)
 	traceServiceStates(server, home)
 
-	// Start a second copy of db on the server, although db is assigned to the home machine. Stellar's compose override
-	// file disables db on the server, so pass -f to make compose ignore that file.
+	// Start a second copy of db on the wrong machine, the server. Stellar's compose override file would prevent this
+	// mistake, but -f makes compose ignore that file.
 	atServer.plain("-f", "compose.yaml", "up", "-d", "db")
 	server.awaitTrace("proxy", server.docker("inspect", "-f", "{{.Id}}", "shop-db-1"), "service-stray")
 	server.awaitTrace("proxy", "db:80", "", " there "+home.name+" ")
 }
 
-// awaitTrace repeats `stellar trace` until the trace fails with the given cause code and no other cause. If code is
-// empty, awaitTrace waits for a successful trace instead. Each string in texts must appear in the trace's hops. The
-// result is the suggested fix, without its "on node NAME: " prefix.
+// awaitTrace repeats `stellar trace` until the outcome matches the code argument:
+//   - An empty code expects a successful trace.
+//   - Any other code expects a failure with that single cause.
+//
+// The trace's hops must contain all the given texts. The result is the suggested fix, without its "on node NAME: "
+// prefix.
 func (n *node) awaitTrace(from, to, code string, texts ...string) (fix string) {
 	n.t.Helper()
 	var got traced
@@ -98,7 +101,8 @@ func traceBlockedPorts(server, home *dockerBed) {
 	home.host.Run(home.t, "nft", fmt.Sprintf(table, "tcp dport 80 drop"))
 	home.host.Run(home.t, "sh", "-ec", server.awaitTrace("proxy", "app:80", "forward-drop"))
 	server.awaitTrace("proxy", "app:80", "")
-	// The trace's firewall analysis ignores source ports, so only its real connection attempt detects this rule.
+	// Drop packets by source port. `stellar trace` ignores source ports when it reads firewall rules. It must detect
+	// this drop by trying a real connection.
 	home.host.Run(home.t, "nft", fmt.Sprintf(table, "tcp sport 80 drop"))
 	server.awaitTrace("proxy", "app:80", "packets-lost", "is dropped", "a program listens")
 	home.host.Run(home.t, "nft", "delete table ip test")
@@ -118,7 +122,7 @@ func traceServiceStates(server, home *dockerBed) {
 	server.awaitTrace("proxy", "app:80", "service-unhealthy", ":80 is open", "docker logs")
 	server.awaitTrace(client, forwarded, "service-unhealthy")
 
-	_, _ = home.daemon.do("exec", "shop-app-1", "touch", "/tmp/crash") // the crash may end this command too
+	_, _ = home.daemon.do("exec", "shop-app-1", "touch", "/tmp/crash") // The exec may fail, because the crash can kill it.
 	fix := server.awaitTrace("proxy", "app:80", "service-crashed", "on node "+home.name)
 	if log := home.docker(strings.Fields(fix)[1:]...); !strings.Contains(log, "last words") {
 		home.t.Errorf("%s prints %q", fix, log)

@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// SetServices sets the services of all projects, in the order in which Services returns them.
+// SetServices sets the compose services that this fake backend reports, for all projects. Their order is preserved.
 func (b *Backend) SetServices(list api.ServiceList) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

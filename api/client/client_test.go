@@ -26,7 +26,7 @@ func TestSocketIsNotCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	_, _ = c.Version(t.Context()) // Only the request's header matters. The mock agent sends an empty response.
+	_, _ = c.Version(t.Context()) // Version may fail: the test checks only the request's header.
 	if got := <-accepted; got != "identity" {
 		t.Errorf("the client accepts the encoding %q", got)
 	}

@@ -28,9 +28,11 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 	}))
 }
 
-// WatchContainers subscribes to the peer's list of containers in a network, and passes every encoded report to the
-// callback. It runs until ctx ends, the stream breaks or the callback fails, and always returns an error. Older peers,
-// whose state format version (ipam.Level) is below 5, do not implement this RPC.
+// WatchContainers streams the peer's list of containers in a network. The callback receives each version of the list as
+// an encoded report. WatchContainers runs until ctx ends, the stream breaks or the callback fails. It always returns an
+// error.
+//
+// The peer must support state format version 5 or later (see ipam.Level).
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -14,9 +14,10 @@ import (
 
 // Services is an optional interface that a Backend implements to report the state of compose services.
 type Services interface {
-	// Services lists the services of a project on all nodes. An empty project selects all projects. If the caller is
-	// another node, only this node's services are listed. The call works without a Raft leader, and does not fail if a
-	// node is unreachable.
+	// Services lists the services of a project. An empty project selects all projects.
+	//
+	// A request from a user covers all nodes. A request from another node covers only this node. The call succeeds even
+	// if the cluster has no Raft leader or a node is unreachable.
 	Services(ctx context.Context, project string) (api.ServiceList, error)
 }
 

@@ -7,9 +7,8 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// TestOnlyProbeConnects checks that TraceSide rejects a request that sets Connect but not Probe. Connect opens a real
-// TCP connection from a container. A request without Probe must send no packets, because every cluster member is
-// authorized to make such a request.
+// TestOnlyProbeConnects checks that TraceSide opens a real TCP connection only if the Probe field is set. A request
+// without Probe must send no packets, because any cluster member may make such a request.
 func TestOnlyProbeConnects(t *testing.T) {
 	_, c, _ := fixture(t)
 	end := api.TraceEnd{Kind: api.TraceContainer, Address: netip.MustParseAddr("172.16.0.2")}

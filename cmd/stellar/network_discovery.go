@@ -10,7 +10,8 @@ import (
 
 const discoveryUsage = "serve a read-only Docker socket on every node with the network's containers and labels, for proxies such as Traefik"
 
-// proxyComposeLines is a format string whose argument is the socket's directory.
+// proxyComposeLines tells the user how to connect Traefik to the discovery socket. The %s stands for the socket's
+// directory.
 const proxyComposeLines = `
 With the settings below, Traefik publishes only the containers with the label traefik.enable=true.
 If Traefik has a configuration file, it ignores its command line: put both settings into that file.
@@ -59,8 +60,8 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 	}
 }
 
-// discoveryText formats a network's discovery setting for display. It returns the socket's path, "on" if the path is
-// unknown, or "" if discovery is off.
+// discoveryText formats a network's discovery setting for display. The result is normally the discovery socket's path.
+// If that path is unknown, the result is "on". If discovery is off, the result is empty.
 func discoveryText(d api.NetworkDetail) string {
 	switch {
 	case d.DiscoverySocket != nil:

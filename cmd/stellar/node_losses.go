@@ -76,8 +76,8 @@ func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr 
 
 // losses returns one line of text for each object that the node's removal deletes.
 func (d departure) losses(in inventory) []string {
-	// The node was removed earlier, so any ports, services and roles under its name belong to a newer member that
-	// reuses the name.
+	// A node that was already removed has no ports, services or roles left. Do not look them up by name, because a new
+	// node may have taken that name.
 	if d.isTombstone() {
 		return slices.Concat(d.lostSubnets(in), d.lostNetworks(in))
 	}
@@ -117,8 +117,8 @@ func (d departure) lostServices(in inventory) (lines []string) {
 	return lines
 }
 
-// owns reports whether the subnet belongs to the departing node. A current member and a removed node can share a name,
-// so the subnet's state must match too: held for a member, quarantined for a removed node.
+// owns reports whether the subnet belongs to the departing node. Comparing names is not enough, because a new node can
+// reuse the name of a removed node. The subnet's state tells the two nodes apart.
 func (d departure) owns(s api.Subnet) bool {
 	state := api.SubnetHeld
 	if d.isTombstone() {
@@ -127,8 +127,8 @@ func (d departure) owns(s api.Subnet) bool {
 	return s.Node == d.node.Name && s.State == state
 }
 
-// frees reports whether the removal makes the node's subnets available for reuse. Otherwise the subnets stay reserved
-// (quarantined), because a node that is removed by force may still be using them.
+// frees reports whether the removal makes the node's subnets available for reuse. After a forced removal, the node may
+// still be using its subnets. They stay reserved until the user declares the node dead.
 func (d departure) frees() bool {
 	if d.isTombstone() {
 		return d.dead
@@ -151,8 +151,8 @@ func (d departure) lostSubnets(in inventory) (lines []string) {
 	return lines
 }
 
-// lostNetworks returns a line of text for each compose project network that the removal deletes because no remaining
-// node uses the network. It adds a line for each access rule (grant) from or to a deleted network.
+// lostNetworks describes the compose networks that are deleted with the node, one per line. A network is deleted if no
+// remaining node uses it. The access rules (grants) of these networks are listed too.
 func (d departure) lostNetworks(in inventory) (lines []string) {
 	var lost []string
 	for _, n := range in.networks {
@@ -204,9 +204,8 @@ func (d departure) lostSettings(in inventory) (lines []string) {
 	return lines
 }
 
-// revokesTokens reports whether the removal may revoke the cluster's unused join tokens. A node with the server role
-// may know these tokens. Such a node is no longer trusted if another node removes it by force without declaring it
-// dead.
+// revokesTokens reports whether the removal may revoke the cluster's unused join tokens. A server node may know these
+// tokens. If that node is forced out and may still be running, the tokens are no longer safe.
 func (d departure) revokesTokens() bool {
 	distrusted := d.force && !d.dead && !d.node.Self
 	return distrusted && d.node.Role != api.RoleNode && d.node.Role != api.RoleRouter
