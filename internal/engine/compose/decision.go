@@ -172,8 +172,8 @@ func (s *Share) mayAdoptUnasked(service string) bool {
 	// Do not start a renamed service on an empty volume. For example, "db" may have become "postgres" in the compose file
 	// while another machine holds the data of "db".
 	//
-	// s.formerName detects a rename only if this machine has seen the old compose file. So treat any deleted service with
-	// data on another machine as a possible old name.
+	// s.formerName detects a rename only if this machine has seen the old compose file. Otherwise the old name is unknown.
+	// So if another machine holds data for a service that the compose file no longer lists, assume a rename.
 	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false

@@ -39,8 +39,10 @@ func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Proje
 	}
 }
 
-// linksToOtherProfile reports whether a local service has a `links` target that this machine does not run. Another
-// machine may start the target at any time, so the local service needs the label stellar.io/links in advance.
+// linksToOtherProfile reports whether a local service has a `links` target that this machine does not run.
+//
+// Stellar resolves such a link through the container's label stellar.io/links. Docker cannot add a label to an existing
+// container, so the label must be set now, even if no machine runs the target yet.
 //
 // The check applies only to projects that use compose profiles to assign services to machines.
 func (c *Compose) linksToOtherProfile(project *compose.Project) bool {

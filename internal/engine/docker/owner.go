@@ -29,7 +29,7 @@ func commandAsOwner(ctx context.Context, paths []string, program string, args ..
 		_ = syscall.Lstat(path, &link) // If the path is missing, the command reports that when it runs.
 		uid := int(link.Uid)
 		if uid == 0 {
-			uid, _, _ = ownerOf(path) // A root-owned symbolic link may point to a user's file.
+			uid, _, _ = ownerOf(path) // If path is a symbolic link that root owns, use the owner of its target.
 		}
 		if uid != 0 {
 			credential, home := accountOf(uid)

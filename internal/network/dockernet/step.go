@@ -63,7 +63,7 @@ func (c *conversion) next(h host) []step {
 // placeholders returns a step that creates the next missing placeholder. A placeholder is a dummy network that keeps
 // references to an old network ID working; see placeholderFor.
 //
-// This phase runs first. If Docker rejects a placeholder, the containers are still running.
+// Placeholders are created before any container is stopped, so a failure here causes no downtime.
 func (c *conversion) placeholders(h host) []step {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {

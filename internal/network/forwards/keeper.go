@@ -196,8 +196,10 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	return err == nil && knowsAll && !next.Spec.GuardTunnel
 }
 
-// observe collects the current forwarded ports and their containers. Missing data is filled in from the previous round.
-// observe returns false if this node's copy of the cluster state is older than last.Position.
+// observe collects the current forwarded ports and their containers.
+//
+// This node's copy of the cluster state can be older than the state that `last` was built from, as after a restart.
+// observe then reuses the ports of `last`, and sets `complete` to false.
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {

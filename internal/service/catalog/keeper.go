@@ -61,7 +61,8 @@ type Sources struct {
 	Removed func() bool
 }
 
-// Keeper keeps the sockets and reports of one node. Its methods are safe for concurrent use.
+// Keeper serves this node's discovery sockets, and collects the container lists that they show from all nodes.
+// Its methods are safe for concurrent use.
 type Keeper struct {
 	cfg       Config
 	wake      chan struct{}

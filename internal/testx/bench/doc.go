@@ -151,7 +151,7 @@ func (r Report) headline(rows map[string]Row) string {
 	})
 	memory, cpu := rows[idleMemory], rows[idleDocker]
 	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", rows) + fmt.Sprintf(
-		"\nWith %s of Docker's containers, the idle agent and its DNS server take %s of a core. With %s of containerd's, the agent takes %s of memory.\n",
+		"\nWith %s containers on Docker, the idle agent and its DNS server take %s of a core. With %s containers on containerd, the agent takes %s of memory.\n",
 		thousands(cpu.N), median(cpu), thousands(memory.N), median(memory))
 }
 

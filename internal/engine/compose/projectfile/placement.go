@@ -61,10 +61,10 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	return nil
 }
 
-// PeersOf looks up the named local project and calls Peers for it.
+// PeersOf returns the records of the other machines that run the same project as this machine.
 //
-// Peers checks for shared networks, but sees a container's networks only after the container gets an address. Until
-// then, pass the container's networks as the last arguments.
+// The result depends on the networks that the project uses here. The argument `networks` adds networks that are not
+// recorded yet, such as the networks of a container that is just starting.
 func (f File) PeersOf(project string, all []api.Placement, networks ...string) []api.Placement {
 	own := f.Project(project)
 	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == project }); i >= 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // answerInDocker answers a query that a container sent to Docker's embedded DNS server. If `ours` is false, the caller
-// should pass the query on to Docker. That is the usual result when Docker knows every container with the queried name.
+// should pass the query on to Docker. For example, Docker answers for a service that runs only on this machine.
 func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ours bool) {
 	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
