@@ -27,7 +27,7 @@ func TestHAProxyRecipe(t *testing.T) {
 	b := startServer(t, "")
 	b.Apply(zone.Update{Settings: &zone.Settings{Listen: addr("127.0.0.53"), Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/24")}}})
 
-	page, err := os.ReadFile("../../../docs/names.md")
+	page, err := os.ReadFile("../../../../docs/names.md")
 	if err != nil {
 		t.Fatal(err)
 	}
