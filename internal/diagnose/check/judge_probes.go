@@ -73,11 +73,25 @@ func (j *judgement) probes() {
 				j.error(cause.DNSUnreachable, j.f.Node, fmt.Sprintf("containers of network %s resolve no names: a query to the DNS server at %s failed (%s)%s", p.Network, p.Target, p.Problem, j.f.dnsWarning()),
 					cause.FixDNS)
 			}
+		case j.relayIsDown(p.Peer):
 		case !j.has(pathCauses, p.Peer) && !(p.Target.Is6() && j.has([]string{cause.IPv6Host}, "")):
 			j.error(cause.PacketsLost, p.Peer, fmt.Sprintf("containers of network %s do not reach those of node %s: a probe to %s failed (%s)", p.Network, p.Peer, p.Target, p.Problem),
 				cause.FixPacketsLost(p.Peer))
 		}
 	}
+}
+
+// relayIsDown reports whether traffic to the peer passes through another node that this check has already found dead.
+// A warning about that node does not count: if only its agent is stopped, its kernel still forwards the traffic.
+func (j *judgement) relayIsDown(peer string) bool {
+	i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == peer })
+	if i < 0 || j.f.Peers[i].Monitor.Relay == "" {
+		return false
+	}
+	return slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
+		isSilent := f.Code == cause.PeerUnreachable || f.Code == cause.AgentDown
+		return f.Subject == j.f.Peers[i].Monitor.Relay && isSilent && f.Severity == api.SeverityError
+	})
 }
 
 // unsent reports the probes that were not sent, unless the check has an error, or a finding about the same node.

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/routes"
 )
 
@@ -39,6 +40,29 @@ func TestFailedProbes(t *testing.T) {
 		tt.change(&f)
 		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// TestProbeThroughDeadRelay checks that a dead relay is reported once, and not again for each node behind it.
+func TestProbeThroughDeadRelay(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		aboutRelay api.CheckFinding
+		wantLost   bool
+	}{
+		"the relay is off":          {api.CheckFinding{Code: cause.PeerUnreachable, Severity: api.SeverityError}, false},
+		"its tunnel is down":        {api.CheckFinding{Code: cause.AgentDown, Severity: api.SeverityError}, false},
+		"only its agent is stopped": {api.CheckFinding{Code: cause.AgentDown, Severity: api.SeverityWarning}, true},
+		"its clock is wrong":        {api.CheckFinding{Code: cause.Clock, Severity: api.SeverityError}, true},
+	} {
+		behind := Peer{Name: "c"}
+		behind.Monitor.Relay, behind.Monitor.State = "b", monitor.Unknown
+		tt.aboutRelay.Subject = "b"
+		j := judgement{f: Facts{Peers: []Peer{behind}, Probes: []Probe{{Peer: "c", Problem: "no answer"}}}, found: []api.CheckFinding{tt.aboutRelay}}
+		j.probes()
+		if lost := slices.Contains(codesOf(j.found), cause.PacketsLost); lost != tt.wantLost {
+			t.Errorf("%s: the findings are %v", name, codesOf(j.found))
 		}
 	}
 }
