@@ -156,7 +156,10 @@ func (s *Store) Run(ctx context.Context) error {
 	tctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if s.cfg.AwaitDisk {
-		tasks.Go(func() { s.showWithoutRaft(tctx) })
+		tasks.Go(func() {
+			s.showWithoutRaft(tctx)
+			s.fetchWhileUnwritable(tctx)
+		})
 	}
 	var r *raft.Raft
 	err := s.awaitFiles(ctx)

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
@@ -10,7 +11,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// This file is about a member of Raft that starts on a full or read-only disk; see Config.AwaitDisk.
+// This file is about a member of Raft whose disk is full or read-only; see Config.AwaitDisk.
 
 // refetchInterval is between two fetches of another server's state.
 const refetchInterval = 2 * time.Second
@@ -76,13 +77,25 @@ func (s *Store) showWithoutRaft(ctx context.Context) {
 				s.cfg.Logger.Warn("cannot read the state from the raft log, will retry", "error", err)
 			}
 		}
-		s.fetchFromAny(ctx)
+		s.fetchFromAny(ctx, stats.Leader)
 		pause = refetchInterval
 	}
 }
 
-// fetchFromAny shows the state of the first other server that sends one.
-func (s *Store) fetchFromAny(ctx context.Context) {
+// fetchWhileUnwritable keeps View current whenever the log refuses writes, until ctx ends. Raft applies nothing then, but
+// the node still hears the leader's heartbeats, so keepCurrent notices nothing. Even a disk that is full at the start may
+// refuse its first write much later, because the log file has free pages.
+func (s *Store) fetchWhileUnwritable(ctx context.Context) {
+	for chans.Wait(ctx, chans.NextTick(refetchInterval)) {
+		if stats := s.QuickStats(); stats.DiskError != nil {
+			s.fetchFromAny(ctx, stats.Leader)
+		}
+	}
+}
+
+// fetchFromAny shows the state of the first other server that sends one. It asks the leader ("": unknown) first, because
+// another server may be behind as well.
+func (s *Store) fetchFromAny(ctx context.Context, leader ipam.NodeID) {
 	var servers []ipam.NodeID
 	s.View(func(st *ipam.State) {
 		for m := range st.Nodes() {
@@ -91,6 +104,9 @@ func (s *Store) fetchFromAny(ctx context.Context) {
 			}
 		}
 	})
+	if i := slices.Index(servers, leader); i > 0 {
+		servers[0], servers[i] = leader, servers[0]
+	}
 	for _, id := range servers {
 		ctx, cancel := context.WithTimeout(ctx, aheadAsk)
 		err := s.fetch(ctx, id, s.cfg.addressOf(id))
