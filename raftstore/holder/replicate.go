@@ -86,7 +86,7 @@ func (h *Holder) pause() time.Duration {
 func (h *Holder) Round(ctx context.Context) (next time.Duration, err error) {
 	next = h.cfg.AuditEvery
 	if err := h.careForJournal(ctx); err != nil {
-		return next, err
+		return next, errors.Join(err, h.proposeMarks(ctx))
 	}
 	if h.awaitsClaim() {
 		return min(next, claimInterval), nil
@@ -178,6 +178,35 @@ func (h *Holder) careForJournal(ctx context.Context) error {
 	}
 	if failed != nil {
 		h.log.Info("the journal can be written again", "path", h.cfg.JournalPath)
+	}
+	return nil
+}
+
+// proposeMarks replicates which leases are attached while the journal cannot be written, so that other nodes resolve
+// the names of running containers. The envelope has no request id, because reserving an id needs the journal. That is
+// safe: a mark is idempotent and names its owner, and the next Round corrects a mark that is refused or committed late.
+func (h *Holder) proposeMarks(ctx context.Context) error {
+	h.mu.Lock()
+	halted := h.usable() != nil || h.halted != nil
+	h.mu.Unlock()
+	if halted {
+		return nil
+	}
+	have, _ := h.replica()
+	var marks []ipam.Command
+	for _, l := range h.All() {
+		state, outdated := ipam.Bound, ipam.Attached
+		if l.Attached {
+			state, outdated = ipam.Attached, ipam.Bound
+		}
+		if stored := have[l.Addr]; stored.Owner == l.Owner && stored.State == outdated {
+			marks = append(marks, ipam.MarkLease{Fence: h.fence, Addr: l.Addr, Owner: l.Owner, State: state})
+		}
+	}
+	for batch := range slices.Chunk(marks, maxBatch) {
+		if _, err := h.attempt(ctx, ipam.Envelope{Commands: batch}); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -6,7 +6,9 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
 )
 
@@ -69,6 +71,24 @@ func TestAdoptsUnwritable(t *testing.T) {
 		}
 		if err := j.Close(); err != nil || !written {
 			t.Errorf("%v; the journal has %+v", err, found.Records)
+		}
+	})
+}
+
+// TestMarksWithoutJournal checks that the replica learns of a container's start and stop while the journal cannot be
+// written. Other nodes resolve a container's name only while its lease is marked as attached.
+func TestMarksWithoutJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, newFakeStore(t, 24))
+		web := n.mustBind("web", "")
+		n.restart()
+		n.disk.broken.Store(true)
+		for _, want := range []ipam.LeaseState{ipam.Attached, ipam.Bound} {
+			n.Attached(web.Owner, want == ipam.Attached)
+			time.Sleep(time.Second)
+			if got := n.store.leases()[web.Addr].State; got != want {
+				t.Errorf("the replica's lease is %s, want %s", got, want)
+			}
 		}
 	})
 }
