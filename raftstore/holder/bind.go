@@ -139,6 +139,7 @@ func (h *Holder) tryBind(r BindRequest) (got Lease, op *bindOp, wait <-chan stru
 	again := h.leases[l.addr] == l
 	if !again {
 		l.before = h.leases[l.addr]
+		l.inheritProposal()
 	}
 	h.owners[r.Owner] = l
 	h.put(l)
@@ -186,14 +187,24 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 	return &lease{addr: r.Want}, nil, nil
 }
 
-// take takes a certain address out of the picker. Unresolved commands that only release, mark or free its last
-// lease are no obstacle: they name that owner, and so change nothing for the next. Without a leader they would
-// keep the address from a recreated container. The caller holds h.mu.
+// take takes a certain address out of the picker. An unresolved proposal about the address's released lease is no
+// obstacle, because without a leader it would keep the address from a recreated container:
+//
+//   - A release, mark or free names the previous owner, and so changes nothing for the next owner.
+//   - A bind must be resolved before the next owner's bind is proposed; see lease.inheritProposal.
+//
+// The caller holds h.mu.
 func (h *Holder) take(a netip.Addr) error {
-	if l := h.leases[a]; l != nil && !l.active && l.op == nil && l.proposal != nil && !l.proposal.claims(l) {
+	l := h.leases[a]
+	released := l != nil && !l.active && l.op == nil
+	switch {
+	case !released || l.proposal == nil:
+	case !l.proposal.claims(a):
 		l.proposal.leases = slices.DeleteFunc(slices.Clone(l.proposal.leases), func(other *lease) bool { return other == l })
 		l.proposal, l.cooling = nil, false
 		h.cool(l)
+	case !h.kept[a] && !h.blocked[a]:
+		return nil // The picker still counts the address as taken.
 	}
 	return h.picker.Take(a)
 }

@@ -5,7 +5,9 @@
 // What it promises:
 //
 //   - No two owners have one address. The holder hands it out only when neither the
-//     journal nor the kernel nor an unresolved bind or reservation says that it is in use.
+//     journal nor the kernel nor an unresolved reservation says that it is in use.
+//   - A released address whose bind is unresolved goes only to its last owner, or to a
+//     request that names it (BindRequest.Want or Prefer).
 //   - A lease that was reported survives the loss of power: Bind returns after the
 //     journal's fsync and, while a leader answers, after the commit.
 //   - Without an answer within Config.CommitWait the holder goes on alone: the same

@@ -165,7 +165,7 @@ func TestGroupUnknown(t *testing.T) {
 				}
 				time.Sleep(2 * time.Minute) // long cooled, were it resolved
 				if f == lost || f == late { // the others were executed, or never proposed
-					if err := n.bindErr("other", gone.Addr.String()); !errors.Is(err, ErrUnresolved) {
+					if err := n.Reserve(t.Context(), gone.Addr, "test"); !errors.Is(err, ErrUnresolved) {
 						t.Errorf("fault %d restart %v: %v", f, restarts, err)
 					}
 				}

@@ -269,6 +269,7 @@ func (h *Holder) untrack(f *proposal) {
 		l.proposal = nil
 		switch now := h.now(); {
 		case l.active:
+		case h.leases[l.addr] != l: // Another lease has replaced l; see inheritProposal.
 		case h.cooled(l, now):
 			h.picker.Free(l.addr)
 		default:

@@ -261,7 +261,7 @@ func TestSameRequestID(t *testing.T) {
 	})
 }
 
-// An address whose bind is unresolved is nobody else's, even after its release.
+// An address whose bind is unresolved is neither picked nor reserved, even after its release.
 func TestReleaseQueuesBehindUnresolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, newFakeStore(t, 29))
@@ -270,9 +270,6 @@ func TestReleaseQueuesBehindUnresolved(t *testing.T) {
 		n.mustRelease("x")
 		for range 2 {
 			time.Sleep(5 * time.Minute) // long cooled, were it resolved
-			if err := n.bindErr("y", "172.16.0.4"); !errors.Is(err, ErrUnresolved) || !errors.Is(err, ipam.ErrAddressTaken) {
-				t.Errorf("static over an unresolved address: %v", err)
-			}
 			if err := n.Reserve(t.Context(), x.Addr, "test"); !errors.Is(err, ErrUnresolved) {
 				t.Errorf("reserve: %v", err)
 			}
@@ -755,8 +752,11 @@ func TestPreferredAddress(t *testing.T) {
 		n.store.setFault(always(late))
 		z := n.mustBind("z", "")
 		n.mustRelease("z")
-		if _, err := prefer("next", "z", z.Addr); !errors.Is(err, ErrUnresolved) {
-			t.Errorf("an address whose bind may still arrive: %v", err)
+		if l, err := prefer("stranger", "other", z.Addr); err != nil || l.Addr == z.Addr {
+			t.Errorf("an address whose bind for another container may still arrive: %+v, %v", l, err)
+		}
+		if l, err := prefer("next", "z", z.Addr); err != nil || l.Addr != z.Addr || !l.Provisional {
+			t.Errorf("an address whose bind may still arrive: %+v, %v", l, err)
 		}
 	})
 }

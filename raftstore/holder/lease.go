@@ -31,7 +31,7 @@ type BindRequest struct {
 	Range    netip.Prefix // the holder picks from this part of its subnet; zero: from all of it
 	Except   netip.Addr   // with Range: an address that it does not pick
 	// Prefer is picked first, if it is not Except, and free or cooling after Predecessor. Range does not limit it.
-	// While its last owner's bind is unresolved, Bind returns ErrUnresolved.
+	// While its last owner's bind is unresolved, the new lease is provisional.
 	Prefer      netip.Addr
 	Predecessor ipam.Owner
 	// Avoid, unless it is nil, has addresses that the holder does not pick, not even as Prefer.
@@ -131,9 +131,22 @@ type proposal struct {
 	reserves netip.Addr // the address that it reserves, or zero
 }
 
-// claims reports whether the proposal may bind or reserve the lease's address.
-func (f *proposal) claims(l *lease) bool {
-	return f.reserves.IsValid() || slices.ContainsFunc(f.binds, func(b binding) bool { return b.lease == l })
+// claims reports whether the proposal may bind or reserve the address.
+func (f *proposal) claims(a netip.Addr) bool {
+	return f.reserves.IsValid() || slices.ContainsFunc(f.binds, func(b binding) bool { return b.lease.addr == a })
+}
+
+// inheritProposal makes a new lease wait for the unresolved proposal of the lease that it replaces, so that the replica
+// gets the two binds in order. The new lease is provisional until then.
+//
+// A restart forgets the earlier bind, because the journal keeps one record for each address. If that bind is committed
+// afterwards, either the state refuses it because the address is taken, or the next Round releases its lease.
+func (l *lease) inheritProposal() {
+	if l.before == nil || l.before.proposal == nil {
+		return
+	}
+	l.proposal = l.before.proposal
+	l.proposal.leases = append(l.proposal.leases, l)
 }
 
 // binding is a lease that an envelope binds, and the number of the command that does. The
