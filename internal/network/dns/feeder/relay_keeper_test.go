@@ -54,3 +54,32 @@ func TestHandoverIsRetried(t *testing.T) {
 	k.Resend()
 	awaitRequests(4)
 }
+
+// TestRefusedHandoverIsRetried checks that Set reports a request that the server refuses, and that the RelayKeeper
+// repeats the request.
+func TestRefusedHandoverIsRetried(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int32
+	mux := http.NewServeMux()
+	mux.HandleFunc(control.PathRelay, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 1 {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(server.Close)
+	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
+	if err := k.Set(t.Context(), control.Relay{Owner: "app"}, os.Getpid(), func() bool { return false }); err == nil {
+		t.Error("Set did not report the refusal")
+	}
+	// Like a server of an earlier release, the mock does not serve PathRelayTCP. That must not count as a refusal.
+	if err := k.sendUnsent(t.Context()); err != nil || requests.Load() != 2 {
+		t.Errorf("after the retry: %d requests, %v; want 2 requests and no error", requests.Load(), err)
+	}
+}
