@@ -41,6 +41,12 @@ const plainTextTable = `table %s plain {
 	}
 }`
 
+// dropBouncedReplies keeps a NAT router from sending replies back to the internet. During a firewall reload, a
+// container's request to a public port can leave its host without masquerading. The router translates the reply back
+// to the container's address, for which it has only its default route. plainTextTable would blame a node for that packet.
+const dropBouncedReplies = `table ip bounced { chain f { type filter hook forward priority 0;
+	iifname wan oifname wan ct direction reply ct status snat drop; }; }`
+
 // startInternet starts the servers on the internet's router. Table 7 has the stranger's routes.
 func (c *scenarioCluster) startInternet() {
 	c.internet = newInternet(c.t)
@@ -78,6 +84,7 @@ func (c *scenarioCluster) newSite(s scenario.Site) *scenarioSite {
 		return site
 	case scenario.Home, scenario.Cloud:
 		site.switches = []*lanSite{c.internet.newSite(site.public)}
+		site.switches[0].router.Run(c.t, "nft", dropBouncedReplies)
 	default:
 		router := testx.NewNetNS(c.t)
 		port := c.internet.connect(router, "wan", site.public)
