@@ -177,22 +177,21 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 		b.warned = true
 		return nil
 	}
-	if err := ipt.applyRaw(ctx, b, list, restore, want.raw, remove); err != nil {
+	table := func(name string) iptablesTable {
+		return iptablesTable{env: ipt.env, keeper: ipt.filters.keeper, backend: b, name: name, list: list, restore: restore}
+	}
+	if err := ipt.applyRaw(ctx, table("raw"), want.raw, remove); err != nil {
 		return err
 	}
-	out, err := ipt.run(ctx, "", list, "-w", lockWait, "-S")
+	input, err := table("filter").edit(ctx, func(r ruleset) string { return planForward(r, want, remove) })
 	if err != nil {
 		return err
 	}
-	input := planForward(parseRuleset(out), want, remove)
 	if input == "" {
 		if tracked {
 			b.found, b.foundAt = &want, others
 		}
 		return nil
-	}
-	if _, err := ipt.run(ctx, input, restore, "-w", lockWait, "--noflush"); err != nil {
-		return err
 	}
 	ipt.log.Info("forward rule changed", "backend", b.name, "program", b.program, "rules", input)
 	if !remove && !b.clean && ipt.ensured.Load() {
@@ -202,7 +201,8 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 }
 
 // applyRaw makes accept our rules in the backend's table raw, if that table exists.
-func (ipt *iptables) applyRaw(ctx context.Context, b *backend, list, restore string, accept []string, remove bool) error {
+func (ipt *iptables) applyRaw(ctx context.Context, raw iptablesTable, accept []string, remove bool) error {
+	b := raw.backend
 	if remove {
 		accept = nil
 	}
@@ -210,12 +210,8 @@ func (ipt *iptables) applyRaw(ctx context.Context, b *backend, list, restore str
 		return nil
 	}
 	exists, err := ipt.hasTable(b, "raw", chainPrerouting)
-	var out string
 	if exists && err == nil {
-		out, err = ipt.run(ctx, "", list, "-w", lockWait, "-t", "raw", "-S")
-	}
-	if input := planRaw(parseRuleset(out), accept); exists && err == nil && input != "" {
-		_, err = ipt.run(ctx, input, restore, "-w", lockWait, "--noflush")
+		_, err = raw.edit(ctx, func(r ruleset) string { return planRaw(r, accept) })
 	}
 	b.rawClean = len(accept) == 0 && err == nil
 	return err

@@ -3,6 +3,8 @@ package rules
 import (
 	"fmt"
 	"slices"
+
+	"github.com/google/nftables"
 )
 
 // TableName names anybody's table as nft(8) does.
@@ -27,4 +29,21 @@ func (k *Keeper) DNATTables(f Family) (tables []TableName, err error) {
 		return nil, fmt.Errorf("list chains: %w", err)
 	}
 	return tables, nil
+}
+
+// DeleteRule deletes one rule from another program's table. The handle comes from Outline.
+func (k *Keeper) DeleteRule(family Family, table, chain string, handle uint64) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	err := k.exchange(func(c *lastingConn) error {
+		rule := &nftables.Rule{Table: &nftables.Table{Family: family, Name: table}, Chain: &nftables.Chain{Name: chain}, Handle: handle}
+		if err := c.DelRule(rule); err != nil {
+			return err
+		}
+		return c.Flush()
+	})
+	if err != nil {
+		return fmt.Errorf("delete rule %d from chain %s of table %s: %w", handle, chain, table, err)
+	}
+	return nil
 }

@@ -10,7 +10,7 @@ import (
 const Events = 10
 
 // FixedSeeds together have every site, feature, client and event. CI runs the first SeedsInCI.
-var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320}
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173}
 
 // SeedsInCI is bounded by CI's time. None of those seeds needs the program of an earlier release.
 const SeedsInCI = 3
