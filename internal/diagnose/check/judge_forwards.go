@@ -30,6 +30,10 @@ func (j *judgement) portForwards() {
 		if p.Code == cause.PortDropped && p.Node == j.f.Node && slices.ContainsFunc(j.found, sameChain) {
 			continue
 		}
-		j.add(p.Severity, p.Code, p.Subject, fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, p.Message), p.Mend)
+		message := p.Message
+		if p.Code != cause.PortShadowed { // The message about a shadowed port already names the port and the node.
+			message = fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, message)
+		}
+		j.add(p.Severity, p.Code, p.Subject, message, p.Mend)
 	}
 }
