@@ -38,15 +38,17 @@ func (c *Compose) down(ctx context.Context) error {
 		return err
 	}
 	released, err := c.leaveNetworks(ctx, cl, services)
-	if err != nil {
+	if err != nil && !released {
 		return err
 	}
+	// Update the override even if the release has failed or was interrupted. The services are already unassigned from
+	// this machine, and the agent retries the release by itself.
 	overrideNamesReleased := released && c.saved != ""
 	overrideIsOutdated := len(services) > 0 || overrideNamesReleased
 	if loaded && overrideIsOutdated {
-		c.saveRemaining(ctx, cl)
+		c.saveRemaining(context.WithoutCancel(ctx), cl)
 	}
-	return nil
+	return err
 }
 
 // removeContainers removes the containers for `down`. It returns the services to unassign from this machine: the
@@ -99,8 +101,12 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	if !c.cluster.Share.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 		defer cancel()
-		networks, _, _ := cl.Networks(ctx) // If the agent is unreachable, Cluster.Down has already warned.
-		c.alone = compose.IsAlone(networks)
+		if networks, _, err := cl.Networks(ctx); err == nil {
+			c.alone = compose.IsAlone(networks)
+		} else {
+			// Cluster.Down has already warned. Another machine may run the disabled services, so they stay disabled.
+			c.alone = !c.savedDisablesServices()
+		}
 	}
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
@@ -127,7 +133,7 @@ func (c *Compose) keepForPlainUp(removed []string) {
 
 // leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to release the
 // matching Docker networks, and reports whether it sent such a request. These networks are also dropped from
-// c.inDocker.
+// c.inDocker, even if a container blocks the release: the agent removes such a network once the container is gone.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err

@@ -75,6 +75,12 @@ func (c *Compose) overridePath() string {
 	return compose.OverrideFile(".")
 }
 
+// savedDisablesServices reports whether the saved override file disables any service on this machine.
+func (c *Compose) savedDisablesServices() bool {
+	text, _ := os.ReadFile(c.saved) // If no override is saved, the read fails and text is empty.
+	return bytes.Contains(text, []byte(elsewhereProfile))
+}
+
 // needsOverride reports whether Stellar must save an override file for a plain `docker compose up`. Without the file,
 // that command could start other machines' services or drop the label stellar.io/links.
 func (c *Compose) needsOverride(project *compose.Project) bool {

@@ -1,10 +1,8 @@
 package docker
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"os"
 	"slices"
 	"strings"
 
@@ -24,8 +22,7 @@ var serviceVerbs = strings.Fields("attach build events exec images kill logs pau
 //   - offline: true if the agent did not answer. The records then come from disk.
 //   - unreadable: the error from reading the records from disk, or nil.
 func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool, unreadable error) error {
-	// If no override is saved, the read fails and text is empty.
-	if text, _ := os.ReadFile(c.saved); unreadable != nil && bytes.Contains(text, []byte(elsewhereProfile)) && c.line.Creates() {
+	if unreadable != nil && c.savedDisablesServices() && c.line.Creates() {
 		return api.Errorf(api.CodeUnreachable, "the agent does not answer, and this machine's services cannot be read: %w", unreadable).WithHint("repeat the command with sudo")
 	}
 	ps := []string{"ps", "--filter", compose.ProjectFilter(c.plan.Project)}
