@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker"
 	"stellar.io/stellar/internal/engine/nerdctl"
+	"stellar.io/stellar/internal/service/catalog"
 )
 
 func (a *app) composeCommand() *cobra.Command {
@@ -71,5 +73,17 @@ func (a *app) engineEnv() *engine.Env {
 			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // the agent reports a bad file
 			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)
 		},
+		DiscoverySockets: a.discoverySocketsOnDisk,
 	}
+}
+
+// discoverySocketsOnDisk implements engine.Env.DiscoverySockets. It assumes that the agent's socket is in the run directory.
+func (a *app) discoverySocketsOnDisk() []string {
+	address, addressErr := a.agentAddress()
+	socket, socketErr := api.SocketPath(address)
+	if addressErr != nil || socketErr != nil {
+		return nil
+	}
+	paths, _ := catalog.SocketPaths(filepath.Dir(socket)) // After an error, the caller warns that the sockets are unknown.
+	return paths
 }

@@ -35,6 +35,9 @@ type Env struct {
 	Confirm func(action string) error
 	// DataDir returns the agent's data directory.
 	DataDir func() string
+	// DiscoverySockets returns the paths of the discovery sockets in the agent's run directory, without calling the agent.
+	// It returns nil if that directory cannot be read.
+	DiscoverySockets func() []string
 
 	copies map[string]string // see Rereadable
 }

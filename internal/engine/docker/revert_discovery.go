@@ -15,6 +15,11 @@ import (
 // this machine's Docker containers, so a proxy that reads the socket drops its routes.
 func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Client, docker string) error {
 	sockets, err := discoverySockets(ctx, cl)
+	if api.CodeOf(err) == api.CodeNoLeader { // An agent that waits for a leader at its start lists no networks.
+		if onDisk := env.DiscoverySockets(); len(onDisk) > 0 {
+			sockets, err = onDisk, nil
+		}
+	}
 	if err != nil || len(sockets) == 0 {
 		return err
 	}
@@ -58,24 +63,39 @@ func discoverySockets(ctx context.Context, cl *client.Client) (paths []string, e
 	return paths, nil
 }
 
-// mountsSocket reports whether the container mounts the socket at path, or the socket's parent or grandparent
-// directory. Higher directories do not count, because monitoring tools mount / or /run without reading the socket.
+// mountsSocket reports whether the container mounts the socket at path, or a directory that contains the socket.
+//
+// Monitoring tools mount / or /run without reading the socket. A directory above the agent's run directory therefore
+// counts only if the container's command or environment names the socket.
 func (c container) mountsSocket(path string) bool {
 	socket := resolveVarRun(path)
-	sources := []string{socket, filepath.Dir(socket), filepath.Dir(filepath.Dir(socket))}
+	runDir := filepath.Join(socket, "../../..") // The socket is RUNDIR/discovery/NETWORK/docker.sock.
+	namesSocket := slices.ContainsFunc(slices.Concat(c.Config.Cmd, c.Config.Env), func(setting string) bool {
+		return strings.Contains(setting, strings.TrimPrefix(socket, runDir))
+	})
 	for _, m := range c.Mounts {
-		if slices.Contains(sources, resolveVarRun(m.Source)) {
+		source := resolveVarRun(m.Source)
+		if !isWithin(socket, source) {
+			continue
+		}
+		if namesSocket || isWithin(source, runDir) {
 			return true
 		}
 	}
 	return false
 }
 
+// isWithin reports whether path is dir or lies below dir.
+func isWithin(path, dir string) bool {
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
 // resolveVarRun cleans path, and replaces the symbolic link /var/run by its target /run.
 func resolveVarRun(path string) string {
 	path = filepath.Clean(path)
-	if rest, found := strings.CutPrefix(path, "/var/run/"); found {
-		return "/run/" + rest
+	if isWithin(path, "/var/run") {
+		return strings.TrimPrefix(path, "/var")
 	}
 	return path
 }

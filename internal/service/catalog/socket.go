@@ -137,14 +137,23 @@ func listen(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// Clean deletes the discovery sockets and the file with the saved container lists. The agent must be stopped.
-func Clean(runDir, dataDir string) error {
+// SocketPaths returns the socket path for each network directory under runDir. The socket itself may not exist.
+func SocketPaths(runDir string) (paths []string, err error) {
 	networks, err := os.ReadDir(filepath.Join(runDir, socketsDir))
-	errs := []error{ignoreMissing(err), ignoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}
 	for _, network := range networks {
 		if network.IsDir() {
-			errs = append(errs, ignoreMissing(os.Remove(socketPath(runDir, network.Name()))))
+			paths = append(paths, socketPath(runDir, network.Name()))
 		}
+	}
+	return paths, err
+}
+
+// Clean deletes the discovery sockets and the file with the saved container lists. The agent must be stopped.
+func Clean(runDir, dataDir string) error {
+	paths, err := SocketPaths(runDir)
+	errs := []error{ignoreMissing(err), ignoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}
+	for _, path := range paths {
+		errs = append(errs, ignoreMissing(os.Remove(path)))
 	}
 	return errors.Join(errs...)
 }
