@@ -196,3 +196,51 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 	p.server.startAgent()
 	wantOutput(t, p.server.revert(), 0, "blog_default has its original settings", "shop_front has Docker's defaults")
 }
+
+// TestDockerRevertOneMachine reverts one machine of a split project. It checks the warnings of `stellar docker revert`
+// without a leader and the finding of `stellar check`. It then reconnects the service as the finding suggests. Finally
+// the machine leaves the cluster, as in docs/guides/uninstall.md.
+func TestDockerRevertOneMachine(t *testing.T) {
+	t.Parallel()
+	p := newDockerPair(t, "")
+	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	const file = composeServer + "services: {web: {<<: *server}, app: {<<: *server, environment: {WHO: app}}}\n"
+	atServer, atHome := p.server.project("shop", file), p.home.project("shop", file)
+	atServer.compose("up", "-d", "web")
+	atHome.compose("up", "-d", "--join", "app")
+	p.server.cli("network", "set", "shop-default", "--discovery")
+	p.home.docker("create", "--name", "proxy", "--volume", p.home.dir+"/run/discovery:/discovery:ro", testx.BusyboxName, "true")
+
+	const warning = "the container proxy mounts the discovery socket"
+	if err := p.server.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	wantOutput(t, atHome.with(nil, binary, "docker", "revert", "--dry-run"), 0, warning)
+	// An agent that starts without a leader lists no networks, so the command reads the run directory.
+	if err := p.home.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	p.home.startAgent()
+	wantOutput(t, p.home.revert(), 0, warning)
+	p.server.startAgent()
+	p.server.awaitReady()
+	p.home.awaitReady()
+
+	out := atHome.with(nil, binary, "check", "-o", "json").stdout
+	if strings.Count(out, "compose-override") != 1 || strings.Contains(out, "no longer matches") {
+		t.Errorf("want one finding about the project:\n%s", out)
+	}
+	for _, want := range []string{"as after `stellar docker revert` or", "stellar compose up -d --no-deps app", "in order to uninstall Stellar"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output of check lacks %q:\n%s", want, out)
+		}
+	}
+	atHome.compose("up", "-d", "--no-deps", "app")
+	p.server.gets("shop-web-1", map[string]string{"app": "app"})
+
+	wantOutput(t, p.home.revert(), 0)
+	p.home.cli("cluster", "leave", "--yes")
+	if out := atServer.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, `"items": []`) {
+		t.Errorf("the server's check has findings after the home machine has left:\n%s", out)
+	}
+}
