@@ -41,7 +41,7 @@ func relayFailure(err error) (agent.ResolvConf, error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "the DNS server does not answer", Remedy: "systemctl restart stellar-dns"}, context.DeadlineExceeded
 	}
-	return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "cannot write its DNS rules: " + err.Error()}, err
+	return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "cannot redirect its DNS queries: " + err.Error()}, err
 }
 
 // keepDockerNames mounts no file. It is for a container that has Docker's DNS server and a resolv.conf of ours, from an earlier
