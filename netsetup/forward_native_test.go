@@ -23,7 +23,7 @@ const nativeFilter = `table ip filter {
 	}
 }`
 
-// TestForwardInNativeTable checks that the exception follows the user's rules in a table that nft has written.
+// TestForwardInNativeTable checks that Stellar's exception comes after the user's bans in a table that nft has written.
 func TestForwardInNativeTable(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "iptables-nft", "nft")

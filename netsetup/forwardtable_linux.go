@@ -50,6 +50,8 @@ func (t iptablesTable) apply(ctx context.Context, commands string) error {
 // editNative edits a table that contains native nftables rules, which iptables-nft cannot parse. For example, Docker's
 // rules become native when nft saves and loads them. iptables can still insert rules into such a table, but listing and
 // deleting fail. So editNative uses netlink for these two operations.
+//
+// Moving a jump therefore takes two transactions. Between them, the firewall's default applies to containers' packets.
 func (t iptablesTable) editNative(ctx context.Context, plan func(ruleset) string) (commands string, err error) {
 	chains, err := t.keeper.Outline(t.backend.family, t.name)
 	if err != nil {
@@ -77,7 +79,7 @@ func (t iptablesTable) editNative(ctx context.Context, plan func(ruleset) string
 }
 
 // listOwnChains replaces the outlines of Stellar's chains in r with their complete rules. If iptables cannot list a
-// chain, its outline stays. An outline differs from the desired rules, so the plan then rewrites that chain.
+// chain, its outline stays. An outline never equals the desired rules, so the plan then rewrites that chain.
 func (t iptablesTable) listOwnChains(ctx context.Context, r ruleset) {
 	for _, chain := range ownChains {
 		if _, exists := r.chains[chain]; !exists {

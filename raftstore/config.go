@@ -43,7 +43,7 @@ type Config struct {
 	// AwaitDisk lets Open succeed on a disk that is full or read-only. Run then waits until the files
 	// can be written. Until then there is no leader, Stats has the error, and View shows the state of
 	// the whole log, whose last entries may not be committed, or a newer one of another server.
-	// If the disk refuses writes later, View shows another server's state as well.
+	// If the disk starts to refuse writes later, View switches to another server's state.
 	AwaitDisk bool
 	// ScratchDir is where Peek puts its copy, if it can; otherwise in the temporary directory.
 	ScratchDir string

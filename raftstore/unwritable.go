@@ -93,7 +93,7 @@ func (s *Store) fetchWhileUnwritable(ctx context.Context) {
 	}
 }
 
-// fetchFromAny shows the state of the first other server that sends one. It asks the leader ("": unknown) first, because
+// fetchFromAny shows the state of the first other server that sends one. It asks the leader first, if one is known, because
 // another server may be behind as well.
 func (s *Store) fetchFromAny(ctx context.Context, leader ipam.NodeID) {
 	var servers []ipam.NodeID

@@ -83,7 +83,7 @@ const rootExample = `  # Connect a rented server and a machine at home
   stellar compose up -d --join web            # on the server
   stellar service ls                          # list the services of all machines
 
-  # On the server: publish a proxy at home, which makes all its apps public
+  # On the server: forward a port to the home proxy. All its apps become public.
   stellar port add 443 traefik
 
   # On the server: let a proxy read the labels of containers on all machines

@@ -187,8 +187,8 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 	return &lease{addr: r.Want}, nil, nil
 }
 
-// take takes a certain address out of the picker. An unresolved proposal about the address's released lease is no
-// obstacle, because without a leader it would keep the address from a recreated container:
+// take takes a certain address out of the picker. It succeeds even if the address's released lease has an unresolved
+// proposal. Otherwise a recreated container could not get its address without a leader. This is safe for two reasons:
 //
 //   - A release, mark or free names the previous owner, and so changes nothing for the next owner.
 //   - A bind must be resolved before the next owner's bind is proposed; see lease.inheritProposal.

@@ -140,7 +140,8 @@ func (f *proposal) claims(a netip.Addr) bool {
 // gets the two binds in order. The new lease is provisional until then.
 //
 // A restart forgets the earlier bind, because the journal keeps one record for each address. If that bind is committed
-// afterwards, either the state refuses it because the address is taken, or the next Round releases its lease.
+// afterwards, either the state refuses it because the address is taken, or the next Round releases the previous
+// owner's lease.
 func (l *lease) inheritProposal() {
 	if l.before == nil || l.before.proposal == nil {
 		return

@@ -65,7 +65,7 @@ func (j *judgement) docker() {
 				fmt.Sprintf("the container %s of project %s is not in %s, as after `stellar docker revert` or a plain `docker compose up`: other machines do not reach it", c.Name, c.Project, strings.Join(c.Missing, ", ")),
 				"to connect the container, in the project's folder: stellar compose up -d --no-deps "+c.Service+
 					"; to keep it connected under plain docker compose, first: stellar compose override "+c.Service+
-					"; or label the service stellar.io/network=false; if you have reverted in order to uninstall Stellar, ignore this warning")
+					"; to leave it disconnected, label the service stellar.io/network=false; if you have reverted in order to uninstall Stellar, ignore this warning")
 		}
 	}
 	if i := slices.IndexFunc(d.Containers, func(c DockerContainer) bool { return c.Unreadable != "" }); i >= 0 && !d.Ignored {
