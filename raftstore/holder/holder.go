@@ -331,9 +331,21 @@ func (h *Holder) leasesOf(o ipam.Owner) []*lease {
 
 // halt stops all picking and proposing; only a reclaim undoes it (awaitsClaim). The caller holds h.mu.
 func (h *Holder) halt(err error) {
-	if h.halted == nil {
-		h.halted = err
-		h.log.Error("no new containers are attached on this node; running containers keep their networks", "subnet", h.cfg.Subnet.Prefix, "error", err)
+	if h.halted != nil {
+		return
+	}
+	h.halted = err
+	const nodeHalted = "no new containers are attached on this node; running containers keep their networks"
+	subnet := h.cfg.Subnet
+	switch {
+	case errors.Is(err, ErrFenced) && subnet.Network != ipam.DefaultNetwork:
+		// This is routine: a proposal can race with `network rm` or `compose down`. Other networks are not affected.
+		h.log.Info("stopped allocating addresses in a subnet", "network", subnet.Network, "subnet", subnet.Prefix, "reason", err)
+	case errors.Is(err, ipam.ErrNodeRemoved):
+		// An operator has removed this node, so the refusal is expected.
+		h.log.Warn(nodeHalted, "subnet", subnet.Prefix, "error", err)
+	default:
+		h.log.Error(nodeHalted, "subnet", subnet.Prefix, "error", err)
 	}
 }
 

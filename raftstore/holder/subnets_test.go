@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -17,17 +16,8 @@ import (
 func TestTwoSubnets(t *testing.T) { synctest.Test(t, testTwoSubnets) }
 
 func testTwoSubnets(t *testing.T) {
-	f, err := os.Open("../../ipam/testdata/two-networks.bin")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	state, err := ipam.Restore(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	store := &fakeStore{t: t, state: state, index: state.Index(), fault: always(none)}
-	staging := slices.Collect(state.SubnetsOf(testNode))[1]
+	store := newTwoNetworkStore(t)
+	staging := slices.Collect(store.state.SubnetsOf(testNode))[1]
 	first := &node{t: t, store: store, dir: tempDir(t)}
 	var second *node
 	printer := func(n *node) netip.Addr { return lastAddr(n.fence.Subnet.Prefix).Prev() }
