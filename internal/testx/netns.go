@@ -53,32 +53,16 @@ func NewNetNS(t TB) *NetNS {
 }
 
 func newNetNS(log Logger) (*NetNS, error) {
-	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
-		return nil, err
-	}
 	sweepNetNS(log)
 	name := fmt.Sprintf("%s%d-%s-%s", dirPrefix, os.Getpid(), pidNamespace(), strings.ToLower(rand.Text()[:8]))
 	ns := &NetNS{Name: name, Path: filepath.Join(netnsDir, name), FD: -1}
-	if err := os.WriteFile(ns.Path, nil, 0o444); err != nil {
-		return nil, err
-	}
-	own, err := nsx.Current()
+	// The first `ip netns add` on a machine bind-mounts netnsDir onto itself. A namespace that was mounted there earlier
+	// could then no longer be unmounted, so ip creates every namespace.
+	out, err := exec.Command("ip", "netns", "add", name).CombinedOutput()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("ip netns add: %w: %s", err, bytes.TrimSpace(out))
 	}
-	defer own.Close()
-	// Do switches back to the namespace from which it started, so the thread
-	// may leave it here.
-	err = nsx.Do(netns.NsHandle(own.Fd()), func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		return unix.Mount("/proc/thread-self/ns/net", ns.Path, "", unix.MS_BIND, "")
-	})
-	if err == nil {
-		ns.file, err = os.Open(ns.Path)
-	}
-	if err != nil {
+	if ns.file, err = os.Open(ns.Path); err != nil {
 		return nil, errors.Join(err, ns.Close())
 	}
 	ns.FD = int(ns.file.Fd())
