@@ -243,4 +243,11 @@ func TestDockerRevertOneMachine(t *testing.T) {
 	if out := atServer.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, `"items": []`) {
 		t.Errorf("the server's check has findings after the home machine has left:\n%s", out)
 	}
+	out = atHome.with(nil, binary, "check", "-o", "json").stdout
+	if !strings.Contains(out, "removed") || strings.Contains(out, "stellar compose up") {
+		t.Errorf("the home machine's check must report the removal, and must not suggest reconnecting the project:\n%s", out)
+	}
+	if list := atHome.with(nil, binary, "service", "ls"); !strings.Contains(list.stdout, "app") || strings.Contains(list.stdout, "web") || list.stderr != "" {
+		t.Errorf("want only the home machine's service, and no warning: %v", list)
+	}
 }

@@ -55,6 +55,11 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	if _, forwarded := server.Forwarded(ctx); forwarded {
 		return api.ServiceList{Items: inv.ownServices(ctx, p, match, placements)}, nil
 	}
+	if p.Removed() != nil {
+		// This node has left the cluster. Its replica may still list the former peers, but it shares no project with them.
+		placements = slices.DeleteFunc(placements, func(pl api.Placement) bool { return !pl.Local })
+		return joinReports(inv.ownServices(ctx, p, match, placements), nil, placements), nil
+	}
 	var own []api.ServiceInstance
 	var collecting sync.WaitGroup
 	collecting.Go(func() { own = inv.ownServices(ctx, p, match, placements) })
