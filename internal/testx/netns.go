@@ -57,7 +57,7 @@ func newNetNS(log Logger) (*NetNS, error) {
 	name := fmt.Sprintf("%s%d-%s-%s", dirPrefix, os.Getpid(), pidNamespace(), strings.ToLower(rand.Text()[:8]))
 	ns := &NetNS{Name: name, Path: filepath.Join(netnsDir, name), FD: -1}
 	// The first `ip netns add` on a machine bind-mounts netnsDir onto itself. A namespace that was mounted there earlier
-	// could then no longer be unmounted, so ip creates every namespace.
+	// could then no longer be unmounted, so call ip(8) instead of mounting the namespace directly.
 	out, err := exec.Command("ip", "netns", "add", name).CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("ip netns add: %w: %s", err, bytes.TrimSpace(out))

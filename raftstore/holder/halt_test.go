@@ -17,17 +17,18 @@ import (
 )
 
 // A proposal can reach the leader after an operator has removed the holder's network or node, and before
-// the agent retires the holder. The refusal must fence the holder, but the log must not report a failure.
+// the agent retires the holder. The refusal must fence the holder, but must not be logged at error level.
 func TestLogLevelOfFencing(t *testing.T) {
 	removals := map[string]struct {
 		network string
 		command ipam.Command
 		level   string
 	}{
-		"network removed": {"staging", ipam.RemoveNetwork{Name: "staging", Force: true}, "level=INFO"},
-		"node removed":    {ipam.DefaultNetwork, ipam.RemoveNode{Node: testNode, Force: true}, "level=WARN"},
+		"network removed":             {"staging", ipam.RemoveNetwork{Name: "staging", Force: true}, "level=INFO"},
+		"node removed":                {ipam.DefaultNetwork, ipam.RemoveNode{Node: testNode, Force: true}, "level=WARN"},
+		"node removed, named network": {"staging", ipam.RemoveNode{Node: testNode, Force: true}, "level=WARN"},
 	}
-	// Status reports the refusal of each proposal below.
+	// These functions ignore errors, because the test checks Holder.Status afterwards.
 	proposals := map[string]func(*node){
 		"attach":  func(n *node) { n.Attached(owner("web"), true) },
 		"bind":    func(n *node) { _ = n.bindErr("db", "") },
@@ -58,7 +59,7 @@ func TestLogLevelOfFencing(t *testing.T) {
 	}
 }
 
-// A stopped store affects every network, so the holder of a named network also logs an error.
+// A stopped store affects every network, so even the holder of a named network logs an error.
 func TestStoppedStoreIsLoggedAsError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -68,7 +69,7 @@ func TestStoppedStoreIsLoggedAsError(t *testing.T) {
 		n.mu.Unlock()
 		n.stop()
 		if !strings.Contains(log.String(), "level=ERROR") {
-			t.Errorf("want an error, got:\n%s", &log)
+			t.Errorf("want a line with level=ERROR, got:\n%s", &log)
 		}
 	})
 }
@@ -95,7 +96,7 @@ func startInNetwork(t *testing.T, network string, log *slog.Logger) *node {
 	return n
 }
 
-// newTwoNetworkStore returns a store in which the test node has a subnet of the default network and of "staging".
+// newTwoNetworkStore returns a store in which the test node has two subnets: in the default network and in "staging".
 func newTwoNetworkStore(t *testing.T) *fakeStore {
 	t.Helper()
 	f, err := os.Open("../../ipam/testdata/two-networks.bin")

@@ -338,12 +338,12 @@ func (h *Holder) halt(err error) {
 	const nodeHalted = "no new containers are attached on this node; running containers keep their networks"
 	subnet := h.cfg.Subnet
 	switch {
-	case errors.Is(err, ErrFenced) && subnet.Network != ipam.DefaultNetwork:
-		// This is routine: a proposal can race with `network rm` or `compose down`. Other networks are not affected.
-		h.log.Info("stopped allocating addresses in a subnet", "network", subnet.Network, "subnet", subnet.Prefix, "reason", err)
 	case errors.Is(err, ipam.ErrNodeRemoved):
 		// An operator has removed this node, so the refusal is expected.
 		h.log.Warn(nodeHalted, "subnet", subnet.Prefix, "error", err)
+	case errors.Is(err, ErrFenced) && subnet.Network != ipam.DefaultNetwork:
+		// Usually a proposal has raced with `network rm` or `compose down`. The holders of other networks keep running.
+		h.log.Info("stopped allocating addresses in a subnet", "network", subnet.Network, "subnet", subnet.Prefix, "reason", err)
 	default:
 		h.log.Error(nodeHalted, "subnet", subnet.Prefix, "error", err)
 	}

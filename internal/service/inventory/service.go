@@ -56,7 +56,7 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 		return api.ServiceList{Items: inv.ownServices(ctx, p, match, placements)}, nil
 	}
 	if p.Removed() != nil {
-		// This node has left the cluster. Its replica may still list the former peers, but it shares no project with them.
+		// This node is no longer a member. Ignore the former peers, which its outdated replica may still list.
 		placements = slices.DeleteFunc(placements, func(pl api.Placement) bool { return !pl.Local })
 		return joinReports(inv.ownServices(ctx, p, match, placements), nil, placements), nil
 	}
