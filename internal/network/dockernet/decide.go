@@ -53,6 +53,13 @@ func decide(q request, all records, c Cluster, h host) decision {
 
 func decideManage(q request, all records, c Cluster, h host, current network) decision {
 	r, stellar := all.after(q, c), c.Networks[q.spec.Network]
+	wasManaged := all.wanted(c)[r.Name].Name != ""
+	isUnknownExternal := q.spec.External && !current.exists() && !wasManaged
+	if isUnknownExternal && h.info.Swarm.hidesOverlays() {
+		// A local bridge with an overlay's name would take the overlay's place for this machine's containers.
+		r.Obstacle = "it may be a Swarm overlay, which a worker does not list"
+		return decision{record: r}
+	}
 	requested := defaultNetwork(r.Name).withSpec(r.DockerNetworkSpec)
 	r.Obstacle = cmp.Or(r.Obstacle, settingsObstacle(requested), stellar.Obstacle, daemonObstacle(h))
 	if r.Obstacle == "" && current.satisfies(requested.managedFor(stellar)) {
@@ -69,7 +76,6 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 		return decision{record: r, replacement: toPlain(q, r, c, h, current)}
 	}
 
-	wasManaged := all.wanted(c)[r.Name].Name != ""
 	switch {
 	case isPlain:
 		r.Original = current

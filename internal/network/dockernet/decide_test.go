@@ -99,6 +99,20 @@ func TestDecide(t *testing.T) {
 		{"a new project", func(s *situation) { s.current, s.containers = network{}, nil }, "managed"},
 		{"a second up", (*situation).converted, "keep"},
 		{"an external network", (*situation).external, "managed"},
+		{"an unlisted external network on a Swarm worker", func(s *situation) {
+			s.external()
+			s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"}
+		}, "keep: it may be a Swarm overlay, which a worker does not list"},
+		{"an unlisted external network on a Swarm manager", func(s *situation) {
+			s.external()
+			s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active", ControlAvailable: true}
+		}, "managed"},
+		{"a pruned managed network on a Swarm worker", func(s *situation) {
+			s.external()
+			s.converted()
+			s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"}
+		}, "managed"},
+		{"a new project on a Swarm worker", func(s *situation) { s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"} }, "managed"},
 		{"a chosen subnet without a gateway", func(s *situation) { s.current.IPAM.Config[0].Gateway = "" }, ownSubnet},
 		{"a chosen subnet that looks like Docker's", func(s *situation) { s.external(); s.chosenSubnets = map[string]bool{"aaaa": true} }, ownSubnet},
 		{"a restored original", func(s *situation) {

@@ -24,6 +24,20 @@ type daemonInfo struct {
 	FirewallBackend     struct{ Driver string }
 	Containerd          struct{ Address string } // since Docker 27
 	DefaultAddressPools []addressPool
+	Swarm               swarmInfo
+}
+
+// swarmInfo describes the daemon's role in a Swarm.
+type swarmInfo struct {
+	LocalNodeState   string
+	ControlAvailable bool // true on a working manager
+}
+
+// hidesOverlays reports whether Docker's list of networks may lack overlays. A Swarm worker lists an overlay only while
+// a local container uses it.
+func (s swarmInfo) hidesOverlays() bool {
+	isMember := s.LocalNodeState != "" && s.LocalNodeState != "inactive"
+	return isMember && !s.ControlAvailable
 }
 
 // addressPool is a range from which Docker picks subnets with the prefix length Size.

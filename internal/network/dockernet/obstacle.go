@@ -130,9 +130,8 @@ func containerObstacle(h host, current, target network) string {
 // temporaryObstacle says why a running container cannot be restarted right now, or returns "". An example is an
 // unfinished `compose run --rm`.
 //
-// The conversion is then refused, and the user can retry later. For a permanent problem, Stellar instead gives each
-// container a second interface. That fallback is too costly here, because compose would recreate every service in the
-// network.
+// The conversion is then refused, and the user can retry later. `stellar compose up` does not connect the network
+// instead, because the network would stay connected after the cause has gone.
 func temporaryObstacle(h host, current network) string {
 	for _, c := range h.affected(current) {
 		if !c.running {

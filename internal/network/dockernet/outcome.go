@@ -46,3 +46,19 @@ func outcomeOf(name string, d decision, saved record, before, after host) api.Do
 	o.Changed = now.ID != was.ID || o.Obstacle != saved.Obstacle
 	return o
 }
+
+// failures describes the containers that a conversion could not start again, and the running containers that
+// disappeared during the conversion. A systemd unit, for example, may run `docker compose down` when its containers stop.
+func (c *conversion) failures(before, after host) (messages []string) {
+	for _, m := range c.Members {
+		isGone := after.container(m.ID).id == ""
+		switch {
+		case isGone && before.container(m.ID).running:
+			messages = append(messages, "the container "+m.Name+" ran before the conversion, and another program has removed it; "+
+				"start it again in your usual way, such as by its systemd unit")
+		case m.Failure != "":
+			messages = append(messages, m.failureText())
+		}
+	}
+	return messages
+}

@@ -43,3 +43,15 @@ func refuseOtherContainerd(dockerSocket, agentSocket string) error {
 		WithHint("to watch Docker's containerd instead, type as root: `stellar agent config set containerd.address " + dockerSocket +
 			" && stellar agent config set containerd.state-dir " + stateDir + " && systemctl restart stellar`")
 }
+
+// refuseUnreadableDataRoot returns an error if the agent cannot read the containers in Docker's data-root. The agent
+// learns a container's networks from those files, so it could not attach any container.
+func refuseUnreadableDataRoot(dataRoot string) error {
+	_, err := os.ReadDir(filepath.Join(dataRoot, "containers"))
+	if err == nil {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "the agent cannot read Docker's data-root %s: %w", dataRoot, err).
+		WithHint("if that directory is under /home or /root, set ProtectHome=read-only in the section [Service] with `systemctl edit stellar`, " +
+			"and type `systemctl restart stellar`")
+}

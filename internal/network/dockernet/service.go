@@ -38,9 +38,7 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 				progress("cannot tell whether all firewall rules cover the new addresses: " + err.Error())
 			}
 		}
-		for _, m := range c.membersWhere(func(m *member) bool { return m.Failure != "" }) {
-			result.Failures = append(result.Failures, m.failureText())
-		}
+		result.Failures = c.failures(h, after)
 		for _, name := range slices.Sorted(maps.Keys(after.networks)) {
 			if n := after.networks[name]; n.isPlaceholder() && after.needsPlaceholder(n) {
 				result.Placeholders = append(result.Placeholders, name)
@@ -111,6 +109,9 @@ func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (reque
 	}
 	if call.Action == api.DockerManage {
 		err = refuseOtherContainerd(h.info.Containerd.Address, k.cfg.Containerd)
+		if err == nil && len(requests) > 0 {
+			err = refuseUnreadableDataRoot(h.info.DockerRootDir)
+		}
 	}
 	return requests, decisions, h, err
 }
