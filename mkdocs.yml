@@ -40,6 +40,7 @@ nav:
           - Compose with Docker: compose-docker.md
           - Compose with nerdctl: compose-nerdctl.md
           - Services: services.md
+          - Connected Docker networks: connected-networks.md
           - Converting Docker's networks: docker-networks.md
           - stellar run: run.md
           - Docker, ctr and other clients: clients.md
