@@ -31,7 +31,7 @@ type DockerAction string
 
 const (
 	// DockerManage gives each Docker network the addresses of its Stellar network, unless there is an obstacle.
-	// Such a Docker network is called managed, and any other is called plain.
+	// Such a Docker network is called managed.
 	DockerManage DockerAction = "manage"
 	// DockerRelease removes managed networks that no container uses. An external network becomes plain instead.
 	DockerRelease DockerAction = "release"

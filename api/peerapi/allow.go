@@ -136,6 +136,9 @@ var rules = []Rule{
 	nobody(v1.NetworksChangePlacementProcedure),
 	nobody(v1.NetworksSetDockerNetworkProcedure),
 	nobody(v1.DockerConvertProcedure),
+	nobody(v1.DockerConnectProcedure),
+	nobody(v1.DockerDisconnectProcedure),
+	nobody(v1.DockerListProcedure),
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

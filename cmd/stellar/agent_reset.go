@@ -91,7 +91,7 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return true, err
 	}
-	kept := []string{lockName, formatFile, recovery.ResetFile, dockernet.RecordFile, dockernet.ConversionFile}
+	kept := []string{lockName, formatFile, recovery.ResetFile, dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile}
 	entries, err := os.ReadDir(cfg.DataDir)
 	for _, e := range entries {
 		if name := e.Name(); !slices.Contains(kept, name) {

@@ -41,13 +41,9 @@ func (n *Node) newDockerKeeper() *dockernet.Keeper {
 	c := n.opts.Config
 	return dockernet.New(dockernet.Config{
 		DataDir: c.DataDir, Docker: dockerstate.NewAPI(c.Docker.Address), Containerd: c.Containerd.Address, Logger: n.log,
-		Cluster: func() (dockernet.Cluster, error) {
-			p, err := n.networkBackend.Parts()
-			if err != nil {
-				return dockernet.Cluster{}, err
-			}
-			return p.Manager.DockerView(), nil
-		},
+		IgnoredNamespaces: c.Containerd.IgnoreNamespaces,
+		Cluster:           of(n, func(p *parts) dockernet.Cluster { return p.Networks.DockerView() }),
+		Networks:          of(n, func(p *parts) dockernet.Cluster { return p.Networks.DockerNetworks() }),
 		Routes: func() (destinations []netip.Prefix, err error) {
 			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)
 			for _, u := range uses {

@@ -2375,6 +2375,467 @@ func (x *DockerContainer) GetProject() string {
 	return ""
 }
 
+type DockerConnectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only the fields name and network are used.
+	Networks []*NetworksSetDockerNetworkRequest `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	// The next three fields have the same meaning as in DockerConvertRequest.
+	Declared      map[string]string `protobuf:"bytes,2,rep,name=declared,proto3" json:"declared,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	HostNetworkId string            `protobuf:"bytes,3,opt,name=host_network_id,json=hostNetworkId,proto3" json:"host_network_id,omitempty"`
+	DryRun        bool              `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Allow a network of a compose project that runs on other nodes.
+	Join bool `protobuf:"varint,5,opt,name=join,proto3" json:"join,omitempty"`
+	// The caller creates the Stellar networks itself, and compose creates the missing Docker networks afterwards.
+	ForCompose    bool `protobuf:"varint,6,opt,name=for_compose,json=forCompose,proto3" json:"for_compose,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerConnectRequest) Reset() {
+	*x = DockerConnectRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerConnectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerConnectRequest) ProtoMessage() {}
+
+func (x *DockerConnectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerConnectRequest.ProtoReflect.Descriptor instead.
+func (*DockerConnectRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *DockerConnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *DockerConnectRequest) GetDeclared() map[string]string {
+	if x != nil {
+		return x.Declared
+	}
+	return nil
+}
+
+func (x *DockerConnectRequest) GetHostNetworkId() string {
+	if x != nil {
+		return x.HostNetworkId
+	}
+	return ""
+}
+
+func (x *DockerConnectRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *DockerConnectRequest) GetJoin() bool {
+	if x != nil {
+		return x.Join
+	}
+	return false
+}
+
+func (x *DockerConnectRequest) GetForCompose() bool {
+	if x != nil {
+		return x.ForCompose
+	}
+	return false
+}
+
+type DockerDisconnectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only the fields name and network are used. An empty list means all connected networks.
+	Networks []*NetworksSetDockerNetworkRequest `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	// The next two fields have the same meaning as in DockerConvertRequest.
+	HostNetworkId string `protobuf:"bytes,2,opt,name=host_network_id,json=hostNetworkId,proto3" json:"host_network_id,omitempty"`
+	DryRun        bool   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerDisconnectRequest) Reset() {
+	*x = DockerDisconnectRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerDisconnectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerDisconnectRequest) ProtoMessage() {}
+
+func (x *DockerDisconnectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerDisconnectRequest.ProtoReflect.Descriptor instead.
+func (*DockerDisconnectRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *DockerDisconnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *DockerDisconnectRequest) GetHostNetworkId() string {
+	if x != nil {
+		return x.HostNetworkId
+	}
+	return ""
+}
+
+func (x *DockerDisconnectRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type DockerConnectResponse struct {
+	state    protoimpl.MessageState     `protogen:"open.v1"`
+	Networks []*DockerConnectionOutcome `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	// For the user: consequences that the request did not name.
+	Notices       []string `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerConnectResponse) Reset() {
+	*x = DockerConnectResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerConnectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerConnectResponse) ProtoMessage() {}
+
+func (x *DockerConnectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerConnectResponse.ProtoReflect.Descriptor instead.
+func (*DockerConnectResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *DockerConnectResponse) GetNetworks() []*DockerConnectionOutcome {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *DockerConnectResponse) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+type DockerConnectionOutcome struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Network *DockerNetwork         `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	// The call has connected or disconnected the network.
+	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The other nodes that have a subnet in the Stellar network.
+	OtherNodes []string `protobuf:"bytes,3,rep,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
+	// The Stellar network has discovery.
+	Discovery     bool `protobuf:"varint,4,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerConnectionOutcome) Reset() {
+	*x = DockerConnectionOutcome{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerConnectionOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerConnectionOutcome) ProtoMessage() {}
+
+func (x *DockerConnectionOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerConnectionOutcome.ProtoReflect.Descriptor instead.
+func (*DockerConnectionOutcome) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *DockerConnectionOutcome) GetNetwork() *DockerNetwork {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+func (x *DockerConnectionOutcome) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *DockerConnectionOutcome) GetOtherNodes() []string {
+	if x != nil {
+		return x.OtherNodes
+	}
+	return nil
+}
+
+func (x *DockerConnectionOutcome) GetDiscovery() bool {
+	if x != nil {
+		return x.Discovery
+	}
+	return false
+}
+
+type DockerListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The field has the same meaning as in DockerConvertRequest.
+	HostNetworkId string `protobuf:"bytes,1,opt,name=host_network_id,json=hostNetworkId,proto3" json:"host_network_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerListRequest) Reset() {
+	*x = DockerListRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerListRequest) ProtoMessage() {}
+
+func (x *DockerListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerListRequest.ProtoReflect.Descriptor instead.
+func (*DockerListRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *DockerListRequest) GetHostNetworkId() string {
+	if x != nil {
+		return x.HostNetworkId
+	}
+	return ""
+}
+
+type DockerListResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Networks      []*DockerNetwork       `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerListResponse) Reset() {
+	*x = DockerListResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerListResponse) ProtoMessage() {}
+
+func (x *DockerListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerListResponse.ProtoReflect.Descriptor instead.
+func (*DockerListResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DockerListResponse) GetNetworks() []*DockerNetwork {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+type DockerNetwork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Docker's name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// "plain", "connected" or "managed".
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The name of the Stellar network.
+	Network string `protobuf:"bytes,3,opt,name=network,proto3" json:"network,omitempty"`
+	// Docker has no network with this name at present.
+	Missing bool `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`
+	// The names of the running containers, and of the other containers.
+	Containers []string `protobuf:"bytes,5,rep,name=containers,proto3" json:"containers,omitempty"`
+	Stopped    []string `protobuf:"bytes,6,rep,name=stopped,proto3" json:"stopped,omitempty"`
+	// Why the containers do not reach other machines, and what to type.
+	Problem       string `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerNetwork) Reset() {
+	*x = DockerNetwork{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerNetwork) ProtoMessage() {}
+
+func (x *DockerNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerNetwork.ProtoReflect.Descriptor instead.
+func (*DockerNetwork) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *DockerNetwork) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DockerNetwork) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DockerNetwork) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *DockerNetwork) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *DockerNetwork) GetContainers() []string {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *DockerNetwork) GetStopped() []string {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
+func (x *DockerNetwork) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // DiscoverySocket is where the node lists a network's containers in the format of Docker's API.
 type DiscoverySocket struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2388,7 +2849,7 @@ type DiscoverySocket struct {
 
 func (x *DiscoverySocket) Reset() {
 	*x = DiscoverySocket{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2861,7 @@ func (x *DiscoverySocket) String() string {
 func (*DiscoverySocket) ProtoMessage() {}
 
 func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2874,7 @@ func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverySocket.ProtoReflect.Descriptor instead.
 func (*DiscoverySocket) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DiscoverySocket) GetPath() string {
@@ -2448,7 +2909,7 @@ type DiscoveredContainer struct {
 
 func (x *DiscoveredContainer) Reset() {
 	*x = DiscoveredContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2921,7 @@ func (x *DiscoveredContainer) String() string {
 func (*DiscoveredContainer) ProtoMessage() {}
 
 func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2934,7 @@ func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredContainer.ProtoReflect.Descriptor instead.
 func (*DiscoveredContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiscoveredContainer) GetNode() string {
@@ -2700,7 +3161,45 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\"?\n" +
 	"\x0fDockerContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\aproject\x18\x02 \x01(\tR\aproject\"\x82\x01\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\"\xde\x02\n" +
+	"\x14DockerConnectRequest\x12G\n" +
+	"\bnetworks\x18\x01 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12J\n" +
+	"\bdeclared\x18\x02 \x03(\v2..stellar.v1.DockerConnectRequest.DeclaredEntryR\bdeclared\x12&\n" +
+	"\x0fhost_network_id\x18\x03 \x01(\tR\rhostNetworkId\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x12\n" +
+	"\x04join\x18\x05 \x01(\bR\x04join\x12\x1f\n" +
+	"\vfor_compose\x18\x06 \x01(\bR\n" +
+	"forCompose\x1a;\n" +
+	"\rDeclaredEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\x17DockerDisconnectRequest\x12G\n" +
+	"\bnetworks\x18\x01 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12&\n" +
+	"\x0fhost_network_id\x18\x02 \x01(\tR\rhostNetworkId\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"r\n" +
+	"\x15DockerConnectResponse\x12?\n" +
+	"\bnetworks\x18\x01 \x03(\v2#.stellar.v1.DockerConnectionOutcomeR\bnetworks\x12\x18\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xa7\x01\n" +
+	"\x17DockerConnectionOutcome\x123\n" +
+	"\anetwork\x18\x01 \x01(\v2\x19.stellar.v1.DockerNetworkR\anetwork\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12\x1f\n" +
+	"\vother_nodes\x18\x03 \x03(\tR\n" +
+	"otherNodes\x12\x1c\n" +
+	"\tdiscovery\x18\x04 \x01(\bR\tdiscovery\";\n" +
+	"\x11DockerListRequest\x12&\n" +
+	"\x0fhost_network_id\x18\x01 \x01(\tR\rhostNetworkId\"K\n" +
+	"\x12DockerListResponse\x125\n" +
+	"\bnetworks\x18\x01 \x03(\v2\x19.stellar.v1.DockerNetworkR\bnetworks\"\xc1\x01\n" +
+	"\rDockerNetwork\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
+	"\anetwork\x18\x03 \x01(\tR\anetwork\x12\x18\n" +
+	"\amissing\x18\x04 \x01(\bR\amissing\x12\x1e\n" +
+	"\n" +
+	"containers\x18\x05 \x03(\tR\n" +
+	"containers\x12\x18\n" +
+	"\astopped\x18\x06 \x03(\tR\astopped\x12\x18\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\"\x82\x01\n" +
 	"\x0fDiscoverySocket\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12?\n" +
 	"\n" +
@@ -2724,9 +3223,13 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
 	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
-	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse2Z\n" +
+	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse2\xc7\x02\n" +
 	"\x06Docker\x12P\n" +
-	"\aConvert\x12 .stellar.v1.DockerConvertRequest\x1a!.stellar.v1.DockerConvertResponse0\x01B-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\aConvert\x12 .stellar.v1.DockerConvertRequest\x1a!.stellar.v1.DockerConvertResponse0\x01\x12N\n" +
+	"\aConnect\x12 .stellar.v1.DockerConnectRequest\x1a!.stellar.v1.DockerConnectResponse\x12T\n" +
+	"\n" +
+	"Disconnect\x12#.stellar.v1.DockerDisconnectRequest\x1a!.stellar.v1.DockerConnectResponse\x12E\n" +
+	"\x04List\x12\x1d.stellar.v1.DockerListRequest\x1a\x1e.stellar.v1.DockerListResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -2740,7 +3243,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -2775,12 +3278,20 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*DockerConvertResponse)(nil),            // 30: stellar.v1.DockerConvertResponse
 	(*DockerNetworkOutcome)(nil),             // 31: stellar.v1.DockerNetworkOutcome
 	(*DockerContainer)(nil),                  // 32: stellar.v1.DockerContainer
-	(*DiscoverySocket)(nil),                  // 33: stellar.v1.DiscoverySocket
-	(*DiscoveredContainer)(nil),              // 34: stellar.v1.DiscoveredContainer
-	nil,                                      // 35: stellar.v1.ProjectSource.StorageEntry
-	nil,                                      // 36: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 37: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 38: stellar.v1.DockerConvertRequest.DeclaredEntry
+	(*DockerConnectRequest)(nil),             // 33: stellar.v1.DockerConnectRequest
+	(*DockerDisconnectRequest)(nil),          // 34: stellar.v1.DockerDisconnectRequest
+	(*DockerConnectResponse)(nil),            // 35: stellar.v1.DockerConnectResponse
+	(*DockerConnectionOutcome)(nil),          // 36: stellar.v1.DockerConnectionOutcome
+	(*DockerListRequest)(nil),                // 37: stellar.v1.DockerListRequest
+	(*DockerListResponse)(nil),               // 38: stellar.v1.DockerListResponse
+	(*DockerNetwork)(nil),                    // 39: stellar.v1.DockerNetwork
+	(*DiscoverySocket)(nil),                  // 40: stellar.v1.DiscoverySocket
+	(*DiscoveredContainer)(nil),              // 41: stellar.v1.DiscoveredContainer
+	nil,                                      // 42: stellar.v1.ProjectSource.StorageEntry
+	nil,                                      // 43: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 44: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 45: stellar.v1.DockerConvertRequest.DeclaredEntry
+	nil,                                      // 46: stellar.v1.DockerConnectRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	24, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -2788,55 +3299,67 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	24, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
 	25, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
 	26, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	33, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
+	40, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
 	25, // 6: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
 	25, // 7: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
 	23, // 8: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
 	20, // 9: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
 	21, // 10: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
 	21, // 11: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
-	35, // 12: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	42, // 12: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
 	22, // 13: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
-	36, // 14: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	37, // 15: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	43, // 14: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	44, // 15: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
 	27, // 16: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	38, // 17: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	45, // 17: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
 	31, // 18: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
 	32, // 19: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	34, // 20: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
-	0,  // 21: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 22: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 23: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 24: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 25: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 26: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 27: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 28: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 29: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 30: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 31: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 32: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	27, // 33: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	29, // 34: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	4,  // 35: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 36: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 37: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 38: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 39: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 40: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 41: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 42: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 43: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 44: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 45: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 46: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	28, // 47: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	30, // 48: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	35, // [35:49] is the sub-list for method output_type
-	21, // [21:35] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	27, // 20: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	46, // 21: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
+	27, // 22: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	36, // 23: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
+	39, // 24: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
+	39, // 25: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
+	41, // 26: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	0,  // 27: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 28: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 29: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 30: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 31: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 32: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 33: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 34: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 35: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 36: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 37: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 38: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	27, // 39: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	29, // 40: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	33, // 41: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	34, // 42: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	37, // 43: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 44: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 45: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 46: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 47: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 48: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 49: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 50: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 51: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 52: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 53: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 54: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 55: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	28, // 56: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	30, // 57: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	35, // 58: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	35, // 59: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	38, // 60: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	44, // [44:61] is the sub-list for method output_type
+	27, // [27:44] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -2851,7 +3374,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1,10 +1,13 @@
 // Package dockernet manages the Docker networks that connect a node's containers to Stellar networks. No other code
 // creates, converts or removes these Docker networks.
 //
-// The package uses three terms:
+// The package uses four terms:
 //   - A plain network is an ordinary Docker network, as the user or compose creates it.
 //   - A managed network is a Docker network that the agent has created with Stellar addresses.
 //   - A conversion turns a plain network into a managed network, or the reverse.
+//   - A connected network is an ordinary Docker network whose containers also get a Stellar interface. The agent only
+//     records its name, and never creates or removes it. The connection is suspended, and attaches nothing, while the
+//     Docker network and the Stellar network do not match.
 //
 // Docker cannot change a network's subnet. So a conversion stops the containers, replaces the network, and then
 // reconnects and starts the containers.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,10 @@ type Config struct {
 	Containerd string // the socket of the containerd that the agent watches
 	// Cluster returns the node's Stellar networks and leases. It fails while the node is starting or has no cluster.
 	Cluster func() (Cluster, error)
+	// Networks is a cheaper form of Cluster that sets only the fields ID and Networks. It must not block.
+	Networks func() (Cluster, error)
+	// IgnoredNamespaces are the containerd namespaces in which the agent attaches no container.
+	IgnoredNamespaces []string
 	// Routes returns the destinations of the routes that other programs have added to the host.
 	Routes func() ([]netip.Prefix, error)
 	// Firewall reads the host's IPv4 packet filters. On an error, it still returns the rules that it could read.
@@ -45,6 +50,10 @@ type Keeper struct {
 	problems   atomic.Pointer[map[string]string] // the last round's problems, by network name or container ID
 	converting atomic.Pointer[string]            // describes the conversion in progress, if it restarts containers
 
+	connections         connectionStore
+	onConnectionsChange atomic.Pointer[func()]
+	notified            atomic.Pointer[map[string]string] // the result of Connections at the last notification
+
 	unfinished *conversion // the conversion that the previous agent process did not complete, if any
 }
 
@@ -56,7 +65,22 @@ func New(cfg Config) *Keeper {
 	if k.unfinished, err = k.store.load(); err != nil {
 		cfg.Logger.Warn("cannot read the saved state of Docker's networks; type `stellar compose up -d` in each project", "err", err)
 	}
+	k.notified.Store(&map[string]string{})
+	k.connections.path = filepath.Join(cfg.DataDir, ConnectionFile)
+	if err := k.connections.load(); err != nil {
+		cfg.Logger.Warn("cannot read the list of connected Docker networks; type `stellar docker connect` for each network", "err", err)
+	}
 	return k
+}
+
+// cluster returns the result of Config.Cluster with the connections added. It adds them after an error too.
+func (k *Keeper) cluster() (Cluster, error) {
+	cluster, err := k.cfg.Cluster()
+	cluster.Connected = map[string]string{}
+	for name, c := range k.connections.all() {
+		cluster.Connected[name] = c.Network
+	}
+	return cluster, err
 }
 
 // Run completes an interrupted conversion, and then serves requests and maintains the networks until ctx ends.

@@ -50,6 +50,9 @@ func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 			specs[n.Name] = api.DockerNetworkSpec{Name: n.Name, Network: n.Name}
 		}
 	}
+	for name, network := range c.Connected {
+		maps.DeleteFunc(specs, func(_ string, s api.DockerNetworkSpec) bool { return s.Name == name || s.Network == network })
+	}
 	return specs
 }
 

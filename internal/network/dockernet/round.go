@@ -8,21 +8,28 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/runline"
 )
 
 // round runs one pass of background maintenance on Docker's networks. It never restarts a container, and it returns
-// false if a retry is needed. A pass has two main jobs:
+// false if a retry is needed. A pass has three main jobs:
 //   - Create missing networks, for example after `docker network prune`.
 //   - Clean up unused networks that no longer belong to Stellar.
+//   - Check that each connected network still matches its Stellar network.
 func (k *Keeper) round(ctx context.Context) (done bool) {
-	cluster, err := k.cfg.Cluster()
+	cluster, err := k.cluster()
 	if err != nil {
 		return true // No retry is needed: once the node has started, it triggers a round by calling Changed.
 	}
 	problems := map[string]string{}
-	defer k.problems.Store(&problems)
+	defer func() {
+		// The connections are reviewed even if dockerd is down, because their Stellar networks may have changed.
+		maps.Copy(problems, k.reviewConnections(cluster))
+		k.problems.Store(&problems)
+		done = done && len(problems) == 0
+	}()
 	wanted := k.store.records().wanted(cluster)
-	if len(wanted)+len(cluster.Bridges)+len(k.store.records()) == 0 {
+	if len(wanted)+len(cluster.Bridges)+len(k.store.records())+len(cluster.Connected) == 0 {
 		return true
 	}
 	if k.daemon.DaemonPID() == "" {
@@ -32,6 +39,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	if err != nil {
 		return false // dockerd is starting or stopping.
 	}
+	seenErr := k.saveSeen(h)
 	for _, q := range dueRequests(wanted, cluster, h) {
 		problem, err := k.maintain(ctx, q, cluster)
 		if err != nil {
@@ -46,7 +54,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	for _, r := range k.store.records() {
 		maps.Copy(problems, r.FailedStarts)
 	}
-	return len(problems) == 0 && err == nil
+	return seenErr == nil && err == nil
 }
 
 func (m *member) failureText() string {
@@ -82,10 +90,14 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	name, current := q.spec.Name, h.networks[q.spec.Name]
 	isPlainOrInUse := !current.isManaged() || len(h.members(current)) > 0
 	needsCommand := current.exists() && isPlainOrInUse
+	canConnect := !current.isManaged() && !current.isolation().mismatchWith(cluster.Networks[q.spec.Network]).found()
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
 		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
 			"type `stellar compose up -d` in their project, or remove them", name, q.spec.Network), nil
+	case needsCommand && canConnect:
+		return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s; "+
+			"type `stellar docker connect %s`", name, q.spec.Network, runline.Quote(name)), nil
 	case needsCommand:
 		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
 			"type `stellar compose up -d` in a project that uses it, or remove its containers and then `docker network rm %[1]s`", name, q.spec.Network), nil

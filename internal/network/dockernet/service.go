@@ -86,7 +86,7 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 // evaluate splits a call into one request per network, and decides each request. It also returns the Docker state on
 // which the decisions are based.
 func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (requests []request, decisions []decision, h host, err error) {
-	cluster, err := k.cfg.Cluster()
+	cluster, err := k.cluster()
 	if call.Action == api.DockerManage {
 		if err == nil {
 			err = completeCluster(cluster, call)

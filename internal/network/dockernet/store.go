@@ -18,6 +18,7 @@ import (
 const (
 	RecordFile     = "docker-networks.json"
 	ConversionFile = "docker-conversion.json" // exists only during a conversion
+	ConnectionFile = "docker-connections.json"
 )
 
 // store persists the network records and any unfinished conversion. Only one goroutine may write to the store, but any

@@ -34,16 +34,23 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 // DockerView returns the Stellar networks and the addresses assigned to this node's containers, in the form that
 // package dockernet uses. The caller may modify the result.
 func (m *Manager) DockerView() dockernet.Cluster {
-	view := dockernet.Cluster{Networks: map[string]dockernet.StellarNetwork{}, Bridges: m.cfg.DockerBridges()}
+	view := m.DockerNetworks()
+	view.Bridges = m.cfg.DockerBridges()
+	for _, l := range m.All() {
+		ofDocker := dockerstate.PlainNamespace(l.Owner.Namespace) == dockerstate.Namespace
+		view.Leases = append(view.Leases, dockernet.Lease{Addr: l.Addr, Container: l.Owner.ID, Docker: ofDocker})
+	}
+	return view
+}
+
+// DockerNetworks is like DockerView, but omits the bridges and the leases. It never blocks.
+func (m *Manager) DockerNetworks() dockernet.Cluster {
+	view := dockernet.Cluster{ID: m.cfg.Allocator.Cluster, Networks: map[string]dockernet.StellarNetwork{}}
 	for _, n := range m.plan.Load().Networks {
 		view.Networks[n.Name] = dockernet.StellarNetwork{
 			Name: n.Name, Project: n.Project.Name, Subnet: n.Subnet.Prefix, Prefix: n.ownPrefix(),
 			Everywhere: n.Docker, Internal: n.Access.Internal, Obstacle: n.dockerObstacle(),
 		}
-	}
-	for _, l := range m.All() {
-		ofDocker := dockerstate.PlainNamespace(l.Owner.Namespace) == dockerstate.Namespace
-		view.Leases = append(view.Leases, dockernet.Lease{Addr: l.Addr, Container: l.Owner.ID, Docker: ofDocker})
 	}
 	return view
 }
@@ -58,7 +65,7 @@ func (m *Manager) DockerChanged() {
 // sharesWithDocker reports whether half of this node's subnet in n is reserved for an existing or requested Docker
 // network.
 func (m *Manager) sharesWithDocker(n Network) bool {
-	if m.cfg.Docker == nil || n.dockerObstacle() != "" {
+	if m.cfg.Docker == nil || n.dockerObstacle() != "" || m.cfg.Docker.Connects(n.Name) {
 		return false
 	}
 	return n.Docker || m.cfg.Docker.Manages(n.Name) || slices.Contains(slices.Collect(maps.Values(m.cfg.DockerBridges())), n.Name)

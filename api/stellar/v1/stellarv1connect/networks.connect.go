@@ -65,6 +65,12 @@ const (
 	NetworksSetDockerNetworkProcedure = "/stellar.v1.Networks/SetDockerNetwork"
 	// DockerConvertProcedure is the fully-qualified name of the Docker's Convert RPC.
 	DockerConvertProcedure = "/stellar.v1.Docker/Convert"
+	// DockerConnectProcedure is the fully-qualified name of the Docker's Connect RPC.
+	DockerConnectProcedure = "/stellar.v1.Docker/Connect"
+	// DockerDisconnectProcedure is the fully-qualified name of the Docker's Disconnect RPC.
+	DockerDisconnectProcedure = "/stellar.v1.Docker/Disconnect"
+	// DockerListProcedure is the fully-qualified name of the Docker's List RPC.
+	DockerListProcedure = "/stellar.v1.Docker/List"
 )
 
 // NetworksClient is a client for the stellar.v1.Networks service.
@@ -522,6 +528,12 @@ type DockerClient interface {
 	// Convert changes networks of this node's Docker, and restarts their containers where necessary. A conversion
 	// that has begun continues without its caller. It needs no leader.
 	Convert(context.Context, *v1.DockerConvertRequest) (*connect.ServerStreamForClient[v1.DockerConvertResponse], error)
+	// Connect gives the containers of Docker networks a second interface in a Stellar network. It changes nothing in Docker.
+	Connect(context.Context, *v1.DockerConnectRequest) (*v1.DockerConnectResponse, error)
+	// Disconnect removes those interfaces. It needs no leader.
+	Disconnect(context.Context, *v1.DockerDisconnectRequest) (*v1.DockerConnectResponse, error)
+	// List returns the networks of this node's Docker. It needs no leader.
+	List(context.Context, *v1.DockerListRequest) (*v1.DockerListResponse, error)
 }
 
 // NewDockerClient constructs a client for the stellar.v1.Docker service. By default, it uses the
@@ -541,12 +553,33 @@ func NewDockerClient(httpClient connect.HTTPClient, baseURL string, opts ...conn
 			connect.WithSchema(dockerMethods.ByName("Convert")),
 			connect.WithClientOptions(opts...),
 		),
+		connect: connect.NewClient[v1.DockerConnectRequest, v1.DockerConnectResponse](
+			httpClient,
+			baseURL+DockerConnectProcedure,
+			connect.WithSchema(dockerMethods.ByName("Connect")),
+			connect.WithClientOptions(opts...),
+		),
+		disconnect: connect.NewClient[v1.DockerDisconnectRequest, v1.DockerConnectResponse](
+			httpClient,
+			baseURL+DockerDisconnectProcedure,
+			connect.WithSchema(dockerMethods.ByName("Disconnect")),
+			connect.WithClientOptions(opts...),
+		),
+		list: connect.NewClient[v1.DockerListRequest, v1.DockerListResponse](
+			httpClient,
+			baseURL+DockerListProcedure,
+			connect.WithSchema(dockerMethods.ByName("List")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // dockerClient implements DockerClient.
 type dockerClient struct {
-	convert *connect.Client[v1.DockerConvertRequest, v1.DockerConvertResponse]
+	convert    *connect.Client[v1.DockerConvertRequest, v1.DockerConvertResponse]
+	connect    *connect.Client[v1.DockerConnectRequest, v1.DockerConnectResponse]
+	disconnect *connect.Client[v1.DockerDisconnectRequest, v1.DockerConnectResponse]
+	list       *connect.Client[v1.DockerListRequest, v1.DockerListResponse]
 }
 
 // Convert calls stellar.v1.Docker.Convert.
@@ -554,11 +587,44 @@ func (c *dockerClient) Convert(ctx context.Context, req *v1.DockerConvertRequest
 	return c.convert.CallServerStream(ctx, connect.NewRequest(req))
 }
 
+// Connect calls stellar.v1.Docker.Connect.
+func (c *dockerClient) Connect(ctx context.Context, req *v1.DockerConnectRequest) (*v1.DockerConnectResponse, error) {
+	response, err := c.connect.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Disconnect calls stellar.v1.Docker.Disconnect.
+func (c *dockerClient) Disconnect(ctx context.Context, req *v1.DockerDisconnectRequest) (*v1.DockerConnectResponse, error) {
+	response, err := c.disconnect.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// List calls stellar.v1.Docker.List.
+func (c *dockerClient) List(ctx context.Context, req *v1.DockerListRequest) (*v1.DockerListResponse, error) {
+	response, err := c.list.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // DockerHandler is an implementation of the stellar.v1.Docker service.
 type DockerHandler interface {
 	// Convert changes networks of this node's Docker, and restarts their containers where necessary. A conversion
 	// that has begun continues without its caller. It needs no leader.
 	Convert(context.Context, *v1.DockerConvertRequest, *connect.ServerStream[v1.DockerConvertResponse]) error
+	// Connect gives the containers of Docker networks a second interface in a Stellar network. It changes nothing in Docker.
+	Connect(context.Context, *v1.DockerConnectRequest) (*v1.DockerConnectResponse, error)
+	// Disconnect removes those interfaces. It needs no leader.
+	Disconnect(context.Context, *v1.DockerDisconnectRequest) (*v1.DockerConnectResponse, error)
+	// List returns the networks of this node's Docker. It needs no leader.
+	List(context.Context, *v1.DockerListRequest) (*v1.DockerListResponse, error)
 }
 
 // NewDockerHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -574,10 +640,34 @@ func NewDockerHandler(svc DockerHandler, opts ...connect.HandlerOption) (string,
 		connect.WithSchema(dockerMethods.ByName("Convert")),
 		connect.WithHandlerOptions(opts...),
 	)
+	dockerConnectHandler := connect.NewUnaryHandlerSimple(
+		DockerConnectProcedure,
+		svc.Connect,
+		connect.WithSchema(dockerMethods.ByName("Connect")),
+		connect.WithHandlerOptions(opts...),
+	)
+	dockerDisconnectHandler := connect.NewUnaryHandlerSimple(
+		DockerDisconnectProcedure,
+		svc.Disconnect,
+		connect.WithSchema(dockerMethods.ByName("Disconnect")),
+		connect.WithHandlerOptions(opts...),
+	)
+	dockerListHandler := connect.NewUnaryHandlerSimple(
+		DockerListProcedure,
+		svc.List,
+		connect.WithSchema(dockerMethods.ByName("List")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Docker/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case DockerConvertProcedure:
 			dockerConvertHandler.ServeHTTP(w, r)
+		case DockerConnectProcedure:
+			dockerConnectHandler.ServeHTTP(w, r)
+		case DockerDisconnectProcedure:
+			dockerDisconnectHandler.ServeHTTP(w, r)
+		case DockerListProcedure:
+			dockerListHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -589,4 +679,16 @@ type UnimplementedDockerHandler struct{}
 
 func (UnimplementedDockerHandler) Convert(context.Context, *v1.DockerConvertRequest, *connect.ServerStream[v1.DockerConvertResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Docker.Convert is not implemented"))
+}
+
+func (UnimplementedDockerHandler) Connect(context.Context, *v1.DockerConnectRequest) (*v1.DockerConnectResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Docker.Connect is not implemented"))
+}
+
+func (UnimplementedDockerHandler) Disconnect(context.Context, *v1.DockerDisconnectRequest) (*v1.DockerConnectResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Docker.Disconnect is not implemented"))
+}
+
+func (UnimplementedDockerHandler) List(context.Context, *v1.DockerListRequest) (*v1.DockerListResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Docker.List is not implemented"))
 }

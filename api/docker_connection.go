@@ -1,0 +1,71 @@
+package api
+
+// DockerNetworkState says whether and how a Docker network belongs to a Stellar network.
+type DockerNetworkState string
+
+const (
+	// DockerPlain is the state of a Docker network that belongs to no Stellar network.
+	DockerPlain DockerNetworkState = "plain"
+	// DockerConnected means that each container of the network has a Stellar interface beside Docker's interface.
+	DockerConnected DockerNetworkState = "connected"
+	// DockerManaged means that the agent has created the network with the addresses of a Stellar network.
+	DockerManaged DockerNetworkState = "managed"
+)
+
+// DockerNetwork describes a network of a node's Docker.
+type DockerNetwork struct {
+	Name    string             `json:"name"` // Docker's name
+	State   DockerNetworkState `json:"state"`
+	Network string             `json:"network,omitempty"` // the name of the Stellar network
+	// Missing means that Docker has no network with this name at present. A connection outlasts its Docker network.
+	Missing bool `json:"missing,omitempty"`
+	// Containers are the sorted names of the running containers. Stopped lists the other containers.
+	Containers []string `json:"containers,omitempty"`
+	Stopped    []string `json:"stopped,omitempty"`
+	// Problem says why the containers do not reach other machines, and what to type.
+	Problem string `json:"problem,omitempty"`
+}
+
+// DockerConnection asks the agent to connect networks of its node's Docker to Stellar networks.
+type DockerConnection struct {
+	// Networks lists the networks. Only the fields Name and Network are used.
+	Networks []DockerNetworkSpec
+	// Declared, HostNetworkID and DryRun have the same meaning as in DockerConversion.
+	Declared      map[string]string
+	HostNetworkID string
+	DryRun        bool
+	// Join allows a network of a compose project that runs on other nodes.
+	Join bool
+	// ForCompose means that the caller creates the Stellar networks itself, and that compose creates the missing Docker
+	// networks afterwards. A dry run then accepts a managed network, which the caller is about to make plain.
+	ForCompose bool
+}
+
+// DockerDisconnection asks the agent to disconnect networks of its node's Docker.
+type DockerDisconnection struct {
+	// Networks lists the networks. An empty list means all connected networks. Only the fields Name and Network are used.
+	// Network is optional: it lets the node leave a Stellar network that an earlier call had to keep for lack of a leader.
+	Networks []DockerNetworkSpec
+	// HostNetworkID and DryRun have the same meaning as in DockerConversion.
+	HostNetworkID string
+	DryRun        bool
+}
+
+// DockerConnectionResult is the answer to a DockerConnection or a DockerDisconnection.
+type DockerConnectionResult struct {
+	Networks []DockerConnectionOutcome `json:"networks"`
+	// Notices tell the user of consequences that the request did not name.
+	Notices []string `json:"notices,omitempty"`
+}
+
+// DockerConnectionOutcome describes one Docker network after the call. After a disconnection, the field Network names
+// the former Stellar network.
+type DockerConnectionOutcome struct {
+	DockerNetwork
+	// Changed means that the call has connected or disconnected the network.
+	Changed bool `json:"changed"`
+	// OtherNodes are the other nodes that have a subnet in the Stellar network.
+	OtherNodes []string `json:"otherNodes,omitempty"`
+	// Discovery means that the Stellar network lists its containers and their labels for proxies.
+	Discovery bool `json:"discovery,omitempty"`
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// DockerConnector is an optional part of Networks. It connects networks of this node's Docker to Stellar networks,
+// and changes nothing in Docker. All its methods are idempotent.
+type DockerConnector interface {
+	// ConnectDocker connects all the networks or none, and returns when their running containers are attached. It needs
+	// a leader only if this node has no subnet in one of the Stellar networks.
+	ConnectDocker(ctx context.Context, call api.DockerConnection) (api.DockerConnectionResult, error)
+	// DisconnectDocker returns when the running containers are detached. The node then leaves the Stellar networks that
+	// it no longer uses. Without a leader it stays in them, and the result has a notice.
+	DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error)
+	// ListDocker returns Docker's networks and the connected names that Docker lacks, sorted by name. It needs no
+	// leader. For hostNetworkID, see api.DockerConversion.
+	ListDocker(ctx context.Context, hostNetworkID string) ([]api.DockerNetwork, error)
+}
+
+var errNoConnector = errors.New("this agent does not connect Docker's networks")
+
+func (h dockerHandler) Connect(ctx context.Context, m *stellarv1.DockerConnectRequest) (*stellarv1.DockerConnectResponse, error) {
+	d, ok := h.backend.(DockerConnector)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
+	}
+	result, err := d.ConnectDocker(ctx, wire.ToDockerConnection(m))
+	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
+		h.audit(ctx, "Docker networks connected on request", "networks", names)
+	}
+	return wire.FromDockerConnectionResult(result), rpc.Error(err)
+}
+
+func (h dockerHandler) Disconnect(ctx context.Context, m *stellarv1.DockerDisconnectRequest) (*stellarv1.DockerConnectResponse, error) {
+	d, ok := h.backend.(DockerConnector)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
+	}
+	result, err := d.DisconnectDocker(ctx, wire.ToDockerDisconnection(m))
+	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
+		h.audit(ctx, "Docker networks disconnected on request", "networks", names)
+	}
+	return wire.FromDockerConnectionResult(result), rpc.Error(err)
+}
+
+func changedDockerNetworks(result api.DockerConnectionResult) (names []string) {
+	for _, n := range result.Networks {
+		if n.Changed {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+func (h dockerHandler) List(ctx context.Context, m *stellarv1.DockerListRequest) (*stellarv1.DockerListResponse, error) {
+	d, ok := h.backend.(DockerConnector)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
+	}
+	list, err := d.ListDocker(ctx, m.GetHostNetworkId())
+	return &stellarv1.DockerListResponse{Networks: wire.Each(list, wire.FromDockerNetwork)}, rpc.Error(err)
+}

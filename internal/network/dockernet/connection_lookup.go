@@ -1,0 +1,156 @@
+package dockernet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+)
+
+// lookupTimeout bounds the call to dockerd that a starting container may have to wait for.
+const lookupTimeout = 5 * time.Second
+
+var errDaemonStopped = errors.New("dockerd is not running")
+
+// ConnectedNetwork returns the Stellar network to which the containers of a Docker network are attached. It returns ""
+// if the network is not connected, or if the connection is suspended. After an error the answer is unknown, so the
+// caller should change nothing and retry.
+//
+// dockerNetworkID comes from the container's saved configuration, and is empty at the container's first start. If the
+// Keeper has already seen that ID, ConnectedNetwork does not ask dockerd. An outdated ID is harmless, because Docker
+// refuses to start a container whose saved network is gone. ConnectedNetwork never waits for the goroutine of Run.
+func (k *Keeper) ConnectedNetwork(ctx context.Context, dockerName, dockerNetworkID string) (stellarNetwork string, err error) {
+	all := k.connections.all()
+	if !all.mayInclude(dockerName, dockerNetworkID) {
+		return "", nil
+	}
+	name, known := all.withID(dockerNetworkID)
+	c := all[name]
+	if !known {
+		current, err := k.daemon.findNetwork(ctx, dockerName)
+		if err != nil {
+			return "", fmt.Errorf("read the settings of Docker's network %s: %w", dockerName, err)
+		}
+		name = current.Name
+		if c, known = all[name]; !known {
+			return "", nil
+		}
+		if c.Seen != current.isolation() {
+			c.Seen = current.isolation()
+			k.Changed() // The next round saves the new settings, and reports a mismatch.
+		}
+	}
+	cluster, err := k.cfg.Networks()
+	if err != nil || c.suspension(name, cluster).found() {
+		return "", err
+	}
+	return c.Network, nil
+}
+
+// mayInclude reports whether a container's network could be connected. Before a container's first start, ref may be
+// an abbreviated network ID instead of a name.
+func (all connections) mayInclude(ref, id string) bool {
+	_, nameMatches := all[ref]
+	_, idMatches := all.withID(id)
+	isHex := strings.Trim(ref, "0123456789abcdef") == ""
+	mayBeID := isHex && (id == "" || strings.HasPrefix(id, ref))
+	return len(all) > 0 && (nameMatches || idMatches || mayBeID)
+}
+
+// withID returns the name of the connection whose Docker network was last seen with the given ID.
+func (all connections) withID(id string) (name string, found bool) {
+	for name, c := range all {
+		if id != "" && c.Seen.ID == id {
+			return name, true
+		}
+	}
+	return "", false
+}
+
+// findNetwork resolves a name or an abbreviated ID, and returns the zero value if Docker has no such network. It does
+// not start a socket-activated dockerd.
+func (d daemon) findNetwork(ctx context.Context, ref string) (network, error) {
+	if d.DaemonPID() == "" {
+		return network{}, errDaemonStopped
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	// Inspecting one network would also read its endpoints, which a starting container may have locked.
+	var all []network
+	if err := d.Get(ctx, "/networks", "", &all); err != nil {
+		return network{}, err
+	}
+	var byID network
+	for _, n := range all {
+		if n.Name == ref {
+			return n, nil
+		}
+		if strings.HasPrefix(n.ID, ref) {
+			byID = n
+		}
+	}
+	return byID, nil
+}
+
+// Connections maps the names of the connected Docker networks to their Stellar networks. It omits the connections that
+// are known to be suspended, and is empty until the node has started. It never blocks.
+func (k *Keeper) Connections() map[string]string {
+	all := k.connections.all()
+	if len(all) == 0 {
+		return nil
+	}
+	cluster, err := k.cfg.Networks()
+	if err != nil {
+		return nil
+	}
+	return all.active(cluster)
+}
+
+// Connects reports whether a Docker network is connected to the given Stellar network. A suspended connection counts
+// too. Connects never blocks.
+func (k *Keeper) Connects(network string) bool {
+	for _, c := range k.connections.all() {
+		if c.Network == network {
+			return true
+		}
+	}
+	return false
+}
+
+// OnConnectionsChange sets the function that is called when the answers of ConnectedNetwork or Connections may have
+// changed. The function must not block.
+func (k *Keeper) OnConnectionsChange(fn func()) { k.onConnectionsChange.Store(&fn) }
+
+func (k *Keeper) notifyConnections() {
+	k.notified.Store(new(k.Connections()))
+	if fn := k.onConnectionsChange.Load(); fn != nil {
+		(*fn)()
+	}
+}
+
+// saveSeen records the current settings of the connected Docker networks.
+func (k *Keeper) saveSeen(h host) error {
+	return k.connections.update(func(all connections) {
+		for name, c := range all {
+			c.Seen = h.networks[name].isolation()
+			all[name] = c
+		}
+	})
+}
+
+// reviewConnections returns the problems of the suspended connections, by name. If a connection was suspended or has
+// resumed since the last notification, it notifies the agent.
+func (k *Keeper) reviewConnections(cluster Cluster) map[string]string {
+	all, problems := k.connections.all(), map[string]string{}
+	for name, c := range all {
+		if problem := c.problem(name, cluster); problem != "" {
+			problems[name] = problem
+		}
+	}
+	if !maps.Equal(all.active(cluster), *k.notified.Load()) {
+		k.notifyConnections()
+	}
+	return problems
+}
