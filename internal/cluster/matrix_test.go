@@ -275,7 +275,10 @@ func walk(t *testing.T, l *caller.Line, column string, mayEnd bool, table map[st
 		}
 		want := columns[column] != "no"
 		in, ended, answer := ask(l, procedure)
-		if in != want && (!mayEnd || !ended) {
+		if ended && mayEnd {
+			continue
+		}
+		if ended || in != want {
 			t.Errorf("%s: %s, want let in: %t", procedure, answer, want)
 		}
 	}

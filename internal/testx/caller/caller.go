@@ -96,7 +96,8 @@ func (e ended) RoundTrip(*http.Request) (*http.Response, error) { return nil, e.
 func (l *Line) Close() { l.conn.Close() }
 
 // Ask calls a procedure with an empty message and returns the status and the beginning of
-// the answer. An error means that there was none: the connection has ended.
+// the answer. An error means that the connection ended before the answer showed whether the
+// node admitted the request.
 func (l *Line) Ask(procedure string) (answer string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel() // an answer may be endless
@@ -110,7 +111,12 @@ func (l *Line) Ask(procedure string) (answer string, err error) {
 		return "", err
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // what has come tells enough
+	text, err := io.ReadAll(io.LimitReader(resp.Body, 1024))
+	// With these statuses, only the body distinguishes a refusal from the error of an admitted request.
+	mayBeRefusal := resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusServiceUnavailable
+	if err != nil && mayBeRefusal {
+		return "", fmt.Errorf("read the response with status %d: %w", resp.StatusCode, err)
+	}
 	return fmt.Sprintf("HTTP %d %s", resp.StatusCode, text), nil
 }
 
