@@ -82,6 +82,7 @@ func New(address string) (*Client, error) {
 
 func newClient(hc connect.HTTPClient, base string, opts ...connect.ClientOption) *Client {
 	opts = append(opts, connect.WithReadMaxBytes(maxResponse))
+	hc = rpc.HTTPClient{Next: hc, MaxBytes: maxResponse}
 	return &Client{
 		close:        func() {},
 		agent:        stellarv1connect.NewAgentClient(hc, base, opts...),

@@ -41,10 +41,11 @@ type Client struct {
 // to people as name.
 func NewClient(hc *http.Client, base, name string) *Client {
 	opts := []connect.ClientOption{connect.WithReadMaxBytes(maxAnswer)}
+	client := rpc.HTTPClient{Next: hc, MaxBytes: maxAnswer}
 	return &Client{
 		name: name,
-		peer: peerv1connect.NewPeerClient(hc, base, opts...),
-		join: peerv1connect.NewJoinClient(hc, base, opts...),
+		peer: peerv1connect.NewPeerClient(client, base, opts...),
+		join: peerv1connect.NewJoinClient(client, base, opts...),
 	}
 }
 
