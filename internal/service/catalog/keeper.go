@@ -34,6 +34,7 @@ type Config struct {
 	Name, Version string
 	RunDir        string // the directory under which the sockets are created
 	DataDir       string // the directory in which the reports are saved
+	BootID        string // changes with each boot of the machine
 	Listeners     ListenerStore
 	Logger        *slog.Logger
 }
@@ -125,6 +126,7 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	if isMember {
 		k.state = saved
 	}
+	k.state = k.state.inBoot(k.cfg.BootID)
 	for ctx.Err() == nil {
 		var retry <-chan time.Time
 		if finished := k.round(ctx); !finished {

@@ -41,6 +41,9 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 			if e.HasProcess() && !e.Address.IsValid() {
 				e.State = dockerapi.Created
 			}
+			if e.Address.IsValid() {
+				e.DockerAddress = c.DockerAddresses[network]
+			}
 			entries = append(entries, e)
 		}
 	}
@@ -62,6 +65,9 @@ func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries 
 		isReused := isLeased && containerID(self, lease.Owner) != e.ID
 		if isUnanswered && !isReused {
 			e.Stale = e.Address.IsValid() && !lease.Attached
+			if e.Stale {
+				e.DockerAddress = netip.Prefix{} // Docker may give the address to another container.
+			}
 			entries = append(entries, e)
 		}
 	}

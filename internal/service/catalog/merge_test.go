@@ -110,3 +110,37 @@ func TestMalformedReports(t *testing.T) {
 		}
 	}
 }
+
+// TestDockerAddress checks that a Docker address is listed only while it is known to belong to the container.
+func TestDockerAddress(t *testing.T) {
+	t.Parallel()
+	web, address := running("web", "10.1.0.2"), netip.MustParsePrefix("172.18.0.2/16")
+	web.DockerAddresses = map[string]netip.Prefix{ipam.DefaultNetwork: address}
+	own := reportOf(web)
+	withoutDockerd := func(attached bool) *report {
+		leases := map[netip.Addr]inventory.Lease{web.Addresses[ipam.DefaultNetwork]: {Owner: web.Key, Attached: attached}}
+		return localReport("a", ipam.DefaultNetwork, &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}, own)
+	}
+	saved := state{BootID: "first", Reports: map[string]map[ipam.NodeID]*report{ipam.DefaultNetwork: {"a": own}}}
+	data, encodeErr := json.Marshal(own)
+	ofPeer, err := decodeReport(data)
+	if err := errors.Join(encodeErr, err); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name   string
+		report *report
+		want   netip.Prefix
+	}{
+		{"a local container", own, address},
+		{"dockerd restarts beside its containers", withoutDockerd(true), address},
+		{"the agent restarts", saved.inBoot("first").Reports[ipam.DefaultNetwork]["a"], address},
+		{"a peer's container", ofPeer, netip.Prefix{}},
+		{"dockerd has stopped its containers", withoutDockerd(false), netip.Prefix{}},
+		{"the machine reboots", saved.inBoot("second").Reports[ipam.DefaultNetwork]["a"], netip.Prefix{}},
+	} {
+		if got := c.report.Containers[0].DockerAddress; got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
+	}
+}

@@ -88,7 +88,7 @@ func (k *Keeper) ServeReports(ctx context.Context, network string, send func(rep
 	for {
 		now := k.published.Load()
 		if own := now.networks[network].own; own != nil && own != sent {
-			data, err := json.Marshal(own)
+			data, err := json.Marshal(own.withoutDockerAddresses())
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 
@@ -89,7 +90,18 @@ func decodeReport(data []byte) (*report, error) {
 			return nil, errMalformed
 		}
 	}
-	return r, nil
+	// A peer's Docker address would lead a proxy to an unrelated container on this machine.
+	return r.withoutDockerAddresses(), nil
+}
+
+// withoutDockerAddresses returns a copy of the report in which the containers have only Stellar's addresses.
+func (r *report) withoutDockerAddresses() *report {
+	stripped := *r
+	stripped.Containers = slices.Clone(r.Containers)
+	for i := range stripped.Containers {
+		stripped.Containers[i].DockerAddress = netip.Prefix{}
+	}
+	return &stripped
 }
 
 func invalidPort(p dockerapi.Port) bool {

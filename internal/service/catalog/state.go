@@ -22,6 +22,26 @@ const fileName = "discovery.json"
 type state struct {
 	topology
 	Reports map[string]map[ipam.NodeID]*report `json:"reports"` // by network and node
+	// BootID identifies the boot in which the reports' Docker addresses are valid.
+	BootID string `json:"bootID,omitempty"`
+}
+
+// inBoot returns the state for use in the given boot. It drops the Docker addresses of an earlier boot, because Docker
+// assigns them again in the order in which the containers start.
+func (s state) inBoot(bootID string) state {
+	if s.BootID == bootID {
+		return s
+	}
+	next := state{topology: s.topology, Reports: map[string]map[ipam.NodeID]*report{}, BootID: bootID}
+	for network, reports := range s.Reports {
+		next.Reports[network] = map[ipam.NodeID]*report{}
+		for node, r := range reports {
+			if r != nil {
+				next.Reports[network][node] = r.withoutDockerAddresses()
+			}
+		}
+	}
+	return next
 }
 
 // stateFile keeps a state across restarts.
@@ -79,7 +99,8 @@ func (f *stateFile) has(s state) bool {
 	if len(s.Networks) == 0 {
 		return len(f.saved.Networks) == 0
 	}
-	return reflect.DeepEqual(s.Networks, f.saved.Networks) && reflect.DeepEqual(s.Reports, f.saved.Reports)
+	sameReports := s.BootID == f.saved.BootID && reflect.DeepEqual(s.Reports, f.saved.Reports)
+	return sameReports && reflect.DeepEqual(s.Networks, f.saved.Networks)
 }
 
 func ignoreMissing(err error) error {

@@ -83,7 +83,8 @@ func listContainers(w http.ResponseWriter, r *http.Request, s *snapshot) error {
 	if limit > 0 {
 		selected = selected[:min(limit, len(selected))]
 	}
-	*connectionOf(r) = connection{hasListed: true, eventCount: s.eventCount}
+	client := connectionOf(r)
+	client.hasListed, client.eventCount = true, s.eventCount
 	return writeSummaries(w, s.network, selected)
 }
 

@@ -40,6 +40,9 @@ type Container struct {
 	Ports    []Port            `json:"ports,omitempty"`
 	// Address is zero for a stopped container, and for a sidecar.
 	Address netip.Addr `json:"address,omitzero"`
+	// DockerAddress is the container's address and prefix length in a connected Docker network of this machine. Clients
+	// in that Docker network see it in place of Address. It is zero for the containers of other machines.
+	DockerAddress netip.Prefix `json:"dockerAddress,omitzero"`
 	// NetworkOf is the ID of the container whose network namespace a sidecar shares.
 	NetworkOf string `json:"networkOf,omitempty"`
 }
@@ -60,7 +63,8 @@ func (c *Container) active() bool { return c.HasProcess() || c.State == Restarti
 
 // sameRoute reports whether a proxy derives the same configuration from both versions of a container.
 func (c *Container) sameRoute(o *Container) bool {
-	sameTarget := c.Address == o.Address && c.NetworkOf == o.NetworkOf && slices.Equal(c.Ports, o.Ports)
+	sameAddresses := c.Address == o.Address && c.DockerAddress == o.DockerAddress
+	sameTarget := sameAddresses && c.NetworkOf == o.NetworkOf && slices.Equal(c.Ports, o.Ports)
 	return sameTarget && maps.Equal(c.Labels, o.Labels)
 }
 

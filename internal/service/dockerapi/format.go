@@ -2,6 +2,7 @@ package dockerapi
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -127,7 +128,17 @@ func (n Network) attachment(c *Container) (hostConfig, map[string]endpoint) {
 	if c.NetworkOf != "" {
 		return hostConfig{"container:" + c.NetworkOf}, map[string]endpoint{}
 	}
-	return hostConfig{n.Name}, map[string]endpoint{n.Name: {n.ID, c.Address, n.prefixLength(c.Address)}}
+	addr, prefixLength := n.addressOf(c)
+	return hostConfig{n.Name}, map[string]endpoint{n.Name: {n.ID, addr, prefixLength}}
+}
+
+// addressOf returns the container's Docker address if the network includes Docker's subnet (see snapshot.seenBy), and
+// otherwise its Stellar address.
+func (n Network) addressOf(c *Container) (addr netip.Addr, prefixLength int) {
+	if slices.Contains(n.Prefixes, c.DockerAddress.Masked()) {
+		return c.DockerAddress.Addr(), c.DockerAddress.Bits()
+	}
+	return c.Address, n.prefixLength(c.Address)
 }
 
 func (n Network) prefixLength(addr netip.Addr) int {
@@ -146,7 +157,7 @@ func (n Network) describe(containers []*Container) networkDetail {
 	}
 	for _, c := range containers {
 		if c.Address.IsValid() {
-			out.Containers[c.ID] = networkMember{c.Name, netip.PrefixFrom(c.Address, n.prefixLength(c.Address))}
+			out.Containers[c.ID] = networkMember{c.Name, netip.PrefixFrom(n.addressOf(c))}
 		}
 	}
 	return out

@@ -2,6 +2,7 @@ package dockerapi
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,8 @@ type snapshot struct {
 	events     []event
 	eventCount int           // the total number of events so far, including the events dropped from the history
 	replaced   chan struct{} // closed when a newer snapshot exists
+
+	dockerSubnets []netip.Prefix // the distinct subnets of the containers' Docker addresses
 }
 
 // NewList returns a list whose readers wait for the first Set.
@@ -45,6 +48,9 @@ func (l *List) Set(network Network, containers []*Container) {
 		replacesStopped := first != nil && c.active() && !first.active()
 		if first == nil || replacesStopped {
 			next.byName[c.Name] = c
+		}
+		if subnet := c.DockerAddress.Masked(); subnet.IsValid() && !slices.Contains(next.dockerSubnets, subnet) {
+			next.dockerSubnets = append(next.dockerSubnets, subnet)
 		}
 	}
 	slices.SortFunc(next.containers, func(a, b *Container) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })

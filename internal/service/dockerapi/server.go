@@ -55,6 +55,7 @@ type handler struct {
 // connection is the state of a client's connection. It needs no lock, because HTTP/1 serves the requests on a
 // connection one at a time.
 type connection struct {
+	pid        int // the client's process; 0 if it is unknown
 	hasListed  bool
 	eventCount int // snapshot.eventCount when the client last listed the containers
 }
@@ -80,8 +81,8 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	return httpd.Server{
 		Name: "discovery", Handler: h, Connections: MaxConnections,
 		Caller: func(net.Conn) string { return "" },
-		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
-			return context.WithValue(ctx, connectionKey{}, new(connection))
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(ctx, connectionKey{}, &connection{pid: clientPID(c)})
 		},
 	}.Run(serving, draining)
 }
@@ -158,7 +159,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) err
 			return unavailable("Stellar is still collecting the containers; `stellar check` names the cause if this lasts")
 		}
 	}
-	return answer(w, r, h.List.current.Load())
+	return answer(w, r, h.List.current.Load().seenBy(connectionOf(r).pid))
 }
 
 func extendDeadline(w http.ResponseWriter) {

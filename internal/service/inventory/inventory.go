@@ -43,6 +43,8 @@ type Container struct {
 	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
 	Aliases     []string              // the container's DNS names besides Name and Service
 	PlainEngine bool                  // The container is in a Docker or CNI network, but in no Stellar network.
+	// DockerAddresses holds the container's addresses in connected Docker networks, by Stellar network.
+	DockerAddresses map[string]netip.Prefix
 
 	ExposedPorts   []string
 	PublishedPorts []api.PublishedPort

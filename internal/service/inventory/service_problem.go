@@ -45,9 +45,18 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		return finding(cause.ServiceUnhealthy, "is unhealthy on "+s.Node, logs)
 	case s.State == api.ServiceRunning && s.PlainEngine && isInSplitProject(s, placements):
 		return finding(cause.ComposeOverride, "runs on "+s.Node+" without Stellar's networks, so the project's other machines do not reach it",
-			", in the project's folder: stellar compose up -d")
+			", in the project's folder: stellar compose up -d"+ConnectHint(s))
 	}
 	return nil
+}
+
+// ConnectHint returns an alternative to append to a hint that sends a running container to `stellar compose up`. The
+// result is empty unless Docker runs the container.
+func ConnectHint(s api.ServiceInstance) string {
+	if s.Namespace != dockerstate.Namespace {
+		return ""
+	}
+	return "; or, without a restart, for each of the container's networks in `stellar docker ls`: stellar docker connect NETWORK"
 }
 
 // isInSplitProject reports whether s belongs to a compose project that is split across nodes. That is the case if

@@ -20,6 +20,7 @@ func refuseUnknownTarget(s *ipam.State, name string) error {
 		return api.Errorf(api.CodeNotFound, "%s is a record of `stellar dns set`, and no running container has that name", name).WithHint(hintRelay)
 	}
 	return api.Errorf(api.CodeNotFound, "no running container is called %s in a network of the cluster", name).
-		WithHint("`stellar dns ls` lists the names; a project on plain Docker first needs `stellar compose up -d` on its machine; " +
+		WithHint("`stellar dns ls` lists the names; a container on plain Docker first needs `stellar docker connect NETWORK` on its machine, " +
+			"where `stellar docker ls` shows its networks; " +
 			"for a container that starts later, give --network; " + hintRelay)
 }

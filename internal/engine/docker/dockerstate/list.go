@@ -2,6 +2,7 @@ package dockerstate
 
 import (
 	"context"
+	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -21,7 +22,23 @@ type Listed struct {
 	Status          string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
 	Labels          map[string]string
 	HostConfig      struct{ NetworkMode string }
-	NetworkSettings struct{ Networks map[string]struct{} }
+	NetworkSettings struct{ Networks map[string]ListedEndpoint }
+}
+
+// ListedEndpoint is a listed container's membership in one Docker network.
+type ListedEndpoint struct {
+	NetworkID   string // may be empty or outdated unless the container runs
+	IPAddress   string
+	IPPrefixLen int
+}
+
+// Address returns the endpoint's IPv4 address with its prefix length, or the zero Prefix if it has no such address.
+func (e ListedEndpoint) Address() netip.Prefix {
+	addr, err := netip.ParseAddr(e.IPAddress)
+	if err != nil {
+		return netip.Prefix{}
+	}
+	return netip.PrefixFrom(addr, e.IPPrefixLen)
 }
 
 // List returns all containers. Unlike `docker inspect`, it does not block while a container is starting.

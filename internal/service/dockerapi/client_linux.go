@@ -1,0 +1,62 @@
+package dockerapi
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/procfs"
+)
+
+// clientPID returns the ID of the process that opened the connection, or 0 if the kernel does not report it.
+func clientPID(c net.Conn) (pid int) {
+	socket, ok := c.(*net.UnixConn)
+	if !ok {
+		return 0
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return 0
+	}
+	// Control fails only on a closed connection, which sends no requests.
+	_ = raw.Control(func(fd uintptr) {
+		if credentials, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+			pid = int(credentials.Pid)
+		}
+	})
+	return pid
+}
+
+// seenBy returns the snapshot as the process with this PID sees it. If the process runs in a connected Docker network,
+// the result's network includes Docker's subnet, so Network.addressOf selects Docker's addresses.
+//
+// The client's routes decide, and not the container list, because a starting proxy sends requests before it is listed.
+// Every other client gets Stellar's addresses, because Docker isolates its networks from each other.
+func (s *snapshot) seenBy(pid int) *snapshot {
+	if len(s.dockerSubnets) == 0 || !isInContainer(pid) {
+		return s
+	}
+	onLink, err := procfs.OnLinkPrefixes(pid)
+	if err != nil {
+		return s // The client has exited.
+	}
+	view := *s
+	for _, subnet := range s.dockerSubnets {
+		if slices.Contains(onLink, subnet) {
+			view.network.Prefixes = slices.Concat(view.network.Prefixes, []netip.Prefix{subnet})
+		}
+	}
+	return &view
+}
+
+// isInContainer reports whether a process is known to have another network namespace than the agent. The host must not
+// count as a member of a Docker network: it shares a macvlan network's subnet, but cannot reach the containers there.
+func isInContainer(pid int) bool {
+	own, ownErr := os.Readlink("/proc/thread-self/ns/net")
+	other, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
+	return ownErr == nil && err == nil && own != other
+}
