@@ -110,7 +110,7 @@ func (n *Node) newBackends() backends {
 		})},
 		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, DiscoverySocket: n.catalog.Describe, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
 		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
-		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready),
+		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready, n.docker.Connections),
 	}
 }
 

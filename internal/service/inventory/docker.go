@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -61,9 +62,11 @@ func (d *dockerLister) isInstalled() bool {
 	return err == nil || d.daemon.Load() != nil
 }
 
+// hasDockerNetworks reports whether this node has a managed or connected Docker network.
+func (s *scan) hasDockerNetworks() bool { return len(s.bridges) > 0 || len(s.connections) > 0 }
+
 func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list []Container, err error) {
-	bridges := s.Net.DockerBridges()
-	usesDocker := docker.isInstalled() || len(bridges) > 0
+	usesDocker := docker.isInstalled() || s.hasDockerNetworks()
 	if !usesDocker || s.Containerd.Ignored(dockerstate.Namespace) {
 		return nil, nil
 	}
@@ -72,7 +75,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 		return nil, fmt.Errorf("list Docker's containers: %w", err)
 	}
 	for _, listed := range all {
-		c := fromDockerListing(listed, bridges)
+		c := s.fromDockerListing(listed)
 		if !s.covers(c) {
 			continue
 		}
@@ -92,8 +95,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 }
 
 // fromDockerListing converts an entry of Docker's container list to a Container. Status is left unset.
-// The map argument gives the Stellar network for each Stellar-managed Docker bridge.
-func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Container {
+func (s *scan) fromDockerListing(l dockerstate.Listed) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
 	c.Project, c.Service = l.Compose()
 	if owner, ok := strings.CutPrefix(l.HostConfig.NetworkMode, "container:"); ok {
@@ -108,11 +110,16 @@ func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Containe
 		}
 		c.Networks = append(c.Networks, network)
 	}
-	for name := range l.NetworkSettings.Networks {
+	c.DockerAddresses = map[string]netip.Prefix{}
+	for name, endpoint := range l.NetworkSettings.Networks {
 		isBuiltIn := name == "host" || name == "none" || name == "bridge"
-		if network := bridges[dockerstate.BridgeName(name)]; network != "" {
-			c.Networks = append(c.Networks, network)
-		} else if !isBuiltIn {
+		switch managed, connected := s.bridges[dockerstate.BridgeName(name)], s.connections[name]; {
+		case managed != "":
+			c.Networks = append(c.Networks, managed)
+		case connected != "":
+			c.Networks = append(c.Networks, connected)
+			c.DockerAddresses[connected] = endpoint.Address()
+		case !isBuiltIn:
 			c.PlainEngine = true
 		}
 	}

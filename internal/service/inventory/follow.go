@@ -67,10 +67,10 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	for previous := new(Snapshot); ; {
 		_, _, agentEvent := p.Agent.Events(math.MaxUint64)
 		begin := time.Now()
-		now := takeSnapshot(ctx, p, docker)
+		now := inv.takeSnapshot(ctx, p, docker)
 		pause := min(max(time.Since(begin), minScanPause), maxScanPause)
 		for now.awaitsExit(previous) && time.Since(begin) < exitDelay && chans.Sleep(ctx, pause) {
-			now = takeSnapshot(ctx, p, docker)
+			now = inv.takeSnapshot(ctx, p, docker)
 		}
 		if ctx.Err() != nil {
 			return
@@ -93,14 +93,14 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	}
 }
 
-func takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *Snapshot {
-	s := newScan(p, func(string) bool { return true })
+func (inv *Inventory) takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *Snapshot {
+	s := inv.newScan(p, func(string) bool { return true })
 	now := &Snapshot{Leases: map[netip.Addr]Lease{}}
 	for _, l := range p.Networks.All() {
 		now.Leases[l.Addr] = Lease{events.Key{Namespace: l.Owner.Namespace, ID: l.Owner.ID}, l.Attached}
 	}
 	now.Containers, now.ContainerdErr = s.labelledContainerdContainers(ctx)
-	if !docker.isInstalled() && len(p.Net.DockerBridges()) == 0 {
+	if !docker.isInstalled() && !s.hasDockerNetworks() {
 		now.DockerMayStart = true
 		return now
 	}

@@ -65,11 +65,14 @@ type Inventory struct {
 	parts   service.Ready
 	docker  dockerLister
 	changed chan struct{} // wakes Follow
+
+	connections func() map[string]string
 }
 
-// New returns the inventory of the named node.
-func New(node, dockerSocket string, parts service.Ready) *Inventory {
-	return &Inventory{node: node, parts: parts, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}, changed: make(chan struct{}, 1)}
+// New returns the inventory of the named node. The function connections returns the Stellar network of each connected
+// Docker network, by Docker's name; it must not block.
+func New(node, dockerSocket string, parts service.Ready, connections func() map[string]string) *Inventory {
+	return &Inventory{node: node, parts: parts, connections: connections, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}, changed: make(chan struct{}, 1)}
 }
 
 var errStarting = errors.New("the agent has not read containerd's containers yet")
@@ -84,7 +87,7 @@ func (inv *Inventory) Collect(ctx context.Context, match func(project string) bo
 	if !chans.Closed(p.Agent.Settled()) {
 		return nil, errStarting
 	}
-	s := newScan(p, match)
+	s := inv.newScan(p, match)
 	ofContainerd, containerdErr := s.containerdContainers(ctx)
 	ofDocker, dockerErr := s.dockerContainers(ctx, &inv.docker)
 	return append(ofContainerd, ofDocker...), errors.Join(containerdErr, dockerErr)
@@ -96,10 +99,14 @@ type scan struct {
 	match     func(project string) bool
 	projects  projectfile.File
 	endpoints map[events.Key][]agent.Endpoint
+
+	bridges     map[string]string // the Stellar network of each managed Docker network, by the name of its bridge
+	connections map[string]string // the Stellar network of each connected Docker network, by Docker's name
 }
 
-func newScan(p *service.Parts, match func(project string) bool) *scan {
+func (inv *Inventory) newScan(p *service.Parts, match func(project string) bool) *scan {
 	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
+	s.bridges, s.connections = p.Net.DockerBridges(), inv.connections()
 	for _, e := range p.Agent.Endpoints() {
 		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
 		s.endpoints[key] = append(s.endpoints[key], e)

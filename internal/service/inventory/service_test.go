@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -62,6 +63,32 @@ func TestDockerStatus(t *testing.T) {
 		got := dockerStatus(dockerstate.Listed{State: tt.state, Status: tt.status}, tt.details, now)
 		if got.Since = (time.Time{}); got != tt.want {
 			t.Errorf("%s, %+v: got %+v, want %+v", tt.status, tt.details, got, tt.want)
+		}
+	}
+}
+
+func TestContainersOfConnectedNetworks(t *testing.T) {
+	t.Parallel()
+	s := &scan{match: func(string) bool { return true }, connections: map[string]string{"shop_default": "shop-default"}}
+	for _, tt := range []struct {
+		name, labels, networks string
+		isCovered              bool
+		dockerAddress          string
+	}{
+		{"running", `{}`, `{"shop_default": {"IPAddress": "172.18.0.2", "IPPrefixLen": 16}, "other": {}}`, true, "172.18.0.2/16"},
+		{"stopped", `{}`, `{"shop_default": {"IPAddress": ""}}`, true, ""},
+		{"declining", `{"stellar.io/network": "false"}`, `{"shop_default": {}}`, false, ""},
+		{"in a plain network", `{}`, `{"other": {"IPAddress": "172.19.0.2", "IPPrefixLen": 16}}`, false, ""},
+	} {
+		var listed dockerstate.Listed
+		if err := json.Unmarshal(fmt.Appendf(nil, `{"Labels": %s, "NetworkSettings": {"Networks": %s}}`, tt.labels, tt.networks), &listed); err != nil {
+			t.Fatal(err)
+		}
+		c := s.complete(s.fromDockerListing(listed))
+		address := string(c.DockerAddresses["shop-default"].AppendTo(nil))
+		isWronglyPlain := tt.isCovered && c.PlainEngine
+		if s.covers(c) != tt.isCovered || address != tt.dockerAddress || isWronglyPlain {
+			t.Errorf("%s: covered is %t for %+v", tt.name, s.covers(c), c)
 		}
 	}
 }

@@ -27,7 +27,6 @@ type Listed struct {
 
 // ListedEndpoint is a listed container's membership in one Docker network.
 type ListedEndpoint struct {
-	NetworkID   string // may be empty or outdated unless the container runs
 	IPAddress   string
 	IPPrefixLen int
 }
