@@ -175,12 +175,17 @@ func (h *guideHomelab) lanGets(site, prefix string) {
 func (h *guideHomelab) awaitPage(client *testx.NetNS, address, site, prefix string) {
 	h.t.Helper()
 	h.home.eventually(site+" answers at "+address, func() error {
-		page, err := client.Output("curl", "-sSk", "--noproxy", "*", "-m", "10", "--connect-to", "::"+address+":", "https://"+site+".example.com/")
-		if err == nil && !strings.HasPrefix(page, prefix) {
-			return fmt.Errorf("the page is %q, want the prefix %q", page, prefix)
-		}
-		return err
+		return checkPage(client, address, site, prefix)
 	})
+}
+
+// checkPage requests https://SITE.example.com at an address once. It fails unless the page begins with prefix.
+func checkPage(client *testx.NetNS, address, site, prefix string) error {
+	page, err := client.Output("curl", "-sSk", "--noproxy", "*", "-m", "10", "--connect-to", "::"+address+":", "https://"+site+".example.com/")
+	if err == nil && !strings.HasPrefix(page, prefix) {
+		return fmt.Errorf("the page is %q, want the prefix %q", page, prefix)
+	}
+	return err
 }
 
 // addToProject adds the settings of a YAML excerpt to a project's compose file, as a reader of the guide does in an editor.

@@ -10,15 +10,13 @@ import (
 )
 
 // TestGuidesForExistingHost runs the guides' commands for a user whose home machine already runs Traefik and
-// PostgreSQL. The user joins a cluster, converts the compose projects to Stellar's networks, undoes the conversion and
-// repeats it. The user then publishes the apps in two ways, splits a project across machines, and removes Stellar.
+// PostgreSQL. The user joins a cluster, connects Docker's networks, disconnects them and connects them again, all
+// without a restart. The user then publishes the apps in two ways, splits a project across machines, and removes Stellar.
 // After each guide, the app must still show the database row that was stored at the start.
 func TestGuidesForExistingHost(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)
-	h.joinWithoutRestart()
-	h.convertTooEarlyAndUndo()
-	h.convert()
+	h.connectWithoutRestart()
 	closePorts := h.forwardProxyPorts()
 	h.connectTraefikToDiscovery()
 	h.splitByProfiles()
@@ -29,53 +27,55 @@ func TestGuidesForExistingHost(t *testing.T) {
 
 const existingHostGuide = "guides/existing-host.md"
 
-// joinWithoutRestart runs steps 2 and 3 of the guide, and checks that joining the cluster restarts no container. The
-// tests in packaging/ cover step 1, which installs Stellar and adds the user to the "stellar" group.
-func (h *guideHomelab) joinWithoutRestart() {
-	before := h.homeContainers("{{.Id}} {{.State.StartedAt}}")
+// connectWithoutRestart follows the guide for an existing host, undoes it, types the README's example of a forwarded
+// port, and follows the guide again. The tests in packaging/ cover step 1, which installs Stellar.
+func (h *guideHomelab) connectWithoutRestart() {
+	const identity = "{{.Id}} {{.State.StartedAt}} {{json .NetworkSettings}}"
+	before := h.homeContainers(identity)
+	connect := append(readSection(h.t, existingHostGuide, "3. Connect the networks"), readSection(h.t, existingHostGuide, "4. Check")...)
 	h.follow(readSection(h.t, existingHostGuide, "2. Connect the machines")...)
-	h.follow(readSection(h.t, existingHostGuide, "3. See what would restart")...)
-	if after := h.homeContainers("{{.Id}} {{.State.StartedAt}}"); after != before {
-		h.t.Errorf("containers have restarted before the conversion:\n%s\nwere\n%s", after, before)
-	}
-	h.home.enter(tutorialStep{script: "stellar compose up -d --dry-run 2>&1 | grep 'type this on a server'\n"})
-	h.server.refuses(4, "stellar compose up -d", "port", "add", "80", "traefik")
-}
-
-// convertTooEarlyAndUndo makes a user's mistake: it converts the projects to Stellar's networks (step 5 of the guide)
-// before choosing the proxy network's subnet (step 4). It then follows the guide to undo the conversion.
-func (h *guideHomelab) convertTooEarlyAndUndo() {
-	const gateways = "{{.Id}} {{range .NetworkSettings.Networks}}{{.Gateway}} {{end}}"
-	before := h.homeContainers(gateways)
-	h.follow(readSection(h.t, existingHostGuide, "5. Convert the projects")...)
-	h.lanGets("notes", "first note for 192.168.1.1 via 10.")
-	h.server.refuses(7, "belongs to project", "network", "create", "proxy", "--docker", "--subnet", "172.16.0.0/18")
+	h.server.refuses(4, "stellar docker connect", "port", "add", "80", "traefik")
+	h.follow(connect...)
+	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 
 	h.follow(readSection(h.t, existingHostGuide, "Undo it")...)
-	if after := h.homeContainers(gateways); after != before {
-		h.t.Errorf("after the undo, the containers and their gateways are\n%s\nwant\n%s", after, before)
-	}
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
-	h.server.cli("network", "rm", "proxy")
+	h.server.refuses(4, "stellar docker connect", "port", "add", "80", "traefik")
+	h.server.cli("check", "--all-nodes")
+
+	h.forwardAsInReadme()
+	h.follow(connect...)
+	if after := h.homeContainers(identity); after != before {
+		h.t.Errorf("the containers are\n%s\nand were\n%s", after, before)
+	}
+	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
 }
 
-func (h *guideHomelab) convert() {
-	h.follow(readSection(h.t, existingHostGuide, "4. Check settings")...)
-	h.follow(readSection(h.t, existingHostGuide, "5. Convert the projects")...)
-	h.lanGets("notes", "first note for 192.168.1.1 via 172.16.")
-	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
+// forwardAsInReadme types the README's example of a forwarded port, and closes the ports again. Each line of the example
+// names its machine in a comment.
+func (h *guideHomelab) forwardAsInReadme() {
+	_, section, _ := strings.Cut(readPage(h.t, "../README.md"), "\n## A port of the server")
+	_, rest, _ := strings.Cut(section, "```\n")
+	example, _, _ := strings.Cut(rest, "```")
+	for line := range strings.Lines(example) {
+		_, where, _ := strings.Cut(line, "# ")
+		h.follow(tutorialStep{where: strings.TrimSpace(where), script: line})
+	}
+	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.")
+	h.server.cli("port", "rm", "80")
+	h.server.cli("port", "rm", "443")
 }
 
 // forwardProxyPorts forwards the server's public ports to Traefik on the home machine. It returns the guide's step for
 // closing the ports again.
 func (h *guideHomelab) forwardProxyPorts() (closePorts tutorialStep) {
 	steps := readSection(h.t, "proxy.md", "Keep the proxy at home")
-	lanOnly, openPorts, closePorts := steps[0], steps[1], steps[2]
+	connect, lanOnly, openPorts, closePorts := steps[0], steps[1], steps[2], steps[3]
 	startPhotos := tutorialStep{script: "cd ~/photos && docker compose up -d\n"}
 	h.home.saveProject("photos", photosProject)
 	h.home.enter(startPhotos)
-	h.follow(openPorts)
-	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.16.")
+	h.follow(connect, openPorts)
+	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.")
 	// Forwarding also exposes the photos app, which is meant only for the LAN.
 	h.internetGets("photos", "photos")
 
@@ -94,7 +94,7 @@ func (h *guideHomelab) connectTraefikToDiscovery() {
 	h.home.saveProject("traefik", homeTraefikProject(h.t))
 	h.home.addToProject("traefik", strings.ReplaceAll(settings.script, "/run/stellar", filepath.Join(h.home.node.dir, "run")))
 	h.home.enter(restart)
-	h.internetGets("notes", "first note for "+homelabVisitor)
+	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.") // The app still sees Traefik's Docker address.
 	h.internetGets("photos", "Forbidden")
 }
 
@@ -103,7 +103,7 @@ func (h *guideHomelab) splitByProfiles() {
 	h.home.addToProject("notes", steps[0].script)
 	deploy := steps[len(steps)-1]
 	h.follow(steps[1 : len(steps)-1]...)
-	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.16.")
+	h.internetGets("notes", "first note for "+homelabVisitor+" via 10.")
 
 	h.home.addToProject("notes", "services: {app: {environment: {RELEASE: 'v2 '}}}")
 	h.home.enter(tutorialStep{script: "git commit -am v2\ngit push\n"})
