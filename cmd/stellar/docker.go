@@ -15,10 +15,11 @@ import (
 )
 
 func (a *app) dockerCommand() *cobra.Command {
-	cmd := group("docker", "Undo Stellar's changes to Docker's networks",
-		"`stellar compose up` converts a project's Docker networks, so that they have the cluster's\n"+
-			"addresses. The agent saves their original settings.")
-	cmd.AddCommand(a.dockerRevertCommand())
+	cmd := group("docker", "Connect Docker's networks to the cluster, and undo that",
+		"`connect` adds a running Docker network to the cluster, and changes nothing in Docker.\n"+
+			"`stellar compose up` instead converts a project's networks where it can, so that they have the\n"+
+			"cluster's addresses. `revert` undoes both.")
+	cmd.AddCommand(a.dockerConnectCommand(), a.dockerDisconnectCommand(), a.dockerListCommand(), a.dockerRevertCommand())
 	return cmd
 }
 
@@ -27,6 +28,7 @@ func (a *app) dockerRevertCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revert", Short: "Give this machine's Docker networks their original settings", Args: cobra.NoArgs,
 		Long: "Restarts the running containers in the restored networks, where they reach no other machine.\n" +
+			"Connected networks are disconnected, which restarts nothing.\n" +
 			"The command names Stellar's override files and the services of other machines, and starts\n" +
 			"none of those services. It needs no leader. `stellar compose up -d` moves a project back in.",
 		Example: "  stellar docker revert --dry-run\n" +
@@ -48,6 +50,9 @@ func (a *app) dockerRevertCommand() *cobra.Command {
 			return errors.Join(printJSON(stdout, "DockerReversion", r), r.Err())
 		case formatName:
 			for _, n := range r.Networks {
+				say("%s", n.Name)
+			}
+			for _, n := range r.Disconnected {
 				say("%s", n.Name)
 			}
 		default:

@@ -2,13 +2,18 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"path/filepath"
 
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
 )
@@ -58,4 +63,38 @@ func (n *Node) newDockerKeeper() *dockernet.Keeper {
 // DockerRenumberings implements diagnose.Node.
 func (n *Node) DockerRenumberings(ctx context.Context) ([]firewall.Renumbering, error) {
 	return n.docker.Renumberings(ctx)
+}
+
+// networkParts returns the parts that the backend of the networks needs.
+func networkParts(p *parts) *networks.Parts {
+	return &networks.Parts{Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints}
+}
+
+// dockerEndpoints implements networks.Parts.DockerEndpoints.
+func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndpoint, err error) {
+	if !chans.Wait(ctx, p.Agent.Settled()) {
+		return nil, fmt.Errorf("wait for containerd's list of containers: %w", ctx.Err())
+	}
+	ofDocker := func(key events.Key) bool { return dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace }
+	for key := range p.Agent.Containers() {
+		if !ofDocker(key) {
+			continue
+		}
+		if err := p.Agent.Idle(ctx, key); err != nil {
+			return nil, fmt.Errorf("wait for the container %s: %w", key, err)
+		}
+	}
+	endpoints := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return ofDocker(e.Key) })
+	p.View(func(s *ipam.State) {
+		for _, e := range endpoints {
+			lease, replicated := s.Lease(e.Address)
+			published := replicated && s.LeaseNames(lease) == e.Names && s.Service(lease).Name == e.Service
+			list = append(list, networks.DockerEndpoint{
+				Container: e.Key.ID, Name: e.Name, Network: e.Network, ByDocker: e.Source == "docker", Reason: e.Reason,
+				Pending: e.State == agent.StatePending || e.State == agent.StateRetrying, Rejected: e.State == agent.StateRejected,
+				Unpublished: !published,
+			})
+		}
+	})
+	return list, nil
 }

@@ -17,6 +17,8 @@ import (
 type Reversion struct {
 	api.DockerConversionResult
 	DryRun bool `json:"dryRun"`
+	// Disconnected lists the networks that were connected.
+	Disconnected []api.DockerConnectionOutcome `json:"disconnected,omitempty"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`
 	// Unlocated lists the multi-machine projects that Revert could not check for leftover override files. Revert finds
@@ -34,8 +36,9 @@ type RemoteServices struct {
 	Services []string `json:"services,omitempty"`
 }
 
-// Revert asks the agent to restore the original settings of all managed Docker networks. On a terminal, the user must
-// first confirm any container restarts. Revert does not edit project files or run compose.
+// Revert asks the agent to restore the original settings of all managed Docker networks, and to disconnect all connected
+// networks. On a terminal, the user must first confirm the effects on running containers.
+// Revert does not edit project files or run compose.
 //
 // The docker argument is the path of the Docker CLI.
 func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker string, dryRun bool) (r Reversion, err error) {
@@ -57,20 +60,27 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 	}
 	r.DryRun, r.Overrides, r.Elsewhere = dryRun, savedOverrides(containers), remoteServices(placements)
 	r.Unlocated = unlocatedProjects(placements, containers)
-	if err := warnDiscoveryReaders(ctx, env, cl, docker); err != nil {
+	if err := warnDiscoveryReaders(ctx, env, cl, docker, ""); err != nil {
 		env.Warn("cannot tell whether a proxy reads a discovery socket: %v", err)
 	}
-	if dryRun {
-		return r, nil
+	plan, err := cl.DisconnectDocker(ctx, api.DockerDisconnection{DryRun: true})
+	if err != nil {
+		return r, err
 	}
+	actions := disconnectActions(plan)
 	var restarts []api.DockerContainer
 	for _, n := range r.Networks {
 		restarts = append(restarts, n.Restarts...)
 	}
 	if len(restarts) > 0 {
-		if err := env.Confirm("restart " + containerNames(restarts) + ", and disconnect them from other machines"); err != nil {
-			return r, err
-		}
+		actions = append(actions, "restart "+containerNames(restarts)+", and disconnect them from other machines")
+	}
+	report, err := Connector{Env: env, DryRun: dryRun}.carryOut(plan, actions, func() (api.DockerConnectionResult, error) {
+		return cl.DisconnectDocker(ctx, api.DockerDisconnection{})
+	})
+	r.Disconnected = report.Networks
+	if err != nil || dryRun {
+		return r, err
 	}
 	r.DockerConversionResult, err = convert(ctx, env, cl, call)
 	return r, err
@@ -138,7 +148,8 @@ func remoteServices(placements []api.Placement) (list []RemoteServices) {
 
 // Describe explains the result to the user. It calls say() once for each line of output.
 func (r Reversion) Describe(say func(format string, args ...any)) {
-	if len(r.Networks) == 0 {
+	ConnectionReport{api.DockerConnectionResult{Networks: r.Disconnected}, r.DryRun}.Describe(say)
+	if len(r.Networks)+len(r.Disconnected) == 0 {
 		say("No network of Docker has Stellar's addresses.")
 	}
 	for _, n := range r.Networks {

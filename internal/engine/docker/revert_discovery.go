@@ -11,14 +11,18 @@ import (
 	"stellar.io/stellar/internal/engine"
 )
 
-// warnDiscoveryReaders warns of each container that mounts a discovery socket. After a revert, the socket lists none of
-// this machine's Docker containers, so a proxy that reads the socket drops its routes.
-func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Client, docker string) error {
+// warnDiscoveryReaders warns of each container that mounts the discovery socket of the given network, or of any network
+// for "". After a revert or a disconnection, the socket lists none of this machine's Docker containers, so a proxy that
+// reads the socket drops its routes.
+func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Client, docker, network string) error {
 	sockets, err := discoverySockets(ctx, cl)
 	if api.CodeOf(err) == api.CodeNoLeader { // An agent that waits for a leader at its start lists no networks.
 		if onDisk := env.DiscoverySockets(); len(onDisk) > 0 {
 			sockets, err = onDisk, nil
 		}
+	}
+	if network != "" {
+		sockets = slices.DeleteFunc(sockets, func(path string) bool { return filepath.Base(filepath.Dir(path)) != network })
 	}
 	if err != nil || len(sockets) == 0 {
 		return err
@@ -30,7 +34,7 @@ func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Clien
 	containers, err := inspectContainers(ctx, docker, strings.Fields(string(ids)))
 	for _, c := range containers {
 		if i := slices.IndexFunc(sockets, c.mountsSocket); i >= 0 {
-			env.Warn("the container %s mounts the discovery socket %s, which will list none of this machine's Docker containers after the revert; "+
+			env.Warn("the container %s mounts the discovery socket %s, which will list none of this machine's Docker containers afterwards; "+
 				"if the container is a proxy, mount Docker's socket instead, or the proxy loses its routes", c.name(), sockets[i])
 		}
 	}

@@ -33,6 +33,8 @@ type Members interface {
 type Parts struct {
 	Members
 	Manager *Manager
+	// DockerEndpoints waits until the agent has handled the queued Docker containers, and returns their endpoints.
+	DockerEndpoints func(context.Context) ([]DockerEndpoint, error)
 }
 
 // Backend implements server.Networks.
@@ -45,7 +47,8 @@ type Backend struct {
 	// DiscoverySocket describes this node's socket for a network with discovery.
 	DiscoverySocket func(ctx context.Context, network string) *api.DiscoverySocket
 
-	creating sync.Mutex // held from the choice of a prefix until its network exists
+	creating   sync.Mutex // held from the choice of a prefix until its network exists
+	connecting sync.Mutex // serializes ConnectDocker and DisconnectDocker
 }
 
 var _ server.Networks = (*Backend)(nil)

@@ -179,7 +179,8 @@ func explainProject(err error) error {
 	return err
 }
 
-// DownProject implements server.Projects.
+// DownProject implements server.Projects. The node stays in the Stellar network of a connected Docker network, and the
+// result does not list such a network.
 func (b *Backend) DownProject(ctx context.Context, name string, networks ...string) (down api.ProjectDown, err error) {
 	p, err := b.Parts()
 	if err != nil {
@@ -187,10 +188,17 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	}
 	var own []string
 	for _, n := range p.Manager.latest().Networks {
-		if n.partOf(name) && (len(networks) == 0 || slices.Contains(networks, n.Name)) {
+		requested := len(networks) == 0 || slices.Contains(networks, n.Name)
+		connected := b.Docker != nil && b.Docker.Connects(n.Name)
+		if n.partOf(name) && requested && !connected {
 			own = append(own, n.Name)
 		}
 	}
+	return b.downProject(ctx, p, name, own)
+}
+
+// downProject makes this node leave those of its networks in a project in which it has no container.
+func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []string) (down api.ProjectDown, err error) {
 	occupied := p.awaitEmpty(ctx, b.ID, own)
 	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })
 	if len(empty) > 0 {

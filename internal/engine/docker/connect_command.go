@@ -1,0 +1,168 @@
+package docker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/ipam"
+)
+
+// Connector runs the commands `stellar docker connect`, `disconnect` and `ls`.
+type Connector struct {
+	Env    *engine.Env
+	Client *client.Client
+	Docker string // the path of the Docker CLI, or "" if it is not installed
+	DryRun bool
+}
+
+// ConnectionReport is the result of `stellar docker connect` or `disconnect`.
+type ConnectionReport struct {
+	api.DockerConnectionResult
+	DryRun bool `json:"dryRun"`
+}
+
+// List returns the networks of this machine's Docker.
+func (c Connector) List(ctx context.Context) ([]api.DockerNetwork, error) {
+	return c.Client.ListDocker(ctx, c.hostNetworkID(ctx))
+}
+
+// hostNetworkID identifies the daemon of the user's docker command. It returns "" if that command is missing or fails.
+// That is no error, because the agent reads Docker's state itself.
+func (c Connector) hostNetworkID(ctx context.Context) string {
+	if c.Docker == "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
+	defer cancel()
+	inDocker, err := listNetworks(ctx, c.Docker)
+	if err != nil {
+		return ""
+	}
+	return inDocker["host"].id
+}
+
+// Connect connects Docker networks. On a terminal, it first asks if the containers would become reachable from other
+// machines' containers, or visible to proxies.
+func (c Connector) Connect(ctx context.Context, names []string, join bool) (ConnectionReport, error) {
+	call := api.DockerConnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), Join: join, DryRun: true}
+	plan, err := c.Client.ConnectDocker(ctx, call)
+	if err != nil {
+		return ConnectionReport{}, err
+	}
+	var actions []string
+	for _, n := range plan.Networks {
+		if !n.Changed {
+			continue
+		}
+		if others := strings.Join(n.OtherNodes, ", "); others != "" {
+			c.Env.Say("The Stellar network %s is already on %s. Its containers and those of Docker's network %s will reach each other.", n.Network, others, n.Name)
+			actions = append(actions, "share "+n.Name+" with "+others)
+		}
+		if shown := slices.Concat(n.Containers, n.Stopped); n.Discovery && len(shown) > 0 {
+			actions = append(actions, sayDiscovered(c.Env, n.Network, shown))
+		}
+	}
+	call.DryRun = false
+	return c.carryOut(plan, actions, func() (api.DockerConnectionResult, error) { return c.Client.ConnectDocker(ctx, call) })
+}
+
+// Disconnect disconnects Docker networks. On a terminal, it first asks if running containers would lose an interface.
+func (c Connector) Disconnect(ctx context.Context, names []string) (ConnectionReport, error) {
+	call := api.DockerDisconnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), DryRun: true}
+	plan, err := c.Client.DisconnectDocker(ctx, call)
+	if err != nil {
+		return ConnectionReport{}, err
+	}
+	for _, n := range plan.Networks {
+		if !n.Discovery {
+			continue
+		}
+		if err := warnDiscoveryReaders(ctx, c.Env, c.Client, c.Docker, n.Network); err != nil {
+			c.Env.Warn("cannot tell whether a proxy reads the discovery socket of %s: %v", n.Network, err)
+		}
+	}
+	call.DryRun = false
+	return c.carryOut(plan, disconnectActions(plan), func() (api.DockerConnectionResult, error) { return c.Client.DisconnectDocker(ctx, call) })
+}
+
+// disconnectActions returns what the user must confirm before a disconnection.
+func disconnectActions(plan api.DockerConnectionResult) (actions []string) {
+	for _, n := range plan.Networks {
+		if n.Changed && len(n.Containers) > 0 {
+			actions = append(actions, "disconnect "+n.Name+" ("+strings.Join(n.Containers, ", ")+") from other machines")
+		}
+	}
+	return actions
+}
+
+// carryOut prints the notices of a plan. Unless this is a dry run, it then has the user confirm the actions, and calls change.
+func (c Connector) carryOut(plan api.DockerConnectionResult, actions []string, change func() (api.DockerConnectionResult, error)) (ConnectionReport, error) {
+	for _, notice := range plan.Notices {
+		c.Env.Warn("%s", notice)
+	}
+	if c.DryRun {
+		return ConnectionReport{DockerConnectionResult: plan, DryRun: true}, nil
+	}
+	if len(actions) > 0 {
+		if err := c.Env.Confirm(strings.Join(actions, ", and ")); err != nil {
+			return ConnectionReport{}, err
+		}
+	}
+	progress := time.AfterFunc(2*time.Second, func() { c.Env.Say("Waiting for the cluster and for the containers' interfaces.") })
+	result, err := change()
+	progress.Stop()
+	for _, notice := range result.Notices {
+		if !slices.Contains(plan.Notices, notice) {
+			c.Env.Warn("%s", notice)
+		}
+	}
+	return ConnectionReport{DockerConnectionResult: result}, err
+}
+
+// namedSpecs pairs each Docker network with the Stellar network that `stellar compose` would use for it as an external
+// network. It drops repeated names.
+func namedSpecs(names []string) (specs []api.DockerNetworkSpec) {
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			continue
+		}
+		spec := api.DockerNetworkSpec{Name: name, Network: compose.NetworkName(name)}
+		if name == "stellar" {
+			spec.Network = ipam.DefaultNetwork
+		}
+		specs = append(specs, spec)
+	}
+	return specs
+}
+
+// Describe explains the result to the user. It calls say once for each network.
+func (r ConnectionReport) Describe(say func(format string, args ...any)) {
+	verb := "is"
+	if r.DryRun {
+		verb = "would be"
+	}
+	for _, n := range r.Networks {
+		containers := ""
+		if len(n.Containers) > 0 {
+			containers = ", with " + strings.Join(n.Containers, ", ")
+		}
+		switch connected := n.State == api.DockerConnected; {
+		case connected && n.Changed:
+			say("Network %s %s connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
+		case connected:
+			say("Network %s is already connected to the Stellar network %s.", n.Name, n.Network)
+		case n.Changed:
+			say("Network %s %s disconnected from the Stellar network %s%s.", n.Name, verb, n.Network, containers)
+		case n.Missing:
+			say("Network %s is not connected, and Docker has no network with that name.", n.Name)
+		default:
+			say("Network %s is not connected.", n.Name)
+		}
+	}
+}

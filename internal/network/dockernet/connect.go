@@ -1,0 +1,234 @@
+package dockernet
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// Candidate is a Docker network that may be connected, as far as Docker's side is concerned.
+type Candidate struct {
+	api.DockerNetwork
+	Changed  bool // the network is not connected yet, or its connection is suspended
+	Internal bool
+	// Project is the compose project that has created the network, if any. Services are those of the project's services
+	// that have a container on this machine.
+	Project  string
+	Services []string
+	// Members maps the IDs of the running containers that need an address to their names.
+	Members map[string]string
+}
+
+// PlanConnections describes the networks of a call, or refuses the call. It changes nothing.
+func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection) ([]Candidate, error) {
+	cluster, h, err := k.observeForConnect(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	return candidatesOf(call, k.connections.all(), cluster, h)
+}
+
+// Connect checks the call again, records its connections, and notifies the agent. It waits for a running conversion.
+// If Connect succeeds, undo restores the earlier records. Otherwise no connection has changed.
+func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
+	// The wait ignores ctx, because a caller that left early would not learn that there is something to undo.
+	done := make(chan struct{})
+	job := func(context.Context) {
+		defer close(done)
+		undo, err = k.recordConnections(ctx, call)
+	}
+	select {
+	case k.jobs <- job:
+		<-done
+		return undo, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
+	cluster, h, err := k.observeForConnect(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	before := k.connections.all()
+	if _, err := candidatesOf(call, before, cluster, h); err != nil {
+		return nil, err
+	}
+	// Withdraw earlier requests to manage these names. They would take effect again after a disconnection.
+	err = k.store.update(func(all records) {
+		for _, s := range call.Networks {
+			if r, known := all[s.Name]; known {
+				r.Obstacle = cmp.Or(r.Obstacle, revertedObstacle)
+				all[s.Name] = r
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	restore := func(all connections) {
+		for _, s := range call.Networks {
+			delete(all, s.Name)
+			if c, existed := before[s.Name]; existed {
+				all[s.Name] = c
+			}
+		}
+	}
+	err = k.changeConnections(func(all connections) {
+		for _, s := range call.Networks {
+			all[s.Name] = connection{Network: s.Network, Cluster: cluster.ID, Seen: h.networks[s.Name].isolation()}
+		}
+	})
+	return func() error { return k.changeConnections(restore) }, err
+}
+
+// changeConnections saves a change of the connections, notifies the agent, and schedules a maintenance round.
+func (k *Keeper) changeConnections(change func(connections)) error {
+	if err := k.connections.update(change); err != nil {
+		return err
+	}
+	k.notifyConnections()
+	k.Changed()
+	return nil
+}
+
+// observeForConnect reads the state of the cluster and of Docker. It fails if the agent could not attach Docker's containers.
+func (k *Keeper) observeForConnect(ctx context.Context, call api.DockerConnection) (cluster Cluster, h host, err error) {
+	if slices.Contains(k.cfg.IgnoredNamespaces, dockerstate.Namespace) {
+		return cluster, h, api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
+	}
+	if cluster, err = k.cluster(); err != nil {
+		return cluster, h, err
+	}
+	if h, err = k.observeFor(ctx, call.HostNetworkID); err != nil {
+		return cluster, h, err
+	}
+	if err := k.daemon.readInfo(ctx, &h); err != nil {
+		return cluster, h, k.errDaemon(err)
+	}
+	return cluster, h, cmp.Or(refuseOtherContainerd(h.info.Containerd.Address, k.cfg.Containerd), refuseUnreadableDataRoot(h.info.DockerRootDir))
+}
+
+// observeFor reads Docker's state for a command. It fails if the command's docker uses another daemon.
+func (k *Keeper) observeFor(ctx context.Context, hostNetworkID string) (host, error) {
+	h, err := k.daemon.observe(ctx)
+	if err != nil {
+		return h, k.errDaemon(err)
+	}
+	return h, k.refuseOtherDaemon(api.DockerConversion{HostNetworkID: hostNetworkID}, h)
+}
+
+// candidatesOf is the pure part of PlanConnections.
+func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h host) (list []Candidate, err error) {
+	for _, spec := range call.Networks {
+		declared, err := declaredNetwork(api.DockerConversion{Declared: call.Declared}, spec.Name)
+		if err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "the declaration of network %s: %w", spec.Name, err)
+		}
+		current := h.networks[spec.Name]
+		if err := cmp.Or(refuseKind(call, spec.Name, current), refuseRival(call, spec, all, h)); err != nil {
+			return nil, err
+		}
+		settings, stellar := current, cluster.Networks[spec.Network]
+		if declared.Name != "" {
+			settings = declared
+			if call.DryRun && stellar.Project == declared.Labels[composeProjectLabel] {
+				stellar.Internal = declared.Internal // A real run first copies this setting to the Stellar network.
+			}
+		}
+		if m := settings.isolation().mismatchWith(stellar); m.found() && settings.Name != "" {
+			return nil, api.Errorf(api.CodeConflict, "network %s cannot be connected, because %s", spec.Name, m.cause).WithHint(m.fix)
+		}
+		c := Candidate{
+			DockerNetwork: h.describe(spec.Name), Changed: all.active(cluster)[spec.Name] != spec.Network,
+			Internal: settings.Internal, Project: settings.Labels[composeProjectLabel], Members: h.needingAddress(current),
+		}
+		c.State, c.Network, c.Services = api.DockerConnected, spec.Network, h.servicesOf(c.Project)
+		list = append(list, c)
+	}
+	return list, nil
+}
+
+// refuseKind returns an error for a network that cannot be connected to any Stellar network.
+func refuseKind(call api.DockerConnection, name string, current network) error {
+	becomesPlain := call.ForCompose && call.DryRun
+	switch {
+	case slices.Contains([]string{"bridge", "host", "none"}, name):
+		return api.Errorf(api.CodeInvalid, "Docker's built-in network %s cannot be connected", name).
+			WithHint("put the containers into a network that you create with docker network create, and connect that network")
+	case name == "" || len(name) > maxNameLength:
+		return api.Errorf(api.CodeInvalid, "the name %.40q of a Docker network is empty or longer than %d bytes", name, maxNameLength)
+	case !current.exists() && !call.ForCompose:
+		return errNoNetwork(name)
+	case current.ConfigOnly:
+		return api.Errorf(api.CodeInvalid, "network %s only holds a configuration, and can have no containers", name).WithHint(listHint)
+	case current.isManaged() && !becomesPlain:
+		return api.Errorf(api.CodeConflict, "network %s is managed by Stellar, so it needs no connection", name).WithHint(listHint)
+	}
+	return nil
+}
+
+const listHint = "`stellar docker ls` lists Docker's networks"
+
+func errNoNetwork(name string) error {
+	return api.Errorf(api.CodeNotFound, "Docker has no network named %.80q", name).WithHint(listHint)
+}
+
+// refuseRival returns an error if another Docker network of this machine belongs to the same Stellar network. The
+// connection would join two networks that Docker keeps apart.
+func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all connections, h host) error {
+	const renameHint = "create one of the two Docker networks again with another name"
+	refuse := func(other, hint string) error {
+		return api.Errorf(api.CodeConflict, "Docker's networks %s and %s would both belong to the Stellar network %s", spec.Name, other, spec.Network).WithHint(hint)
+	}
+	for _, other := range call.Networks {
+		if other.Name != spec.Name && other.Network == spec.Network {
+			return refuse(other.Name, renameHint)
+		}
+	}
+	for name, c := range all {
+		if name != spec.Name && c.Network == spec.Network {
+			return refuse(name, "first type `stellar docker disconnect "+runline.Quote(name)+"`")
+		}
+	}
+	for name, n := range h.networks {
+		if name != spec.Name && n.isManaged() && n.Labels[managedLabel] == spec.Network {
+			return refuse(name, renameHint)
+		}
+	}
+	return nil
+}
+
+// needingAddress maps the IDs of a network's running containers to their names. It omits the containers that decline
+// Stellar's networks by a label.
+func (h host) needingAddress(n network) map[string]string {
+	names := map[string]string{}
+	for _, c := range h.members(n) {
+		declines := slices.Contains([]string{"false", "none"}, c.labels["stellar.io/network"])
+		if c.running && !declines {
+			names[c.id] = c.name
+		}
+	}
+	return names
+}
+
+// servicesOf returns the sorted services of a compose project that have a container, running or not.
+func (h host) servicesOf(project string) []string {
+	services := map[string]bool{}
+	for _, c := range h.containers {
+		// An image that compose has built passes the project and service labels on, but not the one-off label.
+		isReplica := strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false")
+		if isReplica && c.labels[composeProjectLabel] == project {
+			services[c.labels["com.docker.compose.service"]] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(services))
+}

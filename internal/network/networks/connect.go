@@ -1,0 +1,222 @@
+package networks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/ipam"
+)
+
+var _ server.DockerConnector = (*Backend)(nil)
+
+const (
+	// attachTimeout bounds the wait until the agent has attached or detached the running containers.
+	attachTimeout = 45 * time.Second
+	attachPoll    = 50 * time.Millisecond
+)
+
+// DockerEndpoint is the agent's record of a Docker container in one Stellar network.
+type DockerEndpoint struct {
+	Container, Name string // the container's ID and name
+	Network         string
+	ByDocker        bool // the container is a member only through a Docker network, and not by a label
+	// Pending means that the agent is still trying to attach the container, and Rejected that it has given up. Reason
+	// explains both states.
+	Pending, Rejected bool
+	Reason            string
+	Unpublished       bool // the replicated state lacks the endpoint's names
+}
+
+// ListDocker implements server.DockerConnector.
+func (b *Backend) ListDocker(ctx context.Context, hostNetworkID string) ([]api.DockerNetwork, error) {
+	return b.Docker.List(ctx, hostNetworkID)
+}
+
+// ConnectDocker implements server.DockerConnector.
+func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) (api.DockerConnectionResult, error) {
+	var none api.DockerConnectionResult
+	p, err := b.Parts()
+	if err != nil {
+		return none, err
+	}
+	b.connecting.Lock()
+	defer b.connecting.Unlock()
+	candidates, err := b.Docker.PlanConnections(ctx, call)
+	if err != nil {
+		return none, err
+	}
+	if err := p.Manager.refuseCandidates(candidates); err != nil {
+		return none, err
+	}
+	var plan connectPlan
+	if !call.ForCompose {
+		if plan, err = planConnect(candidates, call.Join, p.Manager.latest(), p.Manager.Placements()); err != nil {
+			return none, err
+		}
+	}
+	c := connector{Backend: b, parts: p, call: call, candidates: candidates, plan: plan}
+	if !call.DryRun {
+		if err := c.apply(ctx); err != nil {
+			c.undo(ctx)
+			return none, err
+		}
+	}
+	result := api.DockerConnectionResult{Notices: c.plan.notices}
+	for _, candidate := range candidates {
+		result.Networks = append(result.Networks, b.withCluster(p, api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed}))
+	}
+	return result, nil
+}
+
+// refuseCandidates returns an error if a Stellar network cannot take the containers of its Docker network.
+func (m *Manager) refuseCandidates(candidates []dockernet.Candidate) error {
+	plan := m.latest()
+	for _, c := range candidates {
+		var owners []ipam.Owner
+		if a := m.byNetwork(c.Network); a != nil {
+			for _, l := range a.All() {
+				owners = append(owners, l.Owner)
+			}
+		}
+		n := plan.network(c.Network)
+		if err := refuseUnusable(n); err != nil {
+			return err
+		}
+		if err := refuseCrowded(c, n, owners); err != nil && c.Changed {
+			return err
+		}
+	}
+	return nil
+}
+
+// withCluster adds to an outcome what the replicated state says of its Stellar network.
+func (b *Backend) withCluster(p *Parts, o api.DockerConnectionOutcome) api.DockerConnectionOutcome {
+	p.View(func(s *ipam.State) {
+		o.Discovery = s.Discovery(o.Network)
+		for node := range s.Nodes() {
+			if _, holds := s.SubnetIn(o.Network, node.ID); holds && node.ID != b.ID {
+				o.OtherNodes = append(o.OtherNodes, node.Name)
+			}
+		}
+	})
+	slices.Sort(o.OtherNodes)
+	return o
+}
+
+// connector carries out one call of ConnectDocker, and remembers how to undo each step.
+type connector struct {
+	*Backend
+	parts      *Parts
+	call       api.DockerConnection
+	candidates []dockernet.Candidate
+	plan       connectPlan
+	undoSteps  []func(context.Context) error
+}
+
+func (c *connector) apply(ctx context.Context) error {
+	m := c.parts.Manager
+	for _, spec := range c.plan.projects {
+		up, err := c.UpProject(ctx, spec)
+		if api.CodeOf(err) == api.CodeNoLeader {
+			return api.Errorf(api.CodeNoLeader, "cannot join the Stellar network %s: %v", spec.Networks[0].Name, err).
+				WithHint("repeat the command when `stellar status` shows a leader")
+		}
+		if err != nil {
+			return err
+		}
+		c.plan.notices = append(c.plan.notices, up.Notices...)
+		for _, network := range up.Added {
+			c.undoSteps = append(c.undoSteps, func(ctx context.Context) error {
+				_, err := c.downProject(ctx, c.parts, spec.Name, []string{network})
+				return err
+			})
+		}
+	}
+	// A new network gets smaller subnets if the cluster's range is nearly full.
+	if err := m.refuseCandidates(c.candidates); err != nil {
+		return err
+	}
+	for _, change := range c.plan.placements {
+		before := m.Projects().Project(change.Project)
+		if err := c.ChangePlacement(ctx, change); err != nil {
+			return err
+		}
+		if !before.Recorded {
+			c.undoSteps = append(c.undoSteps, func(ctx context.Context) error { return m.forgetProject(ctx, change.Project) })
+		}
+	}
+	restore, err := c.Docker.Connect(ctx, c.call)
+	if err != nil {
+		return err
+	}
+	c.undoSteps = append(c.undoSteps, func(ctx context.Context) error {
+		restoreErr := restore()
+		_, err := c.parts.DockerEndpoints(ctx) // The containers must release their addresses before the node can leave.
+		return errors.Join(restoreErr, err)
+	})
+	if err := c.awaitAttached(ctx); err != nil {
+		return err
+	}
+	c.Docker.Await(ctx, "") // After this round, `stellar check` no longer reports the problems that the call has fixed.
+	return nil
+}
+
+// undo reverses the steps of a failed apply, even if the caller is gone.
+func (c *connector) undo(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), usableTimeout)
+	defer cancel()
+	for _, step := range slices.Backward(c.undoSteps) {
+		if err := step(ctx); err != nil {
+			c.parts.Manager.cfg.Logger.Warn("cannot undo a step of a failed connection of Docker networks", "err", err)
+		}
+	}
+}
+
+// awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then
+// gives the cluster publishTimeout to learn their names, which needs a leader.
+func (c *connector) awaitAttached(ctx context.Context) error {
+	deadline := time.Now().Add(attachTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(usableTimeout))
+	defer cancel()
+	for lastPending := time.Now(); ; {
+		endpoints, err := c.parts.DockerEndpoints(ctx)
+		if err != nil {
+			return err
+		}
+		waiting := false
+		for _, e := range endpoints {
+			switch timedOut := e.Pending && time.Now().After(deadline); {
+			case !c.adds(e):
+			case e.Rejected || timedOut:
+				return api.Errorf(api.CodeConflict, "nothing was connected, because the container %s gets no interface: %s", cmp.Or(e.Name, e.Container), e.Reason).
+					WithHint("fix the cause or stop that container, and repeat the command")
+			case e.Pending:
+				waiting, lastPending = true, time.Now()
+			case e.Unpublished && time.Since(lastPending) < publishTimeout:
+				waiting = true
+			}
+		}
+		if !waiting {
+			return nil
+		}
+		if !chans.Sleep(ctx, attachPoll) {
+			return ctx.Err()
+		}
+	}
+}
+
+// adds reports whether the endpoint belongs to a network that this call connects. A container with an invalid label
+// has one endpoint without a network.
+func (c *connector) adds(e DockerEndpoint) bool {
+	return slices.ContainsFunc(c.candidates, func(n dockernet.Candidate) bool {
+		inNetwork := e.Network == n.Network || e.Network == ""
+		return n.Changed && n.Members[e.Container] != "" && inNetwork
+	})
+}

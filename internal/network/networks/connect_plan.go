@@ -1,0 +1,141 @@
+package networks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/ipam"
+)
+
+// standaloneProject returns the project that owns the Stellar network of a Docker network that compose has not created.
+// Compose allows no leading underscore, so the name cannot be taken for a compose project such as "traefik".
+func standaloneProject(network string) string { return "_" + network }
+
+// connectPlan lists the changes to the cluster that a connection of Docker networks needs.
+type connectPlan struct {
+	projects   []api.ProjectSpec
+	placements []api.PlacementChange
+	notices    []string
+}
+
+// planConnect decides which Stellar networks this node creates or joins, and which compose services it records. It is pure.
+func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placements []api.Placement) (out connectPlan, err error) {
+	for _, c := range candidates {
+		n := plan.network(c.Network)
+		exists := n.Name != ""
+		if exists && n.Project.Name == "" {
+			continue // Every node has a subnet in an operator's network.
+		}
+		project := cmp.Or(n.Project.Name, c.Project, standaloneProject(c.Network))
+		own, others := splitPlacements(placements, project)
+		// A network that the user has created by hand counts as external, unless it has a name that compose generates.
+		belongsToCompose := c.Project != "" || strings.HasPrefix(c.Name, project+"_")
+		takesPart := own.Joined || n.partOf(project)
+		if belongsToCompose && len(others) > 0 && !takesPart && !join {
+			return out, api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, project, others[0].Node).
+				WithHint("if both machines are to share the network, " + api.HintRepeat("--join"))
+		}
+		definition := api.ProjectNetwork{Name: c.Network, Internal: c.Internal}
+		if exists {
+			definition = api.ProjectNetwork(n.Definition(n.Access))
+		}
+		// As in `stellar compose up`, the namespace is nerdctl's, so that machines with either engine can join.
+		out.projects = append(out.projects, api.ProjectSpec{
+			Name: project, Namespace: defaultNamespace, Docker: true, Join: join || takesPart || !belongsToCompose,
+			Networks: []api.ProjectNetwork{definition},
+		})
+		if c.Project == project && c.Changed {
+			out.place(c, join, own, others)
+		}
+	}
+	return out, nil
+}
+
+// splitPlacements returns this node's share of a project, and the shares of the other nodes on which it is up or joined.
+func splitPlacements(all []api.Placement, project string) (own api.Placement, others []api.Placement) {
+	for _, p := range all {
+		switch {
+		case p.Project != project:
+		case p.Local:
+			own = p
+		case p.Up || p.Joined:
+			others = append(others, p)
+		}
+	}
+	return own, others
+}
+
+// place records a project's services for this node, except those that only other nodes have. The agents need that record
+// to recognize a stray copy of a service.
+func (p *connectPlan) place(c dockernet.Candidate, join bool, own api.Placement, others []api.Placement) {
+	if slices.ContainsFunc(p.placements, func(change api.PlacementChange) bool { return change.Project == c.Project }) {
+		return
+	}
+	change := api.PlacementChange{Project: c.Project, Joined: join && len(others) > 0}
+	for _, service := range c.Services {
+		switch nodes := projectfile.NodesOf(others, service); {
+		case own.Recorded && slices.Contains(own.Services, service):
+		case len(nodes) == 0:
+			change.Add = append(change.Add, service)
+		default:
+			p.notices = append(p.notices, fmt.Sprintf("the service %s of project %s belongs to %s; "+
+				"its container on this machine gets no names in the cluster if it has a writable mount", service, c.Project, strings.Join(nodes, ", ")))
+		}
+	}
+	p.placements = append(p.placements, change)
+}
+
+// refuseUnusable returns an error if Docker's containers on this node could get no address in the Stellar network n. n is
+// zero if the network is yet to be created.
+func refuseUnusable(n Network) error {
+	inspect := "stellar network inspect " + n.Name
+	switch {
+	case n.Name == "":
+	case !n.admits(dockerstate.Namespace):
+		namespaces := append(strings.Fields(n.Access.Namespaces), dockerstate.Namespace)
+		return api.Errorf(api.CodeDenied, "the Stellar network %s is closed to Docker's containerd namespace", n.Name).
+			WithHint("on a server, type `stellar network set " + n.Name + " --allow-namespace " + strings.Join(namespaces, ",") + "`")
+	case n.Project.Fixed && !n.Subnet.Prefix.IsValid():
+		return api.Errorf(api.CodeConflict, "the Stellar network %s has a fixed subnet, which belongs to another machine", n.Name).WithHint(inspect)
+	case n.lacksSubnet():
+		return api.Errorf(api.CodeExhausted, "this machine has no subnet in the Stellar network %s", n.Name).WithHint(inspect)
+	}
+	return nil
+}
+
+// reservedPerSubnet counts a subnet's first address, its gateway and its last address.
+const reservedPerSubnet = 3
+
+// refuseCrowded returns an error if this node's subnet in n has too few addresses for the containers. owners are the
+// containers that have an address there already. A network that is yet to be created gets a /24 at best.
+func refuseCrowded(c dockernet.Candidate, n Network, owners []ipam.Owner) error {
+	bits := cmp.Or(n.SubnetBits, dockerSubnetBits)
+	room := 1<<(32-bits) - reservedPerSubnet
+	for _, o := range owners {
+		if c.Members[o.ID] == "" {
+			room--
+		}
+	}
+	if len(c.Members) <= room {
+		return nil
+	}
+	for 1<<(32-bits)-reservedPerSubnet < len(c.Members)+len(owners) {
+		bits--
+	}
+	verb := "set"
+	if n.Name == "" {
+		verb = "create"
+	}
+	command := fmt.Sprintf("stellar network %s %s --subnet-prefix %d", verb, c.Network, bits)
+	if n.Name == "" && c.Internal {
+		command += " --internal"
+	}
+	return api.Errorf(api.CodeExhausted, "network %s has %d running containers, and this machine's subnet in the Stellar network has room for %d", c.Name, len(c.Members), room).
+		WithHint("on a server, type `" + command + "`")
+}

@@ -1,0 +1,155 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/ipam"
+)
+
+// leaveTimeout bounds the wait for a leader when the node leaves the Stellar network of a disconnected network.
+const leaveTimeout = 8 * time.Second
+
+// DisconnectDocker implements server.DockerConnector.
+func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error) {
+	b.connecting.Lock()
+	defer b.connecting.Unlock()
+	outcomes, err := b.Docker.Disconnect(ctx, call)
+	if err != nil {
+		return api.DockerConnectionResult{}, err
+	}
+	result := api.DockerConnectionResult{Networks: outcomes}
+	if len(outcomes) == 0 {
+		return result, nil
+	}
+	p, err := b.Parts()
+	if err != nil { // The node has no cluster, or is starting.
+		if api.CodeOf(err) == api.CodeNoLeader {
+			result.Notices = []string{"running containers keep their interfaces until the agent has started; " + err.Error()}
+		}
+		return result, nil
+	}
+	for i, o := range outcomes {
+		if o.Changed {
+			outcomes[i] = b.withCluster(p, o)
+			p.View(func(s *ipam.State) { result.Notices = append(result.Notices, disconnectNotices(s, outcomes[i])...) })
+		}
+	}
+	if call.DryRun {
+		return result, nil
+	}
+	if err := p.awaitDetached(ctx, outcomes); err != nil {
+		return result, err
+	}
+	for i, o := range outcomes {
+		if !o.Changed {
+			o.Network = call.Networks[i].Network
+		}
+		if notice := b.leaveDisconnected(ctx, p, o); notice != "" {
+			result.Notices = append(result.Notices, notice)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, followWait)
+	defer cancel()
+	b.Docker.Await(ctx, "") // After this round, `stellar check` no longer reports a suspended connection.
+	return result, nil
+}
+
+// disconnectNotices names the settings that end if this node is the last one in a project's network.
+func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
+	n, _ := s.Network(o.Network)
+	if n.Project.Name == "" || len(o.OtherNodes) > 0 {
+		return nil
+	}
+	d := Describe(s, n)
+	var settings []string
+	if d.Discovery {
+		settings = append(settings, "--discovery")
+	}
+	if d.AllowFrom != ipam.AllowNone && d.AllowFrom != dockerAllowFrom(s) {
+		settings = append(settings, "--allow-from "+string(d.AllowFrom))
+	}
+	for _, g := range d.Grants {
+		settings = append(settings, "the grant from "+g.From+" to "+g.To)
+	}
+	if len(settings) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("no other machine has the Stellar network %s, and these settings end when it is removed: %s", n.Name, strings.Join(slices.Compact(settings), ", "))}
+}
+
+// awaitDetached waits until no container has an endpoint for one of the disconnected networks.
+func (p *Parts) awaitDetached(ctx context.Context, outcomes []api.DockerConnectionOutcome) error {
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+	remains := func(e DockerEndpoint) bool {
+		return e.ByDocker && slices.ContainsFunc(outcomes, func(o api.DockerConnectionOutcome) bool { return o.Changed && o.Network == e.Network })
+	}
+	for {
+		endpoints, err := p.DockerEndpoints(ctx)
+		if err == nil && !slices.ContainsFunc(endpoints, remains) {
+			return nil
+		}
+		if err != nil || !chans.Sleep(ctx, attachPoll) {
+			return api.Errorf(api.CodeInternal, "the networks are disconnected, but the agent has not removed all their interfaces yet").
+				WithHint("the agent keeps trying; `stellar check` names the cause")
+		}
+	}
+}
+
+// leaveDisconnected takes this node out of the Stellar network of a disconnected Docker network, unless the node still
+// uses it. It returns a notice if the node stays against the user's expectation.
+func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerConnectionOutcome) (notice string) {
+	m := p.Manager
+	n := m.latest().network(o.Network)
+	project := n.Project.Name
+	servesOtherDockerNetwork := m.sharesWithDocker(n) || b.Docker.Connects(n.Name)
+	if !n.partOf(project) || servesOtherDockerNetwork {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	down, err := b.downProject(ctx, p, project, []string{n.Name})
+	if err == nil && m.recordedOnlyByConnect(project) {
+		err = m.forgetProject(ctx, project)
+	}
+	switch {
+	case err != nil:
+		return fmt.Sprintf("this machine keeps its subnet in the Stellar network %s (%v); when `stellar status` shows a leader, type `stellar docker disconnect %s` again",
+			n.Name, err, runline.Quote(o.Name))
+	case len(down.Kept) > 0:
+		return fmt.Sprintf("this machine stays in the Stellar network %s, where containers still have addresses; see `stellar endpoint ls`", n.Name)
+	}
+	return ""
+}
+
+// recordedOnlyByConnect reports whether this node's record of a project has served only connections that have ended. The
+// record of a split project is still needed, because it says which machine has a service's data.
+func (m *Manager) recordedOnlyByConnect(project string) bool {
+	own := m.Projects().Project(project)
+	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.partOf(project) })
+	startedByStellar := own.Source != nil
+	return own.Recorded && !own.Joined && !startedByStellar && !hasNetwork
+}
+
+// forgetProject deletes this node's record of a project's services.
+func (m *Manager) forgetProject(ctx context.Context, project string) error {
+	plan, caughtUp := m.read()
+	err := m.projects.update(plan, func(f *projectfile.File) error {
+		f.Projects = slices.DeleteFunc(f.Projects, func(p api.Placement) bool { return p.Project == project })
+		f.Adopted = slices.DeleteFunc(f.Adopted, func(s projectfile.Service) bool { return s.Project == project })
+		f.Strays = slices.DeleteFunc(f.Strays, func(s projectfile.Stray) bool { return s.Project == project })
+		return nil
+	})
+	if err == nil && caughtUp {
+		m.publishPlacements(ctx, plan)
+	}
+	return err
+}
