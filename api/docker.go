@@ -50,6 +50,8 @@ type DockerConversion struct {
 	HostNetworkID string
 	// DryRun predicts the result, and changes nothing.
 	DryRun bool
+	// ReplaceableMACs names the containers that may lose their DockerNetworkOutcome.UncertainMACs.
+	ReplaceableMACs []string
 }
 
 // DockerConversionResult is the answer to a DockerConversion.
@@ -85,6 +87,9 @@ type DockerNetworkOutcome struct {
 	NewRange netip.Prefix `json:"newRange,omitzero"`
 	// FirewallRules describe the host's rules that cover OldRange and not NewRange.
 	FirewallRules []string `json:"firewallRules,omitempty"`
+	// UncertainMACs holds, by container name, the fixed MAC addresses in a blocked managed network that Docker may have
+	// picked. An updater makes such an address fixed when it copies a container's settings.
+	UncertainMACs map[string]string `json:"uncertainMACs,omitempty"`
 }
 
 // DockerContainer names a container of Docker.

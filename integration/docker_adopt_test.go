@@ -134,7 +134,7 @@ func (b *adoptionBed) overrideIsHarmless() {
 	project := b.project("saved", composeServer+"services: {app: {<<: *server}}")
 	project.plain("up", "-d")
 	before := b.startTimes()
-	wantOutput(b.t, project.try("override", "-o", "-"), 0, `"stellar.io/network": "saved-default"`)
+	wantOutput(b.t, project.try("override", "-o", "-"), 0, "services: {}", "saved_default is connected in place")
 
 	const owner = 4321
 	override, target := filepath.Join(project.path, "compose.override.yaml"), filepath.Join(b.t.TempDir(), "target")
@@ -165,14 +165,15 @@ func (b *adoptionBed) rejectionRestoresOriginal() {
 	original := gateway()
 	project.write("compose.yaml", strings.Replace(file, "{<<: *server}", `{<<: *server, ports: ["`+original+`:8080:80"]}`, 1))
 	project.plain("up", "-d")
-	wantOutput(b.t, project.try("up", "-d"), 0, "get a second interface for other machines, because Docker cannot start refused-app-1")
+	project.write("compose.yaml", file) // With the address in the file, up would not attempt the conversion.
+	wantOutput(b.t, project.try("up", "-d", "--no-recreate"), 0, "is connected in place, because Docker cannot start refused-app-1")
 	if b.docker("exec", "refused-app-1", "true"); gateway() != original {
 		b.t.Fatalf("the gateway is %s, want %s", gateway(), original)
 	}
-	project.write("compose.yaml", file)
 	project.plain("up", "-d")
+	wantOutput(b.t, project.with(nil, binary, "docker", "disconnect", "--yes", "refused_default"), 0)
 	if project.compose("up", "-d"); !b.isManaged("refused_default") {
-		b.t.Error("the next up does not try again")
+		b.t.Error("up does not try again after the disconnection")
 	}
 }
 

@@ -143,7 +143,8 @@ func dockerGuests(home *dockerBed, server *machine) {
 	home.docker("rm", "-f", "guest")
 }
 
-// dockerOverride: check notices that a plain `docker compose up` has removed a second interface, which the saved override prevents.
+// dockerOverride checks that a plain `docker compose up` keeps a service in its connected network, with or without the
+// saved override. It also checks that `stellar check` notices the missing override.
 func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 	t := home.t
 	if out := home.checkOutput(); strings.Contains(out, "compose-override") {
@@ -152,8 +153,11 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 	if err := os.Remove(filepath.Join(atHome.path, "compose.override.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	atHome.plain("up", "-d", "--no-deps", "app")
-	if out := home.checkOutput(); !strings.Contains(out, "shop-app-1 of project shop is not in shop-back, as after") || strings.Contains(out, "shop-db-1") {
+	started := home.startTimes()
+	if atHome.plain("up", "-d", "--no-deps", "app"); home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
+		t.Errorf("a plain up has recreated or detached app, which has %+v", home.endpointsOf("shop-app-1"))
+	}
+	if out := atHome.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, "of project shop is missing") || strings.Contains(out, "is not in") {
 		t.Errorf("check after the plain up:\n%s", out)
 	}
 	atHome.compose("override", "app")

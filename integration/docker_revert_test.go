@@ -29,7 +29,7 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	running, fresh := b.project("running", file), b.project("unborn", file)
 	running.plain("up", "-d")
 	for name, project := range map[string]*composeDir{"running": running, "unborn": fresh} {
-		wantOutput(t, project.try("up", "-d"), 0, "second interface", "IPv6")
+		wantOutput(t, project.try("up", "-d"), 0, "is connected in place", "IPv6")
 		if out := b.docker("exec", name+"-app-1", "ip", "-6", "route"); !strings.Contains(out, "default") {
 			t.Errorf("project %s has lost IPv6: %s", name, out)
 		}
@@ -39,6 +39,7 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	}
 	restartWith("{}")
 	fresh.plain("down")
+	wantOutput(t, fresh.with(nil, binary, "docker", "disconnect", "--yes", "unborn_default"), 0)
 	if fresh.compose("up", "-d"); !b.isManaged("unborn_default") {
 		t.Error("up does not evaluate the network again after a change of daemon.json")
 	}

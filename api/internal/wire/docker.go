@@ -9,7 +9,7 @@ import (
 func FromDockerConversion(c api.DockerConversion) *stellarv1.DockerConvertRequest {
 	return &stellarv1.DockerConvertRequest{
 		Action: text(string(c.Action)), Networks: Each(c.Networks, FromDockerNetworkSpec), Declared: c.Declared,
-		HostNetworkId: text(c.HostNetworkID), DryRun: c.DryRun,
+		HostNetworkId: text(c.HostNetworkID), DryRun: c.DryRun, ReplaceableMacs: Each(c.ReplaceableMACs, text),
 	}
 }
 
@@ -17,7 +17,7 @@ func FromDockerConversion(c api.DockerConversion) *stellarv1.DockerConvertReques
 func ToDockerConversion(m *stellarv1.DockerConvertRequest) api.DockerConversion {
 	return api.DockerConversion{
 		Action: api.DockerAction(m.GetAction()), Networks: Each(m.GetNetworks(), ToDockerNetworkSpec), Declared: m.GetDeclared(),
-		HostNetworkID: m.GetHostNetworkId(), DryRun: m.GetDryRun(),
+		HostNetworkID: m.GetHostNetworkId(), DryRun: m.GetDryRun(), ReplaceableMACs: m.GetReplaceableMacs(),
 	}
 }
 
@@ -38,6 +38,7 @@ func fromDockerOutcome(o api.DockerNetworkOutcome) *stellarv1.DockerNetworkOutco
 		Name: text(o.Name), Managed: o.Managed, Changed: o.Changed, Obstacle: text(o.Obstacle), Blocked: text(o.Blocked),
 		Subnet: prefixText(o.Subnet), FormerSubnet: prefixText(o.FormerSubnet), OriginalSubnet: prefixText(o.OriginalSubnet),
 		OldRange: prefixText(o.OldRange), NewRange: prefixText(o.NewRange), FirewallRules: Each(o.FirewallRules, text),
+		UncertainMacs: o.UncertainMACs,
 		Restarts: Each(o.Restarts, func(c api.DockerContainer) *stellarv1.DockerContainer {
 			return &stellarv1.DockerContainer{Name: text(c.Name), Project: text(c.Project)}
 		}),
@@ -49,6 +50,7 @@ func toDockerOutcome(m *stellarv1.DockerNetworkOutcome) api.DockerNetworkOutcome
 		Name: m.GetName(), Managed: m.GetManaged(), Changed: m.GetChanged(), Obstacle: m.GetObstacle(), Blocked: m.GetBlocked(),
 		Subnet: prefix(m.GetSubnet()), FormerSubnet: prefix(m.GetFormerSubnet()), OriginalSubnet: prefix(m.GetOriginalSubnet()),
 		OldRange: prefix(m.GetOldRange()), NewRange: prefix(m.GetNewRange()), FirewallRules: m.GetFirewallRules(),
+		UncertainMACs: m.GetUncertainMacs(),
 		Restarts: Each(m.GetRestarts(), func(c *stellarv1.DockerContainer) api.DockerContainer {
 			return api.DockerContainer{Name: c.GetName(), Project: c.GetProject()}
 		}),

@@ -2038,9 +2038,11 @@ type DockerConvertRequest struct {
 	// The ID of the network "host" of the caller's Docker. If it is set and the agent uses another daemon, the call fails.
 	HostNetworkId string `protobuf:"bytes,4,opt,name=host_network_id,json=hostNetworkId,proto3" json:"host_network_id,omitempty"`
 	// Predict the result, and change nothing.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The names of the containers that may lose their uncertain_macs.
+	ReplaceableMacs []string `protobuf:"bytes,6,rep,name=replaceable_macs,json=replaceableMacs,proto3" json:"replaceable_macs,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DockerConvertRequest) Reset() {
@@ -2106,6 +2108,13 @@ func (x *DockerConvertRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *DockerConvertRequest) GetReplaceableMacs() []string {
+	if x != nil {
+		return x.ReplaceableMacs
+	}
+	return nil
 }
 
 // Each message but the last has only progress. The last message has the other fields.
@@ -2204,6 +2213,8 @@ type DockerNetworkOutcome struct {
 	NewRange string `protobuf:"bytes,11,opt,name=new_range,json=newRange,proto3" json:"new_range,omitempty"`
 	// Descriptions of the host's firewall rules that cover old_range and not new_range.
 	FirewallRules []string `protobuf:"bytes,12,rep,name=firewall_rules,json=firewallRules,proto3" json:"firewall_rules,omitempty"`
+	// By container name, the fixed MAC addresses in a blocked managed network that Docker may have picked.
+	UncertainMacs map[string]string `protobuf:"bytes,13,rep,name=uncertain_macs,json=uncertainMacs,proto3" json:"uncertain_macs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2318,6 +2329,13 @@ func (x *DockerNetworkOutcome) GetNewRange() string {
 func (x *DockerNetworkOutcome) GetFirewallRules() []string {
 	if x != nil {
 		return x.FirewallRules
+	}
+	return nil
+}
+
+func (x *DockerNetworkOutcome) GetUncertainMacs() map[string]string {
+	if x != nil {
+		return x.UncertainMacs
 	}
 	return nil
 }
@@ -3130,13 +3148,14 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x1a\n" +
 	"\boutdated\x18\x02 \x01(\bR\boutdated\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x16\n" +
-	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xc1\x02\n" +
+	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xec\x02\n" +
 	"\x14DockerConvertRequest\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12G\n" +
 	"\bnetworks\x18\x02 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12J\n" +
 	"\bdeclared\x18\x03 \x03(\v2..stellar.v1.DockerConvertRequest.DeclaredEntryR\bdeclared\x12&\n" +
 	"\x0fhost_network_id\x18\x04 \x01(\tR\rhostNetworkId\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x1a;\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12)\n" +
+	"\x10replaceable_macs\x18\x06 \x03(\tR\x0freplaceableMacs\x1a;\n" +
 	"\rDeclaredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb1\x01\n" +
@@ -3144,7 +3163,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
 	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
 	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
-	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\x94\x03\n" +
+	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xb2\x04\n" +
 	"\x14DockerNetworkOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amanaged\x18\x02 \x01(\bR\amanaged\x12\x18\n" +
@@ -3158,7 +3177,11 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\told_range\x18\n" +
 	" \x01(\tR\boldRange\x12\x1b\n" +
 	"\tnew_range\x18\v \x01(\tR\bnewRange\x12%\n" +
-	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\"?\n" +
+	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\x12Z\n" +
+	"\x0euncertain_macs\x18\r \x03(\v23.stellar.v1.DockerNetworkOutcome.UncertainMacsEntryR\runcertainMacs\x1a@\n" +
+	"\x12UncertainMacsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x0fDockerContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\"\xde\x02\n" +
@@ -3243,7 +3266,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -3291,7 +3314,8 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	nil,                                      // 43: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
 	nil,                                      // 44: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
 	nil,                                      // 45: stellar.v1.DockerConvertRequest.DeclaredEntry
-	nil,                                      // 46: stellar.v1.DockerConnectRequest.DeclaredEntry
+	nil,                                      // 46: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	nil,                                      // 47: stellar.v1.DockerConnectRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	24, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -3314,52 +3338,53 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	45, // 17: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
 	31, // 18: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
 	32, // 19: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	27, // 20: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	46, // 21: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
-	27, // 22: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	36, // 23: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
-	39, // 24: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
-	39, // 25: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
-	41, // 26: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
-	0,  // 27: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 28: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 29: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 30: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 31: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 32: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 33: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 34: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 35: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 36: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 37: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 38: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	27, // 39: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	29, // 40: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	33, // 41: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
-	34, // 42: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
-	37, // 43: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
-	4,  // 44: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 45: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 46: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 47: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 48: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 49: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 50: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 51: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 52: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 53: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 54: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 55: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	28, // 56: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	30, // 57: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	35, // 58: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
-	35, // 59: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
-	38, // 60: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
-	44, // [44:61] is the sub-list for method output_type
-	27, // [27:44] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	46, // 20: stellar.v1.DockerNetworkOutcome.uncertain_macs:type_name -> stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	27, // 21: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	47, // 22: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
+	27, // 23: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	36, // 24: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
+	39, // 25: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
+	39, // 26: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
+	41, // 27: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	0,  // 28: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 29: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 30: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 31: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 32: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 33: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 34: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 35: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 36: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 37: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 38: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 39: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	27, // 40: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	29, // 41: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	33, // 42: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	34, // 43: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	37, // 44: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 45: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 46: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 47: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 48: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 49: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 50: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 51: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 52: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 53: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 54: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 55: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 56: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	28, // 57: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	30, // 58: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	35, // 59: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	35, // 60: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	38, // 61: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	45, // [45:62] is the sub-list for method output_type
+	28, // [28:45] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -3374,7 +3399,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

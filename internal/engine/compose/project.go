@@ -63,6 +63,10 @@ type ServiceConfig struct {
 			Condition string `yaml:"condition"`
 		} `yaml:"restart_policy"`
 	} `yaml:"deploy"`
+
+	// Only the Docker engine sets the remaining fields.
+	Keys       map[string]any    `yaml:"-"` // all keys of the service, including those that have no field above
+	KeptLabels map[string]string `yaml:"-"` // the labels of an earlier release that the override repeats
 }
 
 // SourceConfig is an entry of the top-level `volumes`, `secrets` or `configs`.

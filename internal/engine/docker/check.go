@@ -94,34 +94,34 @@ func (k *projectCheck) run(ctx context.Context) error {
 	if path := k.files.Override; path != "" && k.own.Joined && compose.IsMissing(path) {
 		k.report(cause.ComposeOverride, k.own.Project, "the override %s of project %s is missing, so a plain `docker compose up` fails or starts the services of other machines", path, k.own.Project)
 	}
-	text, err := k.config(ctx)
+	text, err := configAsOwner(ctx, k.docker, k.own.Project, k.files)
 	if err != nil {
 		return err
 	}
-	project, err := compose.Parse(text)
+	project, err := parseProject(text)
 	if err != nil {
 		return err
 	}
-	plan := newPlan(project, nil, nil)
+	plan := newPlan(project, nil)
 	if reason := overrideDefect(k.files.Override, project, compose.ShareOf(plan, k.all)); reason != "" {
 		k.report(cause.ComposeOverride, k.own.Project, "the override %s of project %s is outdated or from another machine: %s", k.files.Override, k.own.Project, reason)
 	}
 	return k.checkNetworks(ctx, project, plan)
 }
 
-// config returns the output of `docker compose config` for the user's files, with all profiles enabled. Its error omits
+// configAsOwner returns the output of `docker compose config` for the user's files, with all profiles enabled. Its error omits
 // compose's message, which may quote a secret.
-func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, error) {
-	if k.docker == "" {
+func configAsOwner(ctx context.Context, docker, project string, files *api.ComposeFiles, flags ...string) ([]byte, error) {
+	if docker == "" {
 		return nil, errors.New("docker is not in $PATH")
 	}
-	line := command{Files: k.files.Files, EnvFiles: k.files.EnvFiles, project: []string{"--project-name", k.own.Project, "--project-directory", k.files.Directory}}
-	paths := slices.Concat([]string{k.files.Directory}, k.files.Files, k.files.EnvFiles)
-	cmd := commandAsOwner(ctx, paths, k.docker, line.With(slices.Concat(allProfiles, flags)...)...)
-	cmd.Dir, cmd.Env = k.files.Directory, append(cmd.Env, "PWD="+k.files.Directory)
+	line := command{Files: files.Files, EnvFiles: files.EnvFiles, project: []string{"--project-name", project, "--project-directory", files.Directory}}
+	paths := slices.Concat([]string{files.Directory}, files.Files, files.EnvFiles)
+	cmd := commandAsOwner(ctx, paths, docker, line.With(slices.Concat(allProfiles, flags)...)...)
+	cmd.Dir, cmd.Env = files.Directory, append(cmd.Env, "PWD="+files.Directory)
 	text, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("`docker compose config` fails in %s, perhaps because a variable is unset or a file is unreadable: %w", k.files.Directory, err)
+		return nil, fmt.Errorf("`docker compose config` fails in %s, perhaps because a variable is unset or a file is unreadable: %w", files.Directory, err)
 	}
 	return text, nil
 }
@@ -160,7 +160,7 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 	if err != nil || len(changed) == 0 {
 		return err
 	}
-	text, err := k.config(ctx, "--no-interpolate")
+	text, err := configAsOwner(ctx, k.docker, k.own.Project, k.files, "--no-interpolate")
 	if err != nil {
 		return err
 	}
@@ -193,6 +193,8 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 	for _, n := range need.Networks {
 		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
 		case n.External || inDocker[n.Source].id == "":
+		case inDocker[n.Source].managedFor == "" && disablesICC(project.Networks[n.Key].DriverOpts):
+			// `stellar compose up` leaves such a network to Docker.
 		case !exists && k.own.Joined:
 			// The project spans several machines, but this network exists only in Docker, so the other machines cannot
 			// reach it. A plain `docker compose` has created the network without Stellar.

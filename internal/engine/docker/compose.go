@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
@@ -47,6 +49,8 @@ type Compose struct {
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
 	inStellar []api.Network            // the cluster's networks before the command; nil if they were not listed
 	managed   map[string]string        // maps each Docker network that the agent manages to its Stellar network
+	connected map[string]string        // the same for the connected networks that this command needs
+	oldLabels map[string]oldLabels     // by service; see oldlabel.go
 	alone     bool                     // true unless the cluster is known to have another node
 }
 
@@ -148,7 +152,28 @@ func (c *Compose) config(ctx context.Context, args ...string) (*compose.Project,
 	if err != nil {
 		return nil, err
 	}
-	return compose.Parse([]byte(out))
+	return parseProject([]byte(out))
+}
+
+// parseProject parses the output of `docker compose config`.
+func parseProject(config []byte) (*compose.Project, error) {
+	project, err := compose.Parse(config)
+	if err != nil {
+		return nil, err
+	}
+	var untyped struct{ Services map[string]map[string]any }
+	if err := yaml.Unmarshal(config, &untyped); err != nil {
+		return nil, fmt.Errorf("read the output of compose config: %w", err)
+	}
+	for name, s := range project.Services {
+		s.Keys = untyped.Services[name]
+		project.Services[name] = s
+	}
+	for key, n := range project.Networks {
+		n.Name = unescape(n.Name)
+		project.Networks[key] = n
+	}
+	return project, nil
 }
 
 // copyPipes replaces each compose file or env file that can be read only once, such as a pipe, with an in-memory copy.
@@ -211,7 +236,7 @@ func (c *Compose) load(ctx context.Context) (err error) {
 		c.project, err = c.config(ctx, args...)
 	}
 	if c.loadedBy = args; err == nil {
-		c.plan = newPlan(c.project, c.line.OneOff(), nil)
+		c.plan = newPlan(c.project, c.line.OneOff())
 	}
 	return err
 }

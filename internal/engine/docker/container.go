@@ -10,6 +10,13 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
+// Compose records in these labels of a container where the project's files are.
+const (
+	workingDirLabel  = "com.docker.compose.project.working_dir"
+	configFilesLabel = "com.docker.compose.project.config_files"
+	envFilesLabel    = "com.docker.compose.project.environment_file"
+)
+
 // container holds the fields of the `docker inspect` output that this package uses.
 type container struct {
 	ID    string
@@ -31,8 +38,10 @@ func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }
 
 // projectContainers inspects the containers of a project's services, running or not. For "" it inspects all projects.
-func projectContainers(ctx context.Context, docker, project string) ([]container, error) {
-	out, err := engine.Client{docker}.Output(ctx, "ps", "--all", "--quiet", "--filter", compose.ProjectFilter(project), "--filter", "label=com.docker.compose.oneoff=False")
+// The flags are passed to `docker ps`.
+func projectContainers(ctx context.Context, docker, project string, flags ...string) ([]container, error) {
+	ps := []string{"ps", "--all", "--quiet", "--filter", compose.ProjectFilter(project), "--filter", "label=com.docker.compose.oneoff=False"}
+	out, err := engine.Client{docker}.Output(ctx, append(ps, flags...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -60,54 +60,10 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 // blockedHint is the hint for an error that reports a blocked network conversion.
 const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
 
-// approve shows the user the effects of moving Docker networks to Stellar's addresses. It returns the request to send
-// to the agent. On a terminal, it asks for confirmation in two cases:
-//   - A setting refers to the old addresses and would break.
-//   - Containers of other projects would restart.
-//
-// With --dry-run, approve updates c.managed as if the conversion had happened.
-func (c *Compose) approve(ctx context.Context, cl *client.Client, networks []compose.Network, call api.DockerConversion) (api.DockerConversion, error) {
-	plan, err := preview(ctx, c.env, cl, call)
-	if err != nil {
-		return call, err
-	}
-	dryRun, printsOverride := c.line.Switch("dry-run"), c.line.Verb == compose.OverrideVerb && c.line.Value("output") == "-"
-	var others []api.DockerContainer
-	for _, n := range plan.Networks {
-		switch {
-		case n.Blocked != "":
-			return call, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(blockedHint)
-		case dryRun:
-			c.sayPrediction(n)
-		case len(n.Restarts) == 0:
-		case printsOverride:
-			c.env.Say("Network %s stays as it is. `stellar compose up -d` converts it, and restarts %s.", n.Name, containerNames(n.Restarts))
-			call.Networks = slices.DeleteFunc(call.Networks, func(s api.DockerNetworkSpec) bool { return s.Name == n.Name })
-		default:
-			c.env.Say("Converting network %s restarts %s.", n.Name, containerNames(n.Restarts))
-			others = append(others, c.ofOtherProjects(n.Restarts)...)
-		}
-	}
-	defeatsSettings := !printsOverride && c.warnOfOldAddresses(ctx, networks, call, plan)
-	if dryRun {
-		c.updateManaged(call, plan)
-		return call, nil
-	}
-	var consequences []string
-	if defeatsSettings {
-		consequences = append(consequences, "change the addresses")
-	}
-	if len(others) > 0 {
-		consequences = append(consequences, "restart containers that do not belong to this project ("+containerNames(others)+")")
-	}
-	if len(consequences) == 0 {
-		return call, nil
-	}
-	return call, c.env.Confirm(strings.Join(consequences, ", and "))
-}
-
-// convertNetworks sends an approved conversion request to the agent, and tells the user about each changed network.
-func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call api.DockerConversion) error {
+// convertNetworks sends the approved conversion to the agent, and tells the user about each changed network. If Docker
+// rejects the conversion of a network, convertNetworks adds that network to the networks to connect.
+func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joining) error {
+	call := j.conversion
 	result, err := convert(ctx, c.env, cl, call)
 	if err != nil {
 		return err
@@ -119,6 +75,9 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call a
 	for _, n := range result.Networks {
 		if n.Blocked != "" {
 			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint)
+		}
+		if _, isPlanned := j.causes[n.Name]; !n.Managed && !isPlanned {
+			j.connect(n.Name, cmp.Or(n.Obstacle, "its conversion has failed"))
 		}
 		c.sayOutcome(n)
 	}
@@ -135,9 +94,6 @@ func (c *Compose) updateManaged(call api.DockerConversion, result api.DockerConv
 }
 
 func (c *Compose) sayPrediction(n api.DockerNetworkOutcome) {
-	if n.Obstacle != "" && n.Changed {
-		c.env.Say("Services in %s would be recreated with a second interface for other machines, because %s.", n.Name, n.Obstacle)
-	}
 	isRenumbered := n.Managed && n.Changed
 	if len(n.Restarts) > 0 || isRenumbered {
 		c.env.Say("Network %s would get new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
@@ -146,12 +102,7 @@ func (c *Compose) sayPrediction(n api.DockerNetworkOutcome) {
 
 func (c *Compose) sayOutcome(n api.DockerNetworkOutcome) {
 	switch {
-	case !n.Changed:
-	case n.Obstacle != "":
-		c.env.Say("Services in %s get a second interface for other machines, because %s.", n.Name, n.Obstacle)
-		if others := c.ofOtherProjects(n.Restarts); len(others) > 0 {
-			c.env.Warn("other machines do not reach %s in %s until you type `stellar compose up -d` in their projects", containerNames(others), n.Name)
-		}
+	case !n.Changed || !n.Managed:
 	case n.FormerSubnet.IsValid() && n.FormerSubnet != n.Subnet:
 		c.env.Say("Network %s now has addresses in %s, in place of %s. Update the configuration files that trust addresses, such as a list of proxies.",
 			n.Name, n.Subnet, n.FormerSubnet)

@@ -17,7 +17,7 @@ import (
 func (c *Compose) down(ctx context.Context) error {
 	loaded := c.load(ctx) == nil
 	if !loaded { // Docker can take a project down by its name alone, without a compose file.
-		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil, nil)
+		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil)
 	}
 	if c.plan.Project == "" {
 		return c.runChild()
@@ -108,6 +108,13 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 			c.alone = !c.savedDisablesServices()
 		}
 	}
+	_, unresolved := c.unlabelledLinks(ctx, c.project)
+	for _, k := range unresolved {
+		c.env.Warn("the links of %s do not reach other machines until you type `%s up -d`, which recreates it", k.name(), c.typed)
+	}
+	c.leaveLinksToDocker(ctx, c.project)
+	c.readOldLabels(ctx)
+	c.keepOldLabels(c.project)
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 

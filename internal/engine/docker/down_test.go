@@ -37,8 +37,14 @@ func (a releasingAgent) ConvertDocker(context.Context, api.DockerConversion, fun
 func (a releasingAgent) serve(t *testing.T) string {
 	t.Helper()
 	a.Backend = apitest.New(nil)
-	_, initErr := a.InitCluster(t.Context(), api.ClusterSpec{})
-	_, upErr := a.UpProject(t.Context(), api.ProjectSpec{Name: "shop", Networks: []api.ProjectNetwork{{Name: "shop-default"}}})
+	return serveShop(t, a, a.Backend)
+}
+
+// serveShop creates the project shop in the agent's state, and then acts like releasingAgent.serve.
+func serveShop(t *testing.T, a server.Backend, state *apitest.Backend) string {
+	t.Helper()
+	_, initErr := state.InitCluster(t.Context(), api.ClusterSpec{})
+	_, upErr := state.UpProject(t.Context(), api.ProjectSpec{Name: "shop", Networks: []api.ProjectNetwork{{Name: "shop-default"}}})
 	path := filepath.Join(t.TempDir(), "sock")
 	l, err := server.Listen(path, "")
 	if err := errors.Join(initErr, upErr, err); err != nil {

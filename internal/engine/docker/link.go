@@ -15,28 +15,52 @@ import (
 // Stellar copies a service's links into the label stellar.io/links, so that they work across machines. But a new label
 // makes compose recreate the container, and Docker can resolve local links without help.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
-	hasLinks := func(s compose.ServiceConfig) bool { return len(s.Links)+len(s.ExternalLinks) > 0 }
-	if c.needsOverride(project) || !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
-		return
+	local, _ := c.unlabelledLinks(ctx, project)
+	for _, existing := range local {
+		// Hide the links from Stellar, so that it adds no label to the existing container.
+		s := project.Services[existing.service()]
+		s.Links, s.ExternalLinks = nil, nil
+		project.Services[existing.service()] = s
+	}
+}
+
+// unlabelledLinks returns the existing containers that have a link with an alias, and lack the label stellar.io/links.
+// Docker resolves all links of the containers in `local`. Those in `remote` need the label, because a target is not on
+// this machine.
+func (c *Compose) unlabelledLinks(ctx context.Context, project *compose.Project) (local, remote []container) {
+	hasLinks := func(s compose.ServiceConfig) bool {
+		return len(aliasedTargets(slices.Concat(s.Links, s.ExternalLinks))) > 0
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(project.Services)), hasLinks) {
+		return nil, nil
 	}
 	// Errors leave the lists empty. If dockerd is down, the compose command reports that later.
 	containers, _ := projectContainers(ctx, c.path, project.Name)
 	localNames, _ := c.docker(ctx, "ps", "--all", "--format", "{{.Names}}")
+	isRemoteContainer := func(name string) bool { return !slices.Contains(strings.Fields(localNames), name) }
+	isRemoteService := func(name string) bool {
+		return c.needsOverride(project) && !slices.Contains(c.cluster.Share.Here(), name)
+	}
 	for _, existing := range containers {
-		s, inFile := project.Services[existing.service()]
-		if !inFile || existing.Config.Labels[labels.Links] != "" {
-			continue
-		}
-		allLocal := !slices.ContainsFunc(s.ExternalLinks, func(link string) bool {
-			target, _, _ := strings.Cut(link, ":")
-			return !slices.Contains(strings.Fields(localNames), target)
-		})
-		if allLocal {
-			// Hide the links from Stellar, so that it adds no label to the existing container.
-			s.Links, s.ExternalLinks = nil, nil
-			project.Services[existing.service()] = s
+		switch s := project.Services[existing.service()]; {
+		case !hasLinks(s) || existing.Config.Labels[labels.Links] != s.Labels[labels.Links]:
+		case slices.ContainsFunc(aliasedTargets(s.Links), isRemoteService), slices.ContainsFunc(aliasedTargets(s.ExternalLinks), isRemoteContainer):
+			remote = append(remote, existing)
+		default:
+			local = append(local, existing)
 		}
 	}
+	return local, remote
+}
+
+// aliasedTargets returns the targets of the links that define an alias. Other links need no label.
+func aliasedTargets(links []string) (targets []string) {
+	for _, link := range links {
+		if target, alias, hasAlias := strings.Cut(link, ":"); hasAlias && alias != target {
+			targets = append(targets, target)
+		}
+	}
+	return targets
 }
 
 // linksToOtherProfile reports whether a local service has a `links` target that this machine does not run.

@@ -18,8 +18,8 @@ const (
 	// composeNetworkLabel holds a network's key in the compose file. If this is the only compose label on a network,
 	// `docker compose up` uses the network and `docker compose down` does not remove it.
 	composeNetworkLabel = "com.docker.compose.network"
-	// secondInterfaceLabel can be set to "true" on a network in the compose file. The network then keeps Docker's
-	// addresses, and each of its containers gets a second interface with a Stellar address.
+	// secondInterfaceLabel can be set to "true" on a network in the compose file. The network is then connected
+	// instead of converted.
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 

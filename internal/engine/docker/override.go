@@ -23,8 +23,7 @@ const attachTimeout = 3 * time.Second
 // up runs the compose verbs that create containers. If the agent is unavailable, the project starts without a
 // connection to other machines.
 func (c *Compose) up(ctx context.Context) error {
-	hasDetachFlag := c.line.Switch("detach") || c.line.Switch("wait")
-	detached := c.line.Verb == "up" && hasDetachFlag
+	detached := c.line.detaches()
 	if detached {
 		// Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
 		c.env.SurviveHangup()
@@ -53,6 +52,7 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	project, share := c.wholeProject(ctx), c.cluster.Share
 	c.leaveLinksToDocker(ctx, project)
+	c.keepOldLabels(project)
 	if !offline {
 		c.recordFiles(ctx, cl, c.saveSelection(ctx, project))
 	}

@@ -11,12 +11,12 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// newPlan computes the container labels that Stellar needs to connect a project across machines. It leaves all other
+// newPlan computes the networks of a project's services, and the few labels that they need. It leaves all other
 // settings to Docker. The run argument is nil except for `compose run`.
 //
-// The map's keys are the Docker networks that the agent manages. Containers get no labels for these networks. A plain
+// No label attaches a container, because the agent takes its networks and aliases from Docker. A plain
 // `docker compose up` therefore sees no change and does not recreate the containers.
-func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string) *compose.Plan {
+func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
 			s.Owner = owner
@@ -24,24 +24,14 @@ func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string)
 		if own := s.Setting(labels.Network); own == "false" || own == "none" {
 			return
 		}
-		joined := s.Join(func(n *compose.Network, options compose.ServiceNetwork) {
-			if managed[n.Source] == "" {
-				s.AddAliases(n, options)
-			}
-		})
+		joined := s.Join(func(*compose.Network, compose.ServiceNetwork) {})
 		if joined && s.Run != nil && !s.Run.ServicePorts {
 			s.Unset(labels.Publish)
 		}
 		delete(s.Labels, labels.DNS) // Docker's embedded DNS server already forwards to the service's `dns` servers.
-		var labelled []string
-		for _, n := range s.Networks {
-			if managed[n.Source] == "" && !slices.Contains(labelled, n.Name) {
-				labelled = append(labelled, n.Name)
-			}
-		}
-		if s.Labels[labels.Network] = strings.Join(labelled, ","); len(labelled) == 0 || s.Labels[labels.Network] == s.Config.Labels[labels.Network] {
-			delete(s.Labels, labels.Network)
-		}
+		delete(s.Labels, labels.Network)
+		delete(s.Labels, labels.AAAA)
+		maps.Copy(s.Labels, s.Config.KeptLabels)
 	})
 }
 
@@ -49,7 +39,7 @@ func newPlan(p *compose.Project, run *compose.OneOff, managed map[string]string)
 // map's keys are the Docker networks that the agent manages.
 func override(p *compose.Project, run *compose.OneOff, managed map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
-	newPlan(p, run, managed).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
+	newPlan(p, run).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
 	heading := "networks:\n"
 	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
 		if n := p.Networks[key]; !n.External && managed[n.Name] != "" {

@@ -51,24 +51,17 @@ services:
   plain: {networks: {front: {aliases: [site]}}}
 networks:
   back: {name: shop_back, internal: true, ipam: {config: [{subnet: 10.5.0.0/24}]}}
-  lan: {name: shop_lan, driver: macvlan}
+  lan: {name: shop_lan, driver: macvlan, enable_ipv6: true}
   front: {name: shop_front, labels: {team: web}, driver_opts: {com.docker.network.driver.mtu: "1400"}}
 `
 
-const dockerOverride = compose.OverrideHeader + `services:
-  "app":
-    labels:
-      "stellar.io/aliases.shop-back": "api"
-      "stellar.io/network": "shop-back,shop-lan"
-  "web":
-    labels:
-      "stellar.io/network": "shop-lan"
+const dockerOverride = compose.OverrideHeader + `services: {}
 networks:
   "front": !override {name: "shop_front", external: true}
 `
 
 // TestPlan checks the generated override file. The file must not change addresses, drivers, ports, resolvers or
-// network_mode. It must not add labels for networks that the agent manages.
+// network_mode. It must not add labels for any network.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	project, err := compose.Parse([]byte(dockerConfig))
@@ -79,7 +72,7 @@ func TestPlan(t *testing.T) {
 	if d := cmp.Diff(dockerOverride, string(override(project, nil, managed, selection(false, nil)))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	plan := newPlan(project, nil, managed)
+	plan := newPlan(project, nil)
 	need, err := plan.Select(plan.Services(nil, true))
 	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 3 {
 		t.Fatalf("the project needs %+v (%v)", need, err)
@@ -95,7 +88,7 @@ func TestPlan(t *testing.T) {
 		t.Errorf("obstacles (-want +got):\n%s", d)
 	}
 	oneOff := string(override(project, &compose.OneOff{Service: "web"}, managed, selection(false, nil)))
-	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
+	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || strings.Contains(oneOff, `"app"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
 	}
 }

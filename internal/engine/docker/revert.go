@@ -47,7 +47,7 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 		return r, err
 	}
 	call := api.DockerConversion{Action: api.DockerRevert, HostNetworkID: inDocker["host"].id}
-	if r.DockerConversionResult, err = preview(ctx, env, cl, call); err != nil {
+	if r.DockerConversionResult, err = previewReplacingMACs(ctx, env, cl, docker, &call); err != nil {
 		return r, err
 	}
 	containers, err := projectContainers(ctx, docker, "")
@@ -92,8 +92,8 @@ func savedOverrides(containers []container) []string {
 	var files []string
 	dirs := map[string]bool{}
 	for _, c := range containers {
-		dirs[c.Config.Labels["com.docker.compose.project.working_dir"]] = true
-		for file := range strings.SplitSeq(c.Config.Labels["com.docker.compose.project.config_files"], ",") {
+		dirs[c.Config.Labels[workingDirLabel]] = true
+		for file := range strings.SplitSeq(c.Config.Labels[configFilesLabel], ",") {
 			if filepath.IsAbs(file) && !strings.HasPrefix(file, engine.MemoryFiles) {
 				files, dirs[filepath.Dir(file)] = append(files, file), true
 			}

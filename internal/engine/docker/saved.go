@@ -53,6 +53,7 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 		return err
 	}
 	c.leaveLinksToDocker(ctx, c.project)
+	c.keepOldLabels(c.project)
 	override := c.savedOverride(c.project)
 	if path == "-" || c.line.Switch("dry-run") {
 		_, err := c.env.Stdout.Write(override)
@@ -129,13 +130,13 @@ func (c *Compose) leavesSelectionToProfiles() bool {
 // labelsOverride returns an override file that only adds Stellar's labels to this machine's services. That is enough
 // when compose profiles assign the services to machines.
 //
-// The result is usually emptyOverride, because only services with `links` or a second network interface need labels.
+// The result is usually emptyOverride, because only services with `links` need labels.
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)
 	maps.DeleteFunc(local.Services, func(name string, _ compose.ServiceConfig) bool { return !slices.Contains(c.cluster.Share.Here(), name) })
 	b := bytes.NewBufferString(compose.OverrideHeader)
-	newPlan(&local, nil, c.managed).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
+	newPlan(&local, nil).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
 	return b.Bytes()
 }
 

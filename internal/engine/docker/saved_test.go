@@ -48,7 +48,7 @@ func TestWarningAboutUsersOverride(t *testing.T) {
 		{"no profiles", "networks: {default: {}}", "", "would start the services of other machines"},
 		{"profiles", "profiles: [home], networks: {default: {}}", "profiles: [cloud]", ""},
 		{"profiles and a link", "profiles: [home], networks: {default: {}}, links: ['web:front']", "profiles: [cloud]", "would remove the labels"},
-		{"profiles and a second interface", "profiles: [home], networks: {fixed: {}}", "profiles: [cloud]", "would remove the labels"},
+		{"profiles and a connected network", "profiles: [home], networks: {fixed: {}}", "profiles: [cloud]", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			project := fmt.Sprintf("{name: shop, services: {db: {%s}, web: {%s}}, networks: {default: {name: shop_default}, fixed: {name: shop_fixed}}}", tt.db, tt.web)

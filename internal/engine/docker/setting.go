@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// setting is an environment variable, a label or a command line that contains IPv4 addresses.
+// setting is an environment variable, a label, a command line or another key of a service that contains IPv4 addresses.
 type setting struct {
 	name   string // such as "the variable TRUSTED_PROXIES of the service app"
 	ranges []addressRange
@@ -72,6 +72,11 @@ func (s setting) covers(subnet netip.Prefix) bool {
 	return slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
 }
 
+// namesPartOf reports whether the setting contains an address or a range within the subnet.
+func (s setting) namesPartOf(subnet netip.Prefix) bool {
+	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, rangeOf(subnet).contains)
+}
+
 // misses reports whether the setting refers to a network's old addresses but does not cover its new addresses.
 func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if !n.OldRange.Addr().Is4() || s.covers(n.NewRange) {
@@ -110,6 +115,12 @@ func settingsOfProject(p *compose.Project) (settings []setting) {
 	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 		s := p.Services[name]
 		settings = append(settings, settingsOf("service "+name, s.Environment, s.Labels, s.Command)...)
+		for _, key := range slices.Sorted(maps.Keys(s.Keys)) {
+			isListed := key == "environment" || key == "labels" || key == "command"
+			if ranges := rangesIn(fmt.Sprint(s.Keys[key])); len(ranges) > 0 && !isListed {
+				settings = append(settings, setting{name: "the key " + key + " of the service " + name, ranges: ranges})
+			}
+		}
 	}
 	return settings
 }

@@ -65,7 +65,7 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 	if err := c.readWhole(ctx); err != nil {
 		return nil, nil, err
 	}
-	whole = newPlan(c.whole, nil, nil)
+	whole = newPlan(c.whole, nil)
 	switch {
 	case !whole.HasProfiles():
 		return whole, whole.Services(nil, false), nil

@@ -16,7 +16,7 @@ func TestServicesFailWithDocker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.plan = newPlan(&compose.Project{Name: "shop"}, nil, nil)
+	c.plan = newPlan(&compose.Project{Name: "shop"}, nil)
 	if err := c.locate(t.Context(), nil, false, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A sidecar is a container that shares another container's network namespace. When Compose 5 recreates a service, for
-// example to add a Stellar interface, it also restarts the dependent services. It does not restart their sidecars. Such
-// a sidecar keeps running in the old network namespace, which no longer has an interface.
+// A sidecar is a container that shares another container's network namespace. When Compose 5 recreates a service, it
+// also restarts the dependent services. It does not restart their sidecars. Such a sidecar keeps running in the
+// old network namespace, which no longer has an interface.
 
 // sidecar pairs a running container with its owner, the running container whose network namespace it shares.
 type sidecar struct{ container, owner container }

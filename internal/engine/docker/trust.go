@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -22,35 +21,41 @@ import (
 // so they do not overlap with proxyRange.
 var proxyRange = netip.MustParsePrefix("172.16.0.0/18")
 
-// warnOfOldAddresses warns about firewall rules and settings that will stop matching when networks get Stellar's
-// addresses. It returns true if a warning concerns an existing network, because a working setup would then break.
-func (c *Compose) warnOfOldAddresses(ctx context.Context, networks []compose.Network, call api.DockerConversion, plan api.DockerConversionResult) (breaks bool) {
-	renumbered := slices.DeleteFunc(slices.Clone(plan.Networks), func(n api.DockerNetworkOutcome) bool { return !n.NewRange.IsValid() })
-	if len(renumbered) == 0 {
-		return false
+// warnOfOldAddresses warns about firewall rules and settings that do not match Stellar's addresses. It returns true if a
+// warning concerns an existing network that gets new addresses, because a working setup would then break.
+func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
+	warnings, affected := oldAddressWarnings(j.settings, j.outcomes)
+	for _, n := range affected {
+		breaks = breaks || n.FormerSubnet.IsValid()
 	}
-	settings := slices.Concat(settingsOfProject(c.project), c.settingsOfBystanders(ctx, renumbered))
-	warnings, affected := oldAddressWarnings(settings, plan.Networks)
+	for _, n := range j.spared {
+		for _, s := range j.settings {
+			if s.covers(n.OldRange) && s.misses(n) {
+				affected[n.Name] = n
+				warnings = append(warnings, fmt.Sprintf("%s covers Docker's addresses of %s (%s), but not the containers of other machines in %s",
+					s.name, n.Name, n.OldRange, n.NewRange))
+			}
+		}
+	}
 	for _, warning := range warnings {
 		c.env.Warn("%s", warning)
 	}
-	if slices.ContainsFunc(renumbered, func(n api.DockerNetworkOutcome) bool { return len(n.FirewallRules) > 0 }) {
+	if slices.ContainsFunc(j.outcomes, func(n api.DockerNetworkOutcome) bool { return len(n.FirewallRules) > 0 }) {
 		c.env.Say("Afterwards, `stellar check` prints the firewall rules to add.")
 	}
 	offered := false // Suggest proxyRange at most once, because only one network can use it.
-	for _, spec := range call.Networks {
+	for _, spec := range j.specs {
 		n, isAffected := affected[spec.Name]
 		if !isAffected {
 			continue
 		}
-		breaks = breaks || n.FormerSubnet.IsValid()
 		isShared := spec.External || len(c.ofOtherProjects(n.Restarts)) > 0
 		command := proxyRangeCommand(spec, c.inStellar)
 		if offered || command == "" {
 			continue
 		}
-		if offered = isShared && operatorMayCreate(networks, spec.Network); offered {
-			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before the conversion: %s", spec.Name, command)
+		if offered = isShared && operatorMayCreate(j.networks, spec.Network); offered {
+			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before this command: %s", spec.Name, command)
 		}
 	}
 	return breaks
@@ -63,29 +68,6 @@ func operatorMayCreate(networks []compose.Network, name string) bool {
 		hasChosenName := n.External || n.Named
 		return n.Name == name && hasChosenName && n.Owner == ""
 	})
-}
-
-// settingsOfBystanders searches the settings of bystander containers for IPv4 addresses. A bystander is not part of
-// c.project, but must restart because its network gets new addresses.
-func (c *Compose) settingsOfBystanders(ctx context.Context, networks []api.DockerNetworkOutcome) (settings []setting) {
-	var names []string
-	for _, n := range networks {
-		for _, restarted := range n.Restarts {
-			names = append(names, restarted.Name)
-		}
-	}
-	slices.Sort(names)
-	containers, err := inspectContainers(ctx, c.path, slices.Compact(names))
-	if err != nil {
-		c.env.Warn("cannot tell whether the containers' settings name the old addresses: %v", err)
-	}
-	for _, other := range containers {
-		_, isDescribed := c.project.Services[other.service()]
-		if !isDescribed || other.Config.Labels[compose.ProjectLabel] != c.project.Name {
-			settings = append(settings, settingsOfContainer(other)...)
-		}
-	}
-	return settings
 }
 
 // oldAddressWarnings returns one warning for each firewall rule and setting that covers a network's old addresses but

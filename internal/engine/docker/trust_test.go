@@ -51,7 +51,7 @@ func TestSettingMisses(t *testing.T) {
 
 func TestOldAddressWarnings(t *testing.T) {
 	t.Parallel()
-	project, err := compose.Parse([]byte(`name: shop
+	project, err := parseProject([]byte(`name: shop
 services:
   app:
     command: [serve, --trust=172.18.0.0/16]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	if err := c.ask(ctx, cl); err != nil {
 		return nil, err
 	}
+	c.readOldLabels(ctx)
 	services, err := c.cluster.Select(ctx, cl)
 	if err != nil || c.line.Verb == compose.OverrideVerb {
 		return services, err
@@ -65,28 +67,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	if err := matchExternal(need.Networks, c.inStellar, c.inDocker); err != nil {
 		return err
 	}
-	return c.joinNetworks(ctx, cl, need.Networks)
-}
-
-// joinNetworks creates the Stellar networks, and asks the agent to convert Docker's networks to Stellar's addresses.
-// Nothing changes until the conversion is approved.
-func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) error {
-	call, err := conversionFor(c.project, networks, c.inDocker)
-	if err != nil {
-		return err
-	}
-	if call, err = c.approve(ctx, cl, networks, call); err != nil || c.line.Switch("dry-run") {
-		return err
-	}
-	if _, err := c.cluster.Create(ctx, cl, networks); err != nil {
-		return err
-	}
-	// Record this machine's services before converting. The agent finishes a conversion even if this command is
-	// interrupted.
-	if err := c.cluster.Record(ctx, cl); err != nil {
-		return err
-	}
-	return c.convertNetworks(ctx, cl, call)
+	return c.joinNetworks(ctx, cl, services, need.Networks)
 }
 
 // RefuseIgnored returns an error if the agent is configured to ignore Docker's containers.
@@ -127,6 +108,8 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
+	inCluster := maps.Collect(maps.All(c.managed))
+	maps.Copy(inCluster, c.connected)
 	var problems []string
 	for deadline := time.Now().Add(attachTimeout); ; {
 		list, listErr := c.docker(ctx, "ps", "--no-trunc", "--filter", compose.ProjectFilter(c.plan.Project), "--filter", "status=running",
@@ -136,7 +119,7 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 			c.env.Warn("cannot tell whether all containers have their networks: %v", err)
 			return
 		}
-		if problems = unattached(list, c.managed, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
+		if problems = unattached(list, inCluster, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}
@@ -146,15 +129,16 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 }
 
 // unattached returns a message for each container that should be attached to a Stellar network but is not. list is the
-// output of `docker ps`, with one line "ID|name|Docker networks|stellar.io/network label" per container.
-func unattached(list string, managed map[string]string, endpoints []api.Endpoint) (problems []string) {
+// output of `docker ps`, with one line "ID|name|Docker networks|stellar.io/network label" per container. The keys of
+// inCluster are the managed and the connected Docker networks.
+func unattached(list string, inCluster map[string]string, endpoints []api.Endpoint) (problems []string) {
 	for line := range strings.Lines(list) {
 		f := strings.SplitN(strings.TrimSpace(line), "|", 4)
 		if len(f) < 4 || f[3] == "false" || f[3] == "none" {
 			continue
 		}
-		inManagedNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return managed[name] != "" })
-		if f[3] == "" && !inManagedNetwork {
+		inClusterNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return inCluster[name] != "" })
+		if f[3] == "" && !inClusterNetwork {
 			continue
 		}
 		reason := "the agent does not see it; Docker must run as root, on the agent's containerd"

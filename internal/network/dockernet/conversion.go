@@ -28,6 +28,8 @@ type replacement struct {
 	// Automatic is true if background maintenance (Keeper.round) started the replacement. A failure is then not saved
 	// in record.Obstacle, because a saved obstacle would prevent retries.
 	Automatic bool `json:"automatic,omitempty"`
+	// ReplaceableMACs is copied from api.DockerConversion.
+	ReplaceableMACs []string `json:"replaceableMACs,omitempty"`
 
 	// stalled is Docker's error when the replacement is stuck: the old network is gone, and no new network could be
 	// created. The creation is retried later.
@@ -141,7 +143,7 @@ func (c *conversion) addMembers(h host) {
 			continue
 		}
 		current := h.networks[r.From.Name]
-		obstacle := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, r.target()))
+		obstacle := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, r.target(), r.ReplaceableMACs))
 		if len(r.Targets) == 0 && len(h.members(current)) > 0 {
 			obstacle = "a container uses it"
 		}

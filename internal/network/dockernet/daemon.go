@@ -122,7 +122,7 @@ func (d daemon) inspectContainer(ctx context.Context, dataRoot string, c *contai
 		_ = json.Unmarshal(settings["IPAMConfig"], &ipam)
 		c.endpoints[key] = endpoint{
 			networkID: c.endpoints[key].networkID, settings: without(settings, assignedFields...),
-			fixedAddress: ipam.IPv4Address, fixedMAC: macs[key] != "",
+			fixedAddress: ipam.IPv4Address, fixedMAC: macs[key],
 		}
 	}
 	return nil

@@ -14,6 +14,8 @@ type request struct {
 	spec   api.DockerNetworkSpec
 	// declared is the network as the compose file describes it. Its Name is empty if the caller sent no declaration.
 	declared network
+	// replaceableMACs is copied from api.DockerConversion.
+	replaceableMACs []string
 }
 
 // project returns the compose project that declares the network, or "" for an external network.
@@ -31,11 +33,18 @@ type decision struct {
 // revertedObstacle is the reason saved in record.Obstacle when the user takes a Docker network out of Stellar.
 const revertedObstacle = "it was returned to Docker"
 
+// connectedObstacle is the reason why a connected network is not converted. It is never saved.
+const connectedObstacle = "it is a connected network"
+
 // decide determines whether a request requires replacing a Docker network, and what to record about the network. It has
 // no side effects.
 func decide(q request, all records, c Cluster, h host) decision {
 	current := h.networks[q.spec.Name]
 	current.Name = q.spec.Name // The name is needed even if the network does not exist.
+	if c.Connected[q.spec.Name] != "" && !current.isManaged() {
+		// Keeper.apply does not save a record without a name.
+		return decision{record: record{DockerNetworkSpec: api.DockerNetworkSpec{Obstacle: connectedObstacle}}}
+	}
 	var d decision
 	if q.action == api.DockerManage {
 		d = decideManage(q, all, c, h, current)
@@ -45,7 +54,8 @@ func decide(q request, all records, c Cluster, h host) decision {
 	if d.replacement == nil || !current.exists() {
 		return d
 	}
-	if blocked := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, d.replacement.target())); blocked != "" {
+	d.replacement.ReplaceableMACs = q.replaceableMACs
+	if blocked := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, d.replacement.target(), q.replaceableMACs)); blocked != "" {
 		return decision{record: all[q.spec.Name], blocked: blocked}
 	}
 	return d
@@ -61,13 +71,13 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 		return decision{record: r}
 	}
 	requested := defaultNetwork(r.Name).withSpec(r.DockerNetworkSpec)
-	r.Obstacle = cmp.Or(r.Obstacle, settingsObstacle(requested), stellar.Obstacle, daemonObstacle(h))
+	r.Obstacle = cmp.Or(r.Obstacle, settingsObstacle(requested), stellar.Obstacle, daemonObstacle(h), connectionObstacle(c, q.spec))
 	if r.Obstacle == "" && current.satisfies(requested.managedFor(stellar)) {
 		return decision{record: r}
 	}
 	isPlain := current.exists() && !current.isManaged()
 	if r.Obstacle == "" && isPlain {
-		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar)))
+		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar), nil))
 	}
 	if r.Obstacle == "" {
 		r.Obstacle = addressObstacle(h, c, stellar, current)

@@ -126,8 +126,8 @@ func TestDecide(t *testing.T) {
 		{"IPv6 by daemon.json", func(s *situation) { s.current.EnableIPv6 = new(true) }, "keep: it has IPv6"},
 		{"an option of the network", func(s *situation) { s.current.Options = map[string]string{"icc": "false"} }, "keep: it has the option icc"},
 		{"an option in the file", func(s *situation) { s.spec.Options = map[string]string{"icc": "false"} }, "keep: it has the option icc"},
-		{"a fixed MAC address", func(s *situation) { s.containers[0].endpoints["shop_front"] = endpoint{fixedMAC: true} },
-			"keep: the container db has a fixed MAC address in it"},
+		{"a fixed MAC address", func(s *situation) { s.containers[0].endpoints["shop_front"] = endpoint{fixedMAC: "02:11:22:33:44:55"} },
+			"keep: the container db has a fixed MAC address in it, which you chose or an updater copied"},
 		{"a fixed address", func(s *situation) {
 			s.containers[0].endpoints["shop_front"] = endpoint{fixedAddress: netip.MustParseAddr("172.18.0.9")}
 		},

@@ -20,6 +20,7 @@ type host struct {
 
 // daemonInfo holds the fields of `docker info` that this package uses.
 type daemonInfo struct {
+	ServerVersion       string
 	DockerRootDir       string
 	FirewallBackend     struct{ Driver string }
 	Containerd          struct{ Address string } // since Docker 27
@@ -69,7 +70,7 @@ type endpoint struct {
 	// daemon.inspect fills in the remaining fields.
 	settings     endpointSettings
 	fixedAddress netip.Addr
-	fixedMAC     bool
+	fixedMAC     string
 }
 
 // endpointSettings is Docker's JSON for an endpoint, without the fields that Docker assigns at each start.

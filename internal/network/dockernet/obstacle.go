@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
@@ -81,6 +82,16 @@ func daemonObstacle(h host) string {
 	return ""
 }
 
+// connectionObstacle names another Docker network that is connected to the requested Stellar network.
+func connectionObstacle(c Cluster, s api.DockerNetworkSpec) string {
+	for _, name := range slices.Sorted(maps.Keys(c.Connected)) {
+		if name != s.Name && c.Connected[name] == s.Network {
+			return "Docker's network " + name + " already belongs to the same Stellar network"
+		}
+	}
+	return ""
+}
+
 // addressObstacle looks for an address conflict that would prevent Docker from using the given Stellar network. It
 // describes the conflicting Docker network or container address, or returns "".
 func addressObstacle(h host, c Cluster, s StellarNetwork, current network) string {
@@ -109,10 +120,11 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 }
 
 // containerObstacle names a container that would be removed, or could lose a setting, if the current network were
-// replaced by the target network.
-func containerObstacle(h host, current, target network) string {
+// replaced by the target network. The containers in replaceableMACs may lose a MAC address that Docker could have picked.
+func containerObstacle(h host, current, target network, replaceableMACs []string) string {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]
+		mayLoseMAC := slices.Contains(replaceableMACs, c.name) && h.couldHavePicked(e.fixedMAC, current)
 		switch {
 		case c.running && c.autoRemove && !c.isOneOff():
 			return fmt.Sprintf("the container %s was started with --rm, so a restart would remove it", c.name)
@@ -120,8 +132,8 @@ func containerObstacle(h host, current, target network) string {
 			return fmt.Sprintf("the agent cannot read the settings of the container %s: %v", c.name, c.unreadable)
 		case e.fixedAddress.IsValid() && !target.subnet().Contains(e.fixedAddress):
 			return fmt.Sprintf("the container %s has a fixed address in it", c.name)
-		case e.fixedMAC: // Docker ignores the MAC address when it connects an existing container.
-			return fmt.Sprintf("the container %s has a fixed MAC address in it", c.name)
+		case e.fixedMAC != "" && !mayLoseMAC: // Docker ignores the MAC address when it connects an existing container.
+			return fmt.Sprintf("the container %s has a fixed MAC address in it, which you chose or an updater copied", c.name)
 		}
 	}
 	return ""

@@ -43,7 +43,11 @@ func outcomeOf(name string, d decision, saved record, before, after host) api.Do
 	if !o.Managed {
 		o.Obstacle = r.Obstacle
 	}
-	o.Changed = now.ID != was.ID || o.Obstacle != saved.Obstacle
+	if d.blocked != "" && was.isManaged() {
+		o.UncertainMACs = before.uncertainMACs(was)
+	}
+	hasNewObstacle := o.Obstacle != saved.Obstacle && o.Obstacle != connectedObstacle
+	o.Changed = now.ID != was.ID || hasNewObstacle
 	return o
 }
 

@@ -75,7 +75,7 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			d.replacement.Targets = d.replacement.Targets[:1]
 		}
 		_, _, err = k.apply(ctx, []decision{d}, h, progress)
-		status.Obstacle, status.Changed = k.store.records()[s.Name].Obstacle, d.replacement != nil
+		status.Obstacle, status.Changed = cmp.Or(d.record.Obstacle, k.store.records()[s.Name].Obstacle), d.replacement != nil
 		if status.Obstacle != "" {
 			status.Subnet, status.Changed = netip.Prefix{}, status.Obstacle != before.Obstacle
 		}
@@ -180,7 +180,7 @@ func requestsOf(call api.DockerConversion, h host) (requests []request, err erro
 		if err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "the declaration of network %s: %w", s.Name, err)
 		}
-		requests = append(requests, request{action: call.Action, spec: s, declared: declared})
+		requests = append(requests, request{action: call.Action, spec: s, declared: declared, replaceableMACs: call.ReplaceableMACs})
 	}
 	return requests, nil
 }

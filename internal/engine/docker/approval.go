@@ -1,0 +1,108 @@
+package docker
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// approve shows the user the effects of a plan. `recreated` lists the containers whose labels change. On a terminal,
+// approve asks one question if any of the following would happen:
+//   - A container restarts or is recreated.
+//   - A firewall rule or a setting refers to the old addresses, and breaks.
+//   - A network's discovery shows more containers.
+func (c *Compose) approve(j *joining, recreated []string) error {
+	var actions []string
+	if restarts := c.sayRestarts(j); len(restarts) > 0 {
+		actions = append(actions, "restart "+containerNames(restarts))
+	}
+	if len(recreated) > 0 {
+		actions = append(actions, "recreate "+strings.Join(recreated, ", "))
+	}
+	if c.warnOfOldAddresses(j) {
+		actions = append(actions, "change the addresses")
+	}
+	for _, n := range j.connections {
+		if n.Changed && c.line.Switch("dry-run") {
+			c.env.Say("Network %s would be connected in place, because %s.", n.Name, j.causes[n.Name])
+		}
+		if shown := slices.Concat(n.Containers, n.Stopped); n.Changed && n.Discovery && len(shown) > 0 {
+			actions = append(actions, sayDiscovered(c.env, n.Network, shown))
+		}
+	}
+	if len(actions) == 0 || c.line.Switch("dry-run") {
+		return nil
+	}
+	return c.env.Confirm(strings.Join(actions, ", and "))
+}
+
+// sayRestarts prints and returns the containers that the conversion restarts. It names the command that avoids this.
+func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
+	var connectable []string
+	for _, n := range j.outcomes {
+		if c.line.Switch("dry-run") {
+			c.sayPrediction(n)
+		} else if len(n.Restarts) > 0 {
+			c.env.Say("Converting network %s restarts %s.", n.Name, containerNames(n.Restarts))
+		}
+		if len(n.Restarts) > 0 && c.convertsPlainNetwork(n) {
+			connectable = append(connectable, n.Name)
+		}
+		restarts = append(restarts, n.Restarts...)
+	}
+	if len(connectable) > 0 {
+		c.env.Say("Unlike a conversion, `%s` restarts nothing.", c.connectCommand(connectable...))
+	}
+	return restarts
+}
+
+// connectCommand returns the shell command that connects the given Docker networks of the project.
+func (c *Compose) connectCommand(networks ...string) string {
+	command := "stellar docker connect"
+	for _, name := range networks {
+		command += " " + runline.Quote(name)
+	}
+	if c.line.Switch("join") || c.cluster.Share.Split() {
+		command += " --join"
+	}
+	return command
+}
+
+// sayRecreations prints and returns the containers that compose will recreate because Stellar's labels change.
+// `unlabelled` lists the services that lose their old labels.
+func (c *Compose) sayRecreations(ctx context.Context, services, unlabelled []string) (recreated []string) {
+	if !c.updatesContainers() {
+		return nil
+	}
+	subject := "Compose"
+	if c.line.Verb == compose.OverrideVerb {
+		subject = "The next `docker compose up`"
+	}
+	say := func(name, cause string) {
+		if !slices.Contains(recreated, name) {
+			recreated = append(recreated, name)
+			c.env.Say("%s will recreate %s once, because %s. Files outside its volumes will be lost.", subject, name, cause)
+		}
+	}
+	for _, service := range unlabelled {
+		for _, name := range c.oldLabels[service].containers {
+			say(name, "it no longer needs Stellar's network labels")
+		}
+	}
+	_, linkingOut := c.unlabelledLinks(ctx, c.project)
+	for _, k := range linkingOut {
+		if slices.Contains(services, k.service()) {
+			say(k.name(), "its link to another machine needs a label")
+		}
+	}
+	return recreated
+}
+
+// updatesContainers reports whether the command applies changed labels to the containers of its services.
+func (c *Compose) updatesContainers() bool {
+	return slices.Contains([]string{"up", "create", compose.OverrideVerb}, c.line.Verb) && !c.line.Switch("no-recreate")
+}

@@ -1,0 +1,227 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// joining is the plan by which a command brings its Docker networks into the cluster. A network is converted if that
+// loses nothing, and is connected otherwise.
+type joining struct {
+	networks []compose.Network       // the Stellar networks to create or join
+	specs    []api.DockerNetworkSpec // all Docker networks that the command needs
+	settings []setting               // see stakes.settings
+
+	conversion api.DockerConversion
+	outcomes   []api.DockerNetworkOutcome // the predicted outcomes of the conversion
+	spared     []api.DockerNetworkOutcome // what the conversion would have done to the networks that were taken out of it
+	causes     map[string]string          // why a network is not converted, by Docker's name
+
+	connection    api.DockerConnection
+	connections   []api.DockerConnectionOutcome // the predicted outcomes of the connection
+	unconnectable []compose.Network             // the networks with enable_icc=false
+}
+
+// connect adds a Docker network to the networks to connect.
+func (j *joining) connect(name, cause string) {
+	j.causes[name] = cause
+	for _, s := range j.specs {
+		if s.Name == name {
+			j.connection.Networks = append(j.connection.Networks, s)
+		}
+	}
+}
+
+func withoutSpec(specs []api.DockerNetworkSpec, name string) []api.DockerNetworkSpec {
+	return slices.DeleteFunc(slices.Clone(specs), func(s api.DockerNetworkSpec) bool { return s.Name == name })
+}
+
+// joinNetworks creates the Stellar networks, and has the agent convert or connect Docker's networks. Nothing changes
+// until the plan is approved. With --dry-run, it only updates c as if the plan had been carried out.
+func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services []string, networks []compose.Network) error {
+	j, err := c.planConversion(ctx, cl, networks)
+	if err != nil {
+		return err
+	}
+	if err := c.planConnection(ctx, cl, j, services); err != nil {
+		return err
+	}
+	unlabelled := c.droppingOldLabels(services, j.unconnectable)
+	if err := c.approve(j, c.sayRecreations(ctx, services, unlabelled)); err != nil {
+		return err
+	}
+	if c.line.Switch("dry-run") {
+		c.updateManaged(j.conversion, api.DockerConversionResult{Networks: j.outcomes})
+	} else if err := c.carryOut(ctx, cl, j); err != nil {
+		return err
+	}
+	for _, service := range unlabelled {
+		delete(c.oldLabels, service)
+	}
+	return nil
+}
+
+// planConversion decides which networks to convert, and marks the other networks for connection.
+func (c *Compose) planConversion(ctx context.Context, cl *client.Client, networks []compose.Network) (*joining, error) {
+	call, err := conversionFor(c.project, networks, c.inDocker)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := previewReplacingMACs(ctx, c.env, cl, c.path, &call)
+	if err != nil {
+		return nil, err
+	}
+	stakes, err := c.readStakes(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	j := &joining{networks: networks, specs: call.Networks, settings: stakes.settings, conversion: call, causes: map[string]string{}}
+	j.connection = api.DockerConnection{Declared: call.Declared, HostNetworkID: call.HostNetworkID, ForCompose: true}
+	printsOverride := c.line.Verb == compose.OverrideVerb && c.line.Value("output") == "-"
+	for _, n := range plan.Networks {
+		mustNotRestart, loss := printsOverride && len(n.Restarts) > 0, ""
+		if c.convertsPlainNetwork(n) {
+			if loss = stakes.loss(n); loss == "" && mustNotRestart {
+				loss = "`override -o -` restarts no container"
+			}
+		}
+		switch {
+		case loss != "":
+			j.conversion.Networks, j.spared = withoutSpec(j.conversion.Networks, n.Name), append(j.spared, n)
+			j.connect(n.Name, loss)
+		case n.Blocked != "":
+			hint := blockedHint
+			if c.convertsPlainNetwork(n) {
+				hint = "repeat this command when that container has ended, or first type `" + c.connectCommand(n.Name) + "`, which restarts nothing"
+			}
+			return nil, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(hint)
+		case mustNotRestart:
+			c.env.Say("Network %s stays as it is. `stellar compose up -d` converts it, and restarts %s.", n.Name, containerNames(n.Restarts))
+			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Name)
+		default:
+			j.outcomes = append(j.outcomes, n)
+			if !n.Managed {
+				j.connect(n.Name, n.Obstacle)
+			}
+		}
+	}
+	return j, nil
+}
+
+// planConnection asks the agent whether it would connect the marked networks. It first sets aside the networks with
+// enable_icc=false. Their containers do not reach each other on one Docker host either, so the command goes on.
+func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *joining, services []string) error {
+	for _, n := range slices.Clone(j.networks) {
+		if _, isMarked := j.causes[n.Source]; !isMarked {
+			continue
+		}
+		options, err := c.plainOptions(ctx, n.Source)
+		if err != nil {
+			return err
+		}
+		if !disablesICC(options) && !disablesICC(c.project.Networks[n.Key].DriverOpts) {
+			if err := c.refuseChangedInternal(n); err != nil {
+				return err
+			}
+			continue
+		}
+		j.unconnectable, j.connection.Networks = append(j.unconnectable, n), withoutSpec(j.connection.Networks, n.Source)
+		if slices.ContainsFunc(services, func(service string) bool { return c.isLabelledFor(service, n.Name) }) {
+			c.env.Warn("network %s has enable_icc=false, so it cannot be connected; only its services with the label stellar.io/network reach other machines, "+
+				"and they keep that label", n.Source)
+			continue
+		}
+		c.env.Warn("network %s does not reach other machines, because it has enable_icc=false, which forbids traffic between its containers", n.Source)
+		if c.managed[n.Source] == "" { // A managed network must first become plain.
+			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Source)
+			j.networks = slices.DeleteFunc(j.networks, func(other compose.Network) bool { return other.Name == n.Name })
+		}
+	}
+	if len(j.connection.Networks) == 0 {
+		return nil
+	}
+	call := j.connection
+	call.DryRun = true
+	result, err := cl.ConnectDocker(ctx, call)
+	j.connections = result.Networks
+	return err
+}
+
+// refuseChangedInternal returns an error if the compose file has changed the setting `internal` of a network that stays
+// Docker's. Some versions of compose keep the old network, which would then no longer match its Stellar network.
+func (c *Compose) refuseChangedInternal(n compose.Network) error {
+	existing := c.inDocker[n.Source]
+	isOwnPlain := existing.project == c.project.Name && existing.managedFor == ""
+	if !isOwnPlain || existing.internal == n.Internal {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in the compose file", n.Source, existing.internal, n.Internal).
+		WithHint("remove the network and the project's containers with `" + c.typed + " down`, and repeat the command")
+}
+
+// plainOptions returns the driver options of a Docker network, or nil if the network is missing or managed.
+func (c *Compose) plainOptions(ctx context.Context, name string) (options map[string]string, err error) {
+	existing := c.inDocker[name]
+	if existing.id == "" || existing.managedFor != "" {
+		return nil, nil
+	}
+	out, err := c.docker(ctx, "network", "inspect", "--format", "{{json .Options}}", existing.id)
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &options)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the options of network %s: %w", name, err)
+	}
+	return options, nil
+}
+
+// disablesICC reports whether the driver options make Docker block all traffic between a network's containers.
+func disablesICC(options map[string]string) bool {
+	enabled, err := strconv.ParseBool(cmp.Or(options["com.docker.network.bridge.enable_icc"], "true"))
+	return err == nil && !enabled
+}
+
+// carryOut makes the changes of an approved plan. It records a connection even if compose has yet to create the network,
+// so that the containers have their interfaces when they start.
+func (c *Compose) carryOut(ctx context.Context, cl *client.Client, j *joining) error {
+	if _, err := c.cluster.Create(ctx, cl, j.networks); err != nil {
+		return err
+	}
+	// Record this machine's services before converting. The agent finishes a conversion even if this command is
+	// interrupted.
+	if err := c.cluster.Record(ctx, cl); err != nil {
+		return err
+	}
+	if err := c.convertNetworks(ctx, cl, j); err != nil || len(j.connection.Networks) == 0 {
+		return err
+	}
+	result, err := cl.ConnectDocker(ctx, j.connection)
+	if err != nil {
+		return err
+	}
+	c.connected = map[string]string{}
+	for _, n := range result.Networks {
+		c.connected[n.Name] = n.Network
+		if n.Changed {
+			c.env.Say("Network %s is connected in place, because %s.", n.Name, j.causes[n.Name])
+		}
+		if n.Missing && c.isExternal(n.Name) {
+			c.env.Say("Docker does not list the external network %s. Unless it is a Swarm overlay, create it with `docker network create`.", n.Name)
+		}
+		if n.Problem != "" {
+			c.env.Warn("%s", n.Problem)
+		}
+	}
+	for _, notice := range result.Notices {
+		c.env.Warn("%s", notice)
+	}
+	return nil
+}

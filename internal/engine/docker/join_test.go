@@ -1,0 +1,209 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/apitest"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// joiningAgent is a fake agent that would convert the network shop_default, unless the request has an obstacle.
+type joiningAgent struct {
+	*apitest.Backend
+	server.DockerConnector
+	joinCase
+	changes chan string
+}
+
+func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, _ func(string)) (result api.DockerConversionResult, err error) {
+	for _, s := range call.Networks {
+		n := converted
+		n.Managed, n.Restarts = true, append([]api.DockerContainer{{Name: "shop-app-1", Project: "shop"}}, a.others...)
+		switch {
+		case s.Obstacle != "" || len(s.Options) > 0:
+			n = api.DockerNetworkOutcome{Name: s.Name, Obstacle: s.Obstacle}
+		case a.hasUncertainMAC && !slices.Contains(call.ReplaceableMACs, "shop-app-1"):
+			n.Blocked, n.UncertainMACs = "a fixed MAC address", map[string]string{"shop-app-1": "06:11:22:33:44:55"}
+		case !call.DryRun:
+			a.changes <- "convert"
+		}
+		result.Networks = append(result.Networks, n)
+	}
+	return result, nil
+}
+
+func (a joiningAgent) ConnectDocker(_ context.Context, call api.DockerConnection) (api.DockerConnectionResult, error) {
+	if a.refusal == nil && !call.DryRun {
+		a.changes <- "connect"
+	}
+	n := api.DockerNetwork{Name: call.Networks[0].Name, Network: call.Networks[0].Network}
+	return api.DockerConnectionResult{Networks: []api.DockerConnectionOutcome{{DockerNetwork: n, Changed: true}}}, a.refusal
+}
+
+// joinCase describes the project shop, whose service app runs in the network shop_default.
+type joinCase struct {
+	args             string // the default is "up"
+	service, network string // additional keys in the compose file
+	managedFor       string
+	others           []api.DockerContainer
+	hasOldLabels     bool
+	hasUncertainMAC  bool
+	refusal, answer  error // the agent's answer to a connection, and the user's answer to a question
+
+	changes, question, message string
+	keepsLabels                bool
+}
+
+// prepare returns the command with a fake docker program, and the buffer that receives its messages.
+func (tt joinCase) prepare(t *testing.T) (*Compose, *strings.Builder) {
+	t.Helper()
+	project := fmt.Sprintf("{name: shop, services: {db: {}, app: {networks: {default: {}}, %s}}, networks: {default: {name: shop_default, %s}}}", tt.service, tt.network)
+	c, messages := inShop(t, project, emptyOverride, strings.Fields(cmp.Or(tt.args, "up"))...)
+	c.env.Say = c.env.Warn
+	labels := fmt.Sprintf(`%q: "shop", "com.docker.compose.service": "app", %q: "compose.yaml"`, compose.ProjectLabel, configFilesLabel)
+	if tt.hasOldLabels {
+		labels += `, "stellar.io/network": "shop-default", "stellar.io/aliases.shop-default": "api"`
+	}
+	script := `#!/bin/sh
+case "$*" in
+'network ls'*) echo '1|false|shop|` + tt.managedFor + `|shop_default' ;;
+'network inspect'*) echo '{}' ;;
+ps*--quiet*) echo 1 ;;
+'container inspect'*) echo '[{"Name": "/shop-app-1", "Config": {"Labels": {` + labels + `}}}]' ;;
+compose*config*) cat compose.yaml ;;
+esac`
+	ctx := t.Context()
+	if err := errors.Join(os.WriteFile(c.path, []byte(script), 0o700), c.load(ctx), c.readNetworks(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	return c, messages
+}
+
+func (tt joinCase) run(t *testing.T) {
+	c, messages := tt.prepare(t)
+	agent := joiningAgent{Backend: apitest.New(nil), joinCase: tt, changes: make(chan string, 8)}
+	cl, err := client.New(serveShop(t, agent, agent.Backend))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	question := ""
+	c.env.Confirm = func(action string) error { question += action; return tt.answer }
+	services, err := c.selectServices(t.Context(), cl)
+	if err == nil {
+		err = c.prepare(t.Context(), cl, services)
+	}
+	changes := ""
+	for len(agent.changes) > 0 {
+		changes += <-agent.changes
+	}
+	said := fmt.Sprint(messages, "error: ", err)
+	if changes != tt.changes || question != tt.question || !strings.Contains(said, tt.message) {
+		t.Errorf("got the changes %q and the question %q; want %q, %q and the message %q in:\n%s", changes, question, tt.changes, tt.question, tt.message, said)
+	}
+	c.keepOldLabels(c.project)
+	text := string(c.savedOverride(c.project))
+	for _, label := range []string{`"stellar.io/network": "shop-default"`, `"stellar.io/aliases.shop-default": "api"`} {
+		if strings.Contains(text, label) != tt.keepsLabels {
+			t.Errorf("want the label %s: %t, got:\n%s", label, tt.keepsLabels, text)
+		}
+	}
+}
+
+func TestJoinNetworks(t *testing.T) {
+	const (
+		subnet  = "ipam: {config: [{subnet: 172.29.1.0/24}]}"
+		noICC   = `driver_opts: {com.docker.network.bridge.enable_icc: "false"}`
+		hook    = "post_start: [{command: [date]}]"
+		restart = "restart shop-app-1"
+	)
+	no, wiki := errors.New("no"), []api.DockerContainer{{Name: "wiki-1", Project: "wiki"}}
+	for name, tt := range map[string]joinCase{
+		"plain":           {changes: "convert", question: restart, message: "`stellar docker connect shop_default`"},
+		"declined":        {answer: no, question: restart, message: "error: no"},
+		"own subnet":      {network: subnet, changes: "connect", message: "is connected in place, because it has its own ipam"},
+		"dry run":         {args: "up --dry-run", network: subnet, message: "would be connected in place"},
+		"printed":         {args: "override -o -", changes: "connect", message: "restarts no container"},
+		"other project":   {others: wiki, changes: "connect", message: "wiki-1, which does not belong"},
+		"docker run":      {others: []api.DockerContainer{{Name: "job"}}, changes: "connect", message: "job, which does not belong"},
+		"post_start":      {service: hook, changes: "connect", message: "post_start hook of the service app"},
+		"pre_stop":        {service: "pre_stop: [{command: [date]}]", changes: "connect", message: "pre_stop hook"},
+		"extra_hosts":     {service: `extra_hosts: ["host=172.18.0.1"]`, changes: "connect", message: "the key extra_hosts of the service app"},
+		"nested key":      {service: "ports: [{host_ip: 172.18.0.1, target: 80}]", changes: "connect", message: "the key ports"},
+		"beside 0/0":      {service: "entrypoint: [serve, 0.0.0.0/0, 172.18.0.1]", changes: "connect", message: "the key entrypoint"},
+		"wider range":     {service: "environment: {TRUST: 172.16.0.0/12}", changes: "connect", message: "but not the containers of other machines"},
+		"other address":   {service: "dns: [172.17.0.1]", changes: "convert", question: restart},
+		"stays managed":   {managedFor: "shop-default", service: hook, others: wiki, changes: "convert", question: restart + ", wiki-1"},
+		"copied MAC":      {managedFor: "shop-default", hasUncertainMAC: true, changes: "convert", question: restart, message: "loses the MAC address 06:11"},
+		"chosen MAC":      {managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`, message: "nothing was changed"},
+		"now internal":    {network: subnet + ", internal: true", message: "internal: false in Docker"},
+		"no ICC":          {network: noICC, message: "does not reach other machines, because it has enable_icc=false"},
+		"local link":      {network: subnet, service: `links: ["db:sql"]`, changes: "connect"},
+		"remote link":     {network: subnet, service: `external_links: ["far:sql"]`, changes: "connect", question: "recreate shop-app-1"},
+		"labels":          {network: subnet, hasOldLabels: true, changes: "connect", question: "recreate shop-app-1", message: "will recreate shop-app-1 once"},
+		"labels, run":     {args: "run --use-aliases app", network: subnet, hasOldLabels: true, changes: "connect", keepsLabels: true},
+		"labels, up db":   {args: "up db", network: subnet, hasOldLabels: true, keepsLabels: true},
+		"labels, no ICC":  {network: noICC, hasOldLabels: true, message: "they keep that label", keepsLabels: true},
+		"labels, refusal": {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
+		"user's labels": {
+			network: subnet, service: "labels: {stellar.io/network: shop-default, stellar.io/aliases.shop-default: api}", hasOldLabels: true, changes: "connect",
+		},
+	} {
+		t.Run(name, tt.run)
+	}
+}
+
+// TestLinksOfSplitProject checks that an existing container gets the label for its link only if the target is elsewhere.
+func TestLinksOfSplitProject(t *testing.T) {
+	for target, wantsLabel := range map[string]bool{"db": false, "web": true} {
+		c, _ := joinCase{service: `links: ["` + target + `:alias"]`}.prepare(t)
+		if err := c.locate(t.Context(), splitShop(), false, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.leaveLinksToDocker(t.Context(), c.project)
+		if text := string(c.savedOverride(c.project)); strings.Contains(text, "stellar.io/links") != wantsLabel {
+			t.Errorf("the override for a link to %s:\n%s", target, text)
+		}
+	}
+}
+
+func TestAttachedDirectory(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"/plugins/docker-compose compose up":                    ".",
+		"docker-compose -f /srv/wiki/compose.yaml up web":       "/srv/wiki",
+		"docker-compose --project-directory /a -f /b/c.yaml up": "/a",
+		"/plugins/docker-compose compose up -d":                 "",
+		"/plugins/docker-compose compose up --wait":             "",
+		"/plugins/docker-compose compose logs -f":               "",
+		"stellar compose up":                                    "",
+		"":                                                      "",
+	} {
+		if got := attachedDirectory(strings.Split(line, " ")); got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestNetworkNameWithDollarSign(t *testing.T) {
+	t.Parallel()
+	project, err := parseProject([]byte("{name: shop, services: {app: {networks: {n: {}}}}, networks: {n: {name: a$$b}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	need, err := newPlan(project, nil).Select([]string{"app"})
+	text := string(override(project, nil, map[string]string{"a$b": "a-b"}, selection(false, nil)))
+	if err != nil || need.Networks[0].Source != "a$b" || !strings.Contains(text, `name: "a$$b"`) {
+		t.Errorf("the project needs %+v (%v), and has the override:\n%s", need.Networks, err, text)
+	}
+}

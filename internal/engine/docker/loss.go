@@ -1,0 +1,133 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// The agent finds the obstacles to a conversion that Docker's state shows. This file finds the losses that only the
+// command can see, because they depend on the project and on its compose files.
+
+// stakes holds what a conversion of the project's networks could break.
+type stakes struct {
+	project   *compose.Project
+	restarted []container // the running containers that the conversion would restart
+	settings  []setting   // the settings of the services and of the restarted containers that contain addresses
+	attached  []string    // the project directories in which a `docker compose up` runs in the foreground
+}
+
+// readStakes inspects the containers that the predicted conversion would restart.
+func (c *Compose) readStakes(ctx context.Context, plan api.DockerConversionResult) (s stakes, err error) {
+	var names []string
+	for _, n := range plan.Networks {
+		for _, restarted := range n.Restarts {
+			names = append(names, restarted.Name)
+		}
+	}
+	slices.Sort(names)
+	if s.restarted, err = inspectContainers(ctx, c.path, slices.Compact(names)); err != nil {
+		return s, fmt.Errorf("inspect the containers that a conversion would restart: %w", err)
+	}
+	if slices.ContainsFunc(plan.Networks, c.convertsPlainNetwork) {
+		_ = c.readWhole(ctx) // An error in an unused profile must not fail the command.
+		s.attached = attachedDirectories()
+	}
+	s.project = cmp.Or(c.whole, c.project)
+	s.settings = settingsOfProject(s.project)
+	for _, other := range s.restarted {
+		_, isDescribed := s.project.Services[other.service()]
+		if !isDescribed || other.Config.Labels[compose.ProjectLabel] != s.project.Name {
+			s.settings = append(s.settings, settingsOfContainer(other)...)
+		}
+	}
+	return s, nil
+}
+
+// convertsPlainNetwork reports whether a predicted outcome replaces an existing plain network with a managed network,
+// or would do so if no container blocked it.
+func (c *Compose) convertsPlainNetwork(n api.DockerNetworkOutcome) bool {
+	existing := c.inDocker[n.Name]
+	wantsConversion := n.Managed || n.Blocked != ""
+	return wantsConversion && existing.id != "" && existing.managedFor == ""
+}
+
+// hookKeys are the keys of a service whose commands compose runs. Docker does not run them when the agent restarts a
+// container.
+var hookKeys = []string{"post_start", "pre_stop"}
+
+// loss returns the reason not to convert a plain network, worded to follow "because". It returns "" if there is none.
+func (s stakes) loss(n api.DockerNetworkOutcome) string {
+	for _, restarted := range n.Restarts {
+		if restarted.Project != s.project.Name {
+			return "a conversion would restart the container " + restarted.Name + ", which does not belong to this project"
+		}
+	}
+	for _, k := range s.restarted {
+		if !slices.ContainsFunc(n.Restarts, func(d api.DockerContainer) bool { return d.Name == k.name() }) {
+			continue
+		}
+		for _, hook := range hookKeys {
+			if s.project.Services[k.service()].Keys[hook] != nil {
+				return "a conversion would skip the " + hook + " hook of the service " + k.service()
+			}
+		}
+		if dir, err := filepath.EvalSymlinks(k.Config.Labels[workingDirLabel]); err == nil && slices.Contains(s.attached, dir) {
+			return "a conversion would end the `docker compose up` that runs the project in the foreground"
+		}
+	}
+	for _, setting := range s.settings {
+		if setting.misses(n) || setting.namesPartOf(n.FormerSubnet) {
+			return fmt.Sprintf("%s refers to addresses in its subnet %s", setting.name, n.FormerSubnet)
+		}
+	}
+	return ""
+}
+
+// attachedDirectories returns the project directory of each `docker compose up` that runs without --detach, as in a
+// systemd unit. Such a process exits when its containers stop. Only root sees the processes of other users.
+func attachedDirectories() (dirs []string) {
+	processes, _ := filepath.Glob("/proc/[0-9]*") // The pattern is valid.
+	for _, process := range processes {
+		text, _ := os.ReadFile(process + "/cmdline") // The process may have ended.
+		dir := attachedDirectory(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"))
+		if dir == "" {
+			continue
+		}
+		if !filepath.IsAbs(dir) {
+			dir = process + "/cwd/" + dir
+		}
+		if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+			dirs = append(dirs, resolved)
+		}
+	}
+	return dirs
+}
+
+// attachedDirectory returns the project directory that the command line of an attached `docker compose up` selects. It
+// returns "" for any other command line.
+func attachedDirectory(argv []string) string {
+	if filepath.Base(argv[0]) != "docker-compose" {
+		return ""
+	}
+	args := argv[1:]
+	if len(args) > 0 && args[0] == "compose" { // Docker passes this word to its plugin.
+		args = args[1:]
+	}
+	line, err := parseCommand(args)
+	if err != nil || line.Verb != "up" || line.detaches() {
+		return ""
+	}
+	dir := "."
+	if len(line.Files) > 0 {
+		dir = filepath.Dir(line.Files[0])
+	}
+	return cmp.Or(line.Value("project-directory"), dir)
+}

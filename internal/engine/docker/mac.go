@@ -1,0 +1,79 @@
+package docker
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// A container loses its fixed MAC address when its network is replaced. An updater such as Watchtower copies the address
+// that Docker picked into the new container, and Docker stores that copy like an address that the user chose. Only the
+// compose files can tell the two apart.
+
+// previewReplacingMACs predicts a conversion in which copied MAC addresses do not block the replacement of a managed
+// network. It sets call.ReplaceableMACs, and warns of each address that would be lost. An address counts as copied if
+// Docker could have picked it, and no readable compose file gives the service a MAC address.
+func previewReplacingMACs(ctx context.Context, env *engine.Env, cl *client.Client, docker string, call *api.DockerConversion) (api.DockerConversionResult, error) {
+	blocked, err := preview(ctx, env, cl, *call)
+	uncertain := map[string]string{}
+	for _, n := range blocked.Networks {
+		maps.Copy(uncertain, n.UncertainMACs)
+	}
+	if err != nil || len(uncertain) == 0 {
+		return blocked, err
+	}
+	containers, err := inspectContainers(ctx, docker, slices.Sorted(maps.Keys(uncertain)))
+	if err != nil {
+		return blocked, err
+	}
+	for _, k := range containers {
+		if !declaresMAC(ctx, docker, k) {
+			call.ReplaceableMACs = append(call.ReplaceableMACs, k.name())
+		}
+	}
+	plan, err := preview(ctx, env, cl, *call)
+	for _, n := range blocked.Networks {
+		if !slices.ContainsFunc(plan.Networks, func(o api.DockerNetworkOutcome) bool { return o.Name == n.Name && o.Blocked == "" }) {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(n.UncertainMACs)) {
+			env.Warn("%s loses the MAC address %s in network %s, which an updater has probably copied; if you chose that address, create the container again afterwards",
+				name, n.UncertainMACs[name], n.Name)
+		}
+	}
+	return plan, err
+}
+
+// declaresMAC reports whether the compose files of a container give its service a MAC address. It returns false if the
+// files cannot be read, as when they are inside Portainer's container.
+func declaresMAC(ctx context.Context, docker string, k container) bool {
+	files := &api.ComposeFiles{Directory: k.Config.Labels[workingDirLabel]}
+	for path := range strings.SplitSeq(k.Config.Labels[configFilesLabel], ",") {
+		if !strings.HasPrefix(path, engine.MemoryFiles) && engine.Exists(path) {
+			files.Files = append(files.Files, path)
+		}
+	}
+	if len(files.Files) == 0 {
+		return false
+	}
+	files.EnvFiles = strings.FieldsFunc(k.Config.Labels[envFilesLabel], func(r rune) bool { return r == ',' })
+	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
+	defer cancel()
+	text, err := configAsOwner(ctx, docker, k.Config.Labels[compose.ProjectLabel], files)
+	if err != nil {
+		return false
+	}
+	project, err := parseProject(text)
+	if err != nil {
+		return false
+	}
+	service := project.Services[k.service()]
+	hasMAC := func(n compose.ServiceNetwork) bool { return n.MACAddress != "" }
+	return service.MACAddress != "" || slices.ContainsFunc(slices.Collect(maps.Values(service.Networks)), hasMAC)
+}

@@ -1,0 +1,38 @@
+package dockernet
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// randomMACsSince is the first major version of Docker that gives containers random MAC addresses. Earlier versions
+// use 02:42, followed by the container's IPv4 address.
+const randomMACsSince = 28
+
+// couldHavePicked reports whether Docker could have generated the MAC address for a container in the network n.
+func (h host) couldHavePicked(address string, n network) bool {
+	mac, err := net.ParseMAC(address)
+	if err != nil || len(mac) != 6 {
+		return false
+	}
+	if mac[0] == 0x02 && mac[1] == 0x42 && n.subnet().Contains(netip.AddrFrom4([4]byte(mac[2:]))) {
+		return true
+	}
+	majorText, _, _ := strings.Cut(h.info.ServerVersion, ".")
+	major, err := strconv.Atoi(majorText)
+	isLocalUnicast := mac[0]&0x03 == 0x02
+	return err == nil && major >= randomMACsSince && isLocalUnicast
+}
+
+// uncertainMACs returns the fixed MAC addresses in the network n that Docker could have picked, by container name.
+func (h host) uncertainMACs(n network) map[string]string {
+	macs := map[string]string{}
+	for _, c := range h.members(n) {
+		if mac := c.endpoints[h.endpointKey(c, n)].fixedMAC; h.couldHavePicked(mac, n) {
+			macs[c.name] = mac
+		}
+	}
+	return macs
+}
