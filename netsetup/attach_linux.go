@@ -135,12 +135,15 @@ func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endp
 	defer done()
 
 	a := attachment{links: ls, spec: spec, alias: alias, host: host, t: t}
-	a.routing = routing{network, spec.DefaultRoute, spec.Multihomed, spec.OwnTable, spec.Position}
+	a.routing = routing{network: network, defaultRoute: spec.DefaultRoute, multihomed: spec.Multihomed, ownTable: spec.OwnTable, position: spec.Position}
 	mark := time.Now()
 	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
 	}
 	defer a.guest.Close()
+	if err := a.observeConnected(); err != nil {
+		return Endpoint{}, err
+	}
 	t.Open = time.Since(mark)
 
 	if old, ok := ls.table.get(spec.Owner); ok {
@@ -169,6 +172,8 @@ type attachment struct {
 	foundGuest nlx.Link
 	hostLink   nlx.Link // as it was made or found
 	downs      uint32   // see endpoint.downs
+
+	connectedAddr netip.Addr // see Endpoint.ConnectedAddr
 }
 
 // finish adds IPv6 and enters the endpoint into the table.
@@ -183,6 +188,9 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 	ep.ipv6 = a.attachIPv6(ep)
 	if err := a.addDockerResolver(); err != nil { // the servers of resolv.conf still answer
 		a.links.log.Warn("no DNS server at 127.0.0.11", "container", a.spec.Owner, "err", err)
+	}
+	if err := a.syncTranslation(); err != nil { // Servers on all addresses still answer, and `stellar check` reports the rest.
+		a.links.log.Warn("cannot translate between the container's Stellar and Docker addresses", "container", a.spec.Owner, "err", err)
 	}
 	a.links.table.put(ep)
 	if !ep.Routed && a.links.node.bridge.ifindex() != a.master { // the bridge was recreated before the table had the endpoint
@@ -206,7 +214,7 @@ func (a *attachment) endpoint() endpoint {
 		Endpoint: Endpoint{
 			Owner: a.spec.Owner, Node: a.links.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
-			Apart: a.routing.network.named, Routed: a.routing.network.routed,
+			Apart: a.routing.network.named, Routed: a.routing.network.routed, Connected: a.spec.Connected, ConnectedAddr: a.connectedAddr,
 		},
 		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, routing: a.routing,
 		guest: guestLink{a.hostLink.NetNsID, a.peer}, nsPath: a.spec.NS.file.Name(),

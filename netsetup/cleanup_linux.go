@@ -43,6 +43,9 @@ func (ls *endpointLinks) cleanup(ctx context.Context) error {
 		switch {
 		case l.Kind == "veth" && (marked || incomplete(l)):
 			veths = append(veths, l.Index)
+			if ep, ok := endpointOf(l); ok {
+				ls.cleanGuest(ep)
+			}
 		case l.Kind == "bridge" && l.Name == ls.cfg.Bridge && l.Group == linkGroup:
 			bridges = append(bridges, l.Index)
 		}

@@ -210,6 +210,11 @@ type Spec struct {
 	OwnTable bool
 	// DockerResolver makes Stellar's DNS server answer at 127.0.0.11, through this endpoint.
 	DockerResolver bool
+	// Connected marks an interface that extends one of the container's Docker networks to other machines.
+	// ConnectedAddr is the container's address in that Docker network, if it is known. Requests to Addr then also reach
+	// the servers that listen only on ConnectedAddr.
+	Connected     bool
+	ConnectedAddr netip.Addr
 }
 
 // complete fills in the defaults and checks all but the address.

@@ -38,6 +38,7 @@ type routing struct {
 	network                            localNetwork
 	defaultRoute, multihomed, ownTable bool
 	position                           int
+	onLink                             bool // the main table has routes to the network; see connectedRoutes
 }
 
 // needsSourceRule reports whether the container has other interfaces that replies could leave by.

@@ -54,6 +54,9 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 // deletes reports whether an IPv4 route that is no longer wanted must go. One to a network with metric 0
 // stays: without it, another interface's route for a grant would win over the default route.
 func (r routing) deletes(have containerRoute, index int) bool {
+	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
+		return true
+	}
 	return have.table == sourceTable(index) || have.dst == defaultRoute ||
 		have.table == r.table() && (have.metric >= gatewayMetric || r.multihomed && have.dst.IsSingleIP())
 }

@@ -74,6 +74,7 @@ func (ls *endpointLinks) detach(ctx context.Context, owner ipam.Owner) error {
 		return err
 	}
 	if present {
+		ls.cleanGuest(ep)
 		if err := ls.removeLink(ep.HostIndex); err != nil {
 			return err
 		}

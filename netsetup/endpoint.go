@@ -31,6 +31,10 @@ type Endpoint struct {
 	// DockerAddr is set for an endpoint that uses the link that Docker has made. The container has this address, and
 	// the host translates Addr to it.
 	DockerAddr netip.Addr
+	// Connected and ConnectedAddr repeat the Spec of the last Attach. ConnectedAddr is set only if the container has
+	// that address.
+	Connected     bool
+	ConnectedAddr netip.Addr
 }
 
 // Timing says where the time of one Attach went.

@@ -142,13 +142,13 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpoint
 	if !e.ipv6.addr.IsValid() && !e.links.v6.endpointPrefix().IsValid() {
 		return endpointIPv6{}, nil
 	}
-	ns := e.openNamespace(e.nsPath)
+	ns := e.links.openGuest(e.host, e.link, e.nsPath)
 	if ns == nil {
 		byID, err := paths()
 		if err != nil {
 			return endpointIPv6{}, err
 		}
-		ns = e.openNamespace(byID[e.link.NetNsID])
+		ns = e.links.openGuest(e.host, e.link, byID[e.link.NetNsID])
 	}
 	if ns == nil { // it is dying, or only a mount keeps it and the caller's next Attach names that
 		left := endpointIPv6{addr: e.ipv6.addr, reason: reasonNotAttached}
@@ -164,17 +164,4 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpoint
 	}
 	defer e.guest.Close()
 	return e.sync(), nil
-}
-
-// openNamespace opens a path through the gate. It returns nil unless the endpoint leads there.
-func (e *endpoint6) openNamespace(path string) *Namespace {
-	ns, err := e.links.gate.openPath(path)
-	if err != nil {
-		return nil
-	}
-	if id, err := e.host.GetNetNsIdByFd(ns.FD()); err != nil || id != e.link.NetNsID {
-		_ = ns.Close() // it was only read
-		return nil
-	}
-	return ns
 }

@@ -28,8 +28,8 @@ var ownTableRules = []nlx.PolicyRule{
 	{Priority: ownRulePriority, Protocol: protocol, Lookup: true, Table: ownTable, Src: netip.PrefixFrom(netip.IPv4Unspecified(), 32)},
 }
 
-// addOwnTableRules adds the missing rules. All interfaces of the container share them, and they stay:
-// with an empty table they change nothing.
+// addOwnTableRules adds the missing rules. All interfaces of the container share them, and cleanGuest removes
+// them with the last interface.
 func (a *attachment) addOwnTableRules() error {
 	if !a.spec.OwnTable {
 		return nil

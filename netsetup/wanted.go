@@ -140,6 +140,7 @@ func wantedState(n nodeState, ep endpoint, publishes bool) endpointState {
 		guest.routes = containerRoutes6(guest.routes, ep.routing, n.prefix, guest.index)
 		state.ipv6.guest = guest
 	}
+	state.ipv4.guest.routes = append(state.ipv4.guest.routes, connectedRoutes(n, ep.routing)...)
 	return state
 }
 

@@ -12,7 +12,7 @@ modules=(
   # Connection tracking and nftables
   br_netfilter nf_conntrack nf_conntrack_netlink nf_nat nf_tables
   nft_chain_nat nft_compat nft_ct nft_fib_inet nft_fib_ipv4 nft_fib_ipv6 nft_limit nft_log nft_masq nft_meta_bridge
-  nft_nat nft_redir nft_reject_inet nft_reject_ipv4 nft_reject_ipv6
+  nft_nat nft_redir nft_reject_inet nft_reject_ipv4 nft_reject_ipv6 nft_socket
   # iptables, with the extensions of Docker, ufw and the CNI plugins
   ip_tables ip6_tables ipt_REJECT ip6t_REJECT ip6t_rt
   xt_LOG xt_MASQUERADE xt_addrtype xt_comment xt_conntrack xt_hl xt_limit xt_mark xt_multiport xt_nat xt_set xt_tcpudp

@@ -78,6 +78,9 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 
 // isGuard recognises the tables of netsetup's guard; `inet stellar` is another matter.
 func isGuard(family, table string) bool {
+	if strings.HasPrefix(table, "stellar-link-") { // This table in a container refuses only packets to closed ports.
+		return true
+	}
 	return table == "stellar" && family != "inet" || table == "stellar-sources" || table == "stellar-blocked" || table == "stellar-dns"
 }
 

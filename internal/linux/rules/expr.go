@@ -286,6 +286,11 @@ func HasSocket() Expr { return socketIs(expr.SocketKeyTransparent, 0) }
 // HasWildcardSocket matches those whose socket listens at all addresses.
 func HasWildcardSocket() Expr { return socketIs(expr.SocketKeyWildcard, 1) }
 
+// HasAnySocket is like HasSocket, but also matches a socket with the option IP_TRANSPARENT.
+func HasAnySocket() Expr {
+	return fixed(&expr.Socket{Key: expr.SocketKeyTransparent, Register: unix.NFT_REG_1}, &expr.Cmp{Op: expr.CmpOpLte, Register: unix.NFT_REG_1, Data: []byte{1}})
+}
+
 func socketIs(key expr.SocketKey, value byte) Expr {
 	return fixed(&expr.Socket{Key: key, Register: unix.NFT_REG_1}, &expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: []byte{value}})
 }

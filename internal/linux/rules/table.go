@@ -94,6 +94,7 @@ type (
 const (
 	Filter = nftables.ChainTypeFilter
 	NAT    = nftables.ChainTypeNAT
+	Route  = nftables.ChainTypeRoute // the kernel routes a packet again if the chain changes its mark
 
 	Prerouting  nftables.ChainHook = 0
 	Input       nftables.ChainHook = 1

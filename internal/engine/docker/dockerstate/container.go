@@ -75,6 +75,7 @@ type Container struct {
 	Aliases          map[string][]string // the aliases from --network-alias or compose, keyed by network
 	Ports            []publish.Port      // the ports that Docker publishes for the container
 	Addresses        []netip.Addr        // the container's addresses in Docker's networks, sorted
+	Endpoints        map[string]Endpoint // keyed by network; a network is missing until Docker has saved its ID or address
 	// Networked reports whether Docker gives the container an interface. That interface carries the default route.
 	Networked bool
 	// PeerNames lists the container names and aliases on this container's user-defined networks, sorted and in lower
@@ -87,6 +88,14 @@ type Container struct {
 	// OwnServers equals len(Servers) > 0. The field is kept for other Go modules, which use it through
 	// events.Container.
 	OwnServers bool
+}
+
+// Endpoint is a container's connection to one Docker network. Docker saves it only after the container has started.
+// Until then, its fields are empty or describe an earlier run.
+type Endpoint struct {
+	NetworkID string
+	Addr      netip.Addr // the container's IPv4 address
+	HasIPv6   bool
 }
 
 // Compose sets these labels on the containers that it creates.
@@ -123,6 +132,7 @@ type membership struct {
 	NetworkSettings struct {
 		Networks map[string]struct {
 			Aliases                      []string
+			NetworkID                    string
 			EndpointID                   string // changes with each connection to the network
 			IPAddress, GlobalIPv6Address string
 		}
@@ -248,6 +258,21 @@ func (c *membership) addresses() (all []netip.Addr) {
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
+	return all
+}
+
+// endpoints returns the container's saved endpoints, keyed by network.
+func (c *membership) endpoints() (all map[string]Endpoint) {
+	for name, saved := range c.NetworkSettings.Networks {
+		addr, _ := netip.ParseAddr(saved.IPAddress) // A stopped container has no address.
+		if saved.NetworkID == "" && !addr.IsValid() {
+			continue
+		}
+		if all == nil {
+			all = map[string]Endpoint{}
+		}
+		all[name] = Endpoint{NetworkID: saved.NetworkID, Addr: addr, HasIPv6: saved.GlobalIPv6Address != ""}
+	}
 	return all
 }
 

@@ -89,7 +89,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	c.Servers, c.Search, c.Options, c.ExtraHosts = host.DNS, host.DNSSearch, host.DNSOptions, host.ExtraHosts
 	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
-	c.Addresses = conf.addresses()
+	c.Addresses, c.Endpoints = conf.addresses(), conf.endpoints()
 	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
 		c.PeerNames = all.namesIn(c.Networks)
 	}
