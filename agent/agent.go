@@ -221,6 +221,10 @@ type Endpoint struct {
 	IPv6Reason  string
 	// DockerAddress is set for a container that uses Docker's interface. It has this address, and the host translates Address to it.
 	DockerAddress netip.Addr
+	// ConnectedNetwork is the name of the connected Docker network for which the container has this endpoint, if any.
+	// ConnectedAddress is the container's address in that Docker network.
+	ConnectedNetwork string
+	ConnectedAddress netip.Addr
 	// DockerPorts are those that Docker publishes. Only one endpoint of a container has them.
 	DockerPorts []publish.Port
 }

@@ -40,6 +40,8 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 		Multihomed: rec.role.multihomed, Position: rec.role.position, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
 		DockerResolver: p.c.hasDockerResolver(rec),
 	}
+	connection := p.c.connection(rec.shared.network)
+	spec.Connected, spec.ConnectedAddr = connection.Connected, connection.Addr
 	version := p.agent.networkVersion(rec.shared.network)
 	rec.warning = ""
 	if p.c.secondary && rec.role.primary && p.c.choice.Docker == nil {
@@ -63,7 +65,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	}
 	parked := p.task.ns.Parked()
 	p.clock.attach(timing)
-	if rec.onDockerBridge() {
+	if rec.onDockerBridge() || spec.Connected {
 		rec.endpoint = &e // the container's names depend on Docker's address
 	}
 	if p.agent.cfg.NameFiles != nil && p.c.shared.more == 0 {

@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A container on a Docker network that is a part of a Stellar network needs no label, and gets no interface of ours.
+// A container on a managed Docker network needs no label, and gets no interface of ours.
 // It has a record like any other, whose owner has the name of Docker's bridge as its interface.
 
 // sourceDocker is the source of a network that a container is in through Docker.
@@ -30,6 +30,9 @@ type dockerLookup interface {
 type DockerLink struct {
 	Network, DockerNetwork string
 	Lease, Addr            netip.Addr // Addr is the one that Docker has picked
+	// Connected is true for a connected Docker network, and false for a managed network. In a connected network, Addr is
+	// invalid until Docker has saved it.
+	Connected bool
 }
 
 // dockerLinks returns the names of a container's networks that are Stellar's through Docker. A container can decline
@@ -43,19 +46,22 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 		return nil, nil
 	}
 	for _, name := range c.Docker.Networks {
-		network, err := lookup.DockerNetwork(ctx, name)
+		link := DockerLink{DockerNetwork: name}
+		if link.Network, err = lookup.DockerNetwork(ctx, name); err == nil && link.Network == "" {
+			link, err = a.connectedLink(ctx, c, name)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if network != "" {
-			links = append(links, DockerLink{Network: network, DockerNetwork: name})
+		if link.Network != "" {
+			links = append(links, link)
 		}
 	}
 	return links, nil
 }
 
-// useDockerLinks makes the memberships in these networks use Docker's interface, with the names that Docker has there.
-// A container keeps an interface of ours where it asks for something that only such an interface has.
+// useDockerLinks gives the memberships in these networks the names that Docker has there. In a managed network they use
+// Docker's interface, unless the container asks for something that only a Stellar interface has.
 func useDockerLinks(list []membership, links []DockerLink, c *events.Container) {
 	for i := range list {
 		m := &list[i]
@@ -76,6 +82,13 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 				w.Aliases = append(slices.Clip(w.Aliases), name)
 			}
 		}
+		if links[at].Connected {
+			// Docker answers AAAA queries in a network with IPv6, so the other machines do too, unless a label decides.
+			if cmp.Or(c.Labels[labels.AAAA], c.Annotations[labels.AAAA]) == "" {
+				w.AAAA = c.Docker.Endpoints[links[at].DockerNetwork].HasIPv6
+			}
+			continue
+		}
 		publishes := len(w.Publish) > 0 && len(links) >= len(list) // else another network has the ports
 		if !publishes && w.MAC == nil && w.Ifname == "" && w.MTU == 0 {
 			w.Ifname = dockerstate.BridgeName(links[at].DockerNetwork)
@@ -90,8 +103,9 @@ func (r *record) onDockerBridge() bool { return dockerstate.IsBridgeName(r.owner
 func (c *container) attachedDockerLinks() (attached []DockerLink) {
 	for _, link := range c.dockerLinks {
 		for _, r := range c.order {
-			if r.shared.network == link.Network && r.onDockerBridge() && r.endpoint != nil {
-				link.Lease, link.Addr = r.endpoint.Addr, r.endpoint.DockerAddr
+			isAttached := r.shared.network == link.Network && r.endpoint != nil
+			if isAttached && (link.Connected || r.onDockerBridge()) {
+				link.Lease, link.Addr = r.endpoint.Addr, cmp.Or(r.endpoint.DockerAddr, r.endpoint.ConnectedAddr)
 				attached = append(attached, link)
 			}
 		}

@@ -85,7 +85,9 @@ func (in *inspector) reset(c *events.Container) {
 		if o.Created != c.Created.UnixNano() {
 			continue
 		}
-		if _, leased := in.agent.cfg.Leases.Lookup(o); leased && !r.onDockerBridge() {
+		lease, leased := in.agent.cfg.Leases.Lookup(o)
+		neededNoLabel := r.onDockerBridge() || in.c.connection(lease.Network).Connected
+		if leased && !neededNoLabel {
 			in.c.initial.prior = true
 		}
 		in.c.ownNetwork = in.c.ownNetwork || numbered(o.Interface, secondaryPrefix) && c.Labels[labels.Ifname] != o.Interface && c.Annotations[labels.Ifname] != o.Interface

@@ -211,6 +211,9 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 // inspectPresent updates the records from c, which containerd returned at seen, and gathers the
 // facts of the first one.
 func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
+	if in.agent.cfg.Hold != nil && !in.c.known && in.agent.seemsConnected(c) {
+		in.hold.arm() // dockerLinks may have to ask dockerd, and the program must not start meanwhile.
+	}
 	links, err := in.agent.dockerLinks(ctx, c)
 	if err != nil {
 		return facts{}, &inspectError{err}

@@ -53,6 +53,8 @@ type Named struct {
 	// those of a network that is not Stellar's.
 	ClientPeers, ForeignPeers bool
 	DockerLinks               []DockerLink
+	// Sidecar is true if the process belongs to another container that shares the network namespace of Key.
+	Sidecar bool
 	choice
 }
 

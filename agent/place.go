@@ -17,8 +17,8 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		f.endpoint = placeNone
 	case rec.alive() && rec.nsid == in.task.ns.ID():
 		f.endpoint = placeHere
-		f.joined = in.c.byCNI() && in.hint.pid == in.task.pid || in.routesStale(rec) || rec.onDockerBridge() // Docker may have replaced its link
-		if f.switched && !in.task.claimNS() {                                                                // the namespace is without the link for a moment
+		f.joined = in.c.byCNI() && in.hint.pid == in.task.pid || in.routesStale(rec) || in.c.followsDocker(rec)
+		if f.switched && !in.task.claimNS() { // the namespace is without the link for a moment
 			return errUnknown
 		}
 		return nil

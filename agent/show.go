@@ -23,7 +23,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 		Key: rep.c.Key, Owner: rec.owner, Created: rep.c.shared.created, PID: rep.c.shared.taskPID, Grade: rec.grade, Phases: rec.phases, Reason: rec.warning,
 		Name: rep.c.shared.name, Ports: rec.published.ports, ResolvConf: rep.c.shared.resolvConf, Position: rec.role.position, Multihomed: rec.role.multihomed,
 		Strict: rec.strict(), Down: rec.down(), HealthCheck: rep.c.choice.Docker != nil && rep.c.choice.Docker.HealthCheck,
-		DockerResolver: rep.c.hasDockerResolver(rec),
+		DockerResolver: rep.c.hasDockerResolver(rec), ConnectedNetwork: rep.c.connection(rec.shared.network).DockerNetwork,
 	}
 	if rec.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, rec.published.refused.Reason)
@@ -51,6 +51,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	}
 	if rec.endpoint != nil {
 		e.NetNS, e.DefaultRoute, e.DockerAddress = rec.nsid.Ino, rec.routed, rec.endpoint.DockerAddr
+		e.ConnectedAddress = rec.endpoint.ConnectedAddr
 		e.MAC, e.Ifname, e.HostIfname = rec.endpoint.MAC.String(), rec.endpoint.Ifname, rec.endpoint.HostIfname
 		rep.agent.describeIPv6(&e, rec.owner)
 		rep.describeIPv6Ports(rec, &e)

@@ -58,5 +58,6 @@ func (m *mounter) sharedFiles() *mountedFiles {
 	}
 	files := *c.shared.files
 	files.ClientResolvConf, files.ClientHosts, files.UserRoot = m.c.choice.ClientResolvConf, m.c.choice.ClientHosts, m.c.choice.UserRoot
+	files.Sidecar = true
 	return &files
 }

@@ -8,7 +8,8 @@ import (
 // nameFilesWithdrawer is an optional part of NameFiles.
 type nameFilesWithdrawer interface {
 	// Withdraw removes the process's own line from hosts; with unmount, it gets its own resolv.conf
-	// back. Of n only PID and Exited are set. It is idempotent and blocks for a second at most.
+	// back. Of n only PID, Exited, Sidecar and Docker are set, and Key unless the process is a sidecar. It is idempotent
+	// and blocks for a few seconds at most.
 	Withdraw(ctx context.Context, n Named, unmount bool) error
 }
 
@@ -58,7 +59,11 @@ func (m *mounter) withdraw(ctx context.Context, what withdrawal) bool {
 	}
 	defer func() { _ = proc.Close() }()
 	m.c.mounted = mountKey{}
-	if err := files.Withdraw(ctx, Named{PID: m.task.pid, Exited: proc.Exited}, what == withdrawResolvConf); err != nil && !proc.Exited() {
+	n := Named{PID: m.task.pid, Exited: proc.Exited, Sidecar: m.c.choice.networkOf != "", choice: choice{Docker: m.c.choice.Docker}}
+	if !n.Sidecar {
+		n.Key = m.c.Key
+	}
+	if err := files.Withdraw(ctx, n, what == withdrawResolvConf); err != nil && !proc.Exited() {
 		m.agent.log.Warn("cannot remove the endpoint from the container's resolv.conf and hosts", "container", m.c.Key, "err", err)
 	}
 	return true

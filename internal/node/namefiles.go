@@ -115,10 +115,14 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 func (f nameFiles) Withdraw(ctx context.Context, n agent.Named, unmount bool) error {
 	c := resolvconf.Container{PID: n.PID, Exited: n.Exited, Fallback: dockerstate.EmbeddedResolver}
 	c.Servers, _ = f.resolver(ipam.DefaultNetwork)
-	if err := f.Mounter.Withdraw(ctx, c, unmount); !errors.Is(err, resolvconf.ErrNotYet) {
-		return err
+	var relayErr error
+	if unmount && n.Docker != nil && !n.Sidecar {
+		relayErr = f.relays.Remove(ctx, n.Key.String(), n.PID, n.Exited)
 	}
-	return nil
+	if err := f.Mounter.Withdraw(ctx, c, unmount); !errors.Is(err, resolvconf.ErrNotYet) {
+		return errors.Join(err, relayErr)
+	}
+	return relayErr
 }
 
 // unreadDocker describes a container whose user's choices are not known, so that its files stay.

@@ -25,16 +25,27 @@ func (f nameFiles) relay(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 	if n.Stray {
 		config.StrayAddrs = slices.Clone(n.Docker.Addresses)
 		for _, link := range n.DockerLinks { // Docker may save the addresses only after the start.
-			config.StrayAddrs = append(config.StrayAddrs, link.Addr)
+			if link.Addr.IsValid() {
+				config.StrayAddrs = append(config.StrayAddrs, link.Addr)
+			}
 		}
 	}
-	if err := f.relays.Set(ctx, config, n.PID, n.Exited); err != nil {
+	if err := f.setRelay(ctx, config, n); err != nil {
 		return relayFailure(err)
 	}
 	if !n.ClientResolvConf {
 		return describeOutcome(agent.Named{}, resolvconf.UserChoice, nil), nil
 	}
 	return agent.ResolvConf{State: agent.ResolvConfStellar}, nil
+}
+
+// setRelay registers a container with the DNS server. A sidecar uses the relay of its main container. It must not
+// register that relay itself, because the main container may be removing it at the same time.
+func (f nameFiles) setRelay(ctx context.Context, config control.Relay, n agent.Named) error {
+	if n.Sidecar {
+		return nil
+	}
+	return f.relays.Set(ctx, config, n.PID, n.Exited)
 }
 
 func relayFailure(err error) (agent.ResolvConf, error) {
@@ -78,5 +89,5 @@ func (f nameFiles) useDockerResolvers(ctx context.Context, c *resolvconf.Contain
 		return nil
 	}
 	failover := dnsrelay.Failover{From: c.Servers[0], To: chosen.Servers[first]}
-	return f.relays.Set(ctx, control.Relay{Owner: n.Key.String(), Client: n.Addr, Failover: failover}, n.PID, n.Exited)
+	return f.setRelay(ctx, control.Relay{Owner: n.Key.String(), Client: n.Addr, Failover: failover}, n)
 }

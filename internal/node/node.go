@@ -236,7 +236,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{
-		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers, p.Forwards}, Networks: p.Networks, Network: agent.Kernel(p.Net),
+		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers, p.Forwards}, Networks: agentNetworks{p.Networks, n.docker}, Network: agent.Kernel(p.Net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.Hold),
 		NameFiles:        n.nameFiles(ctx, g, p),
@@ -278,6 +278,10 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		p.Agent.NetworksChanged()
 		n.ContainersChanged()
 		p.Routes.Changed() // a network may have become available, or unavailable
+	})
+	n.docker.OnConnectionsChange(func() {
+		p.Agent.DockerChanged()
+		n.ContainersChanged()
 	})
 	g.Go(func() error { return p.Networks.Run(ctx) })
 	g.Go(func() error { return p.Net.Run(ctx) })

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 
@@ -9,6 +10,8 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -62,6 +65,20 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 		},
 	}
 }
+
+// agentNetworks tells the agent about the cluster's networks, and about this node's connected Docker networks.
+type agentNetworks struct {
+	*networks.Manager
+	docker *dockernet.Keeper
+}
+
+// ConnectedNetwork implements an optional interface of agent.Networks.
+func (n agentNetworks) ConnectedNetwork(ctx context.Context, name, id string) (string, error) {
+	return n.docker.ConnectedNetwork(ctx, name, id)
+}
+
+// Connections belongs to the same interface as ConnectedNetwork.
+func (n agentNetworks) Connections() map[string]string { return n.docker.Connections() }
 
 // containerd returns the client of containerd's API.
 func (n *Node) containerd() (*events.Client, error) {

@@ -134,3 +134,19 @@ func WriteRules(namespace *os.File, f Failover) error {
 	}
 	return nil
 }
+
+// RemoveRules deletes the table from a container's network namespace. It first stops redirecting new queries, and calls
+// drain while the answers to earlier queries still reach their clients.
+func RemoveRules(namespace *os.File, drain func()) error {
+	keeper := rules.New(int(namespace.Fd()))
+	defer keeper.Close()
+	section := keeper.Section(tableName, func() {}, rules.IPv4)
+	answersOnly := table(Failover{})
+	answersOnly[0].Chains = slices.DeleteFunc(answersOnly[0].Chains, func(c rules.Chain) bool { return c.Hook != rules.Input })
+	err := section.Sync(answersOnly, nil)
+	drain()
+	if err := errors.Join(err, section.Remove()); err != nil {
+		return fmt.Errorf("nftables table %s: %w", tableName, err)
+	}
+	return nil
+}

@@ -25,6 +25,8 @@ const (
 	//  2. If the server still needs a UDP socket in the container's network namespace, it answers with status 101.
 	//  3. After status 101, the client sends one byte with the socket's descriptor attached.
 	//  4. The server confirms with one byte.
+	//
+	// DELETE with ?owner=OWNER unregisters the container.
 	PathRelay = "/relay"
 	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP. Servers of earlier releases
 	// answer with status 404.

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,8 @@ type DockerLink struct {
 	DockerNetwork string     `json:"dockerNetwork"`
 	Lease         netip.Addr `json:"lease"`
 	Addr          netip.Addr `json:"addr"` // the address that Docker assigned
+	// Connected is true for a connected Docker network. There, Addr is invalid until Docker has saved it.
+	Connected bool `json:"connected,omitempty"`
 }
 
 // DockerNetwork returns the name of the Docker network that connects the container to the given Stellar network, or ""
@@ -99,6 +102,15 @@ func (c *Client) SetRelayTCP(ctx context.Context, r Relay, open func() ([]int, e
 		}
 		return err
 	})
+}
+
+// RemoveRelay makes the server answer a container's outstanding queries, and then close the container's sockets.
+func (c *Client) RemoveRelay(ctx context.Context, owner string) error {
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	defer c.Close()
+	_, err := c.call(ctx, http.MethodDelete, PathRelay+"?owner="+url.QueryEscape(owner), nil)
+	return err
 }
 
 // passSockets posts r to the given path of the DNS server. If the server replies that it needs the container's sockets,

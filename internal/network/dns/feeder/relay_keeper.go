@@ -60,11 +60,6 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
 	maps.DeleteFunc(k.byOwner, func(_ string, old *keptRelay) bool { return old.exited() })
-	// If a process of this container is already known, keep using that process. The new pid may belong to a sidecar,
-	// which shares the container's network namespace but may exit first.
-	if old := k.byOwner[config.Owner]; old != nil {
-		r.pid, r.exited = old.pid, old.exited
-	}
 	k.byOwner[config.Owner] = r
 	k.mu.Unlock()
 	err := k.send(ctx, config.Owner)
@@ -72,6 +67,30 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 		k.sendLater(config.Owner)
 	}
 	return err
+}
+
+// Remove returns a running container's queries to Docker, and deletes the relay's rules and sockets from the container.
+// pid and exited have the same meaning as in Set. Remove is idempotent.
+func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited func() bool) error {
+	k.sending.Lock() // A registration that is under way must end first.
+	k.mu.Lock()
+	delete(k.byOwner, owner)
+	k.mu.Unlock()
+	k.sending.Unlock()
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	if err != nil {
+		return err
+	}
+	defer namespace.Close()
+	if exited() {
+		return nil
+	}
+	return dnsrelay.RemoveRules(namespace, func() {
+		// A server that misses this call closes the sockets a few seconds after the container has left the zone.
+		if err := k.client.RemoveRelay(ctx, owner); err != nil {
+			k.log.Debug("cannot unregister a container from the DNS server", "container", owner, "err", err)
+		}
+	})
 }
 
 func (k *RelayKeeper) sendLater(owners ...string) {

@@ -35,6 +35,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	mux.HandleFunc("GET "+control.PathZone, trusted(s.serveZone))
 	mux.HandleFunc("POST "+control.PathFeed, trusted(s.takeFeed))
 	mux.HandleFunc("POST "+control.PathRelay, trusted(s.takeRelay))
+	mux.HandleFunc("DELETE "+control.PathRelay, trusted(func(_ http.ResponseWriter, r *http.Request) { s.relays.drain(r.Context(), r.FormValue("owner")) }))
 	mux.HandleFunc("POST "+control.PathRelayTCP, trusted(s.takeRelayTCP))
 	mux.HandleFunc("POST "+control.PathPeers, trusted(s.servePeers))
 	mux.HandleFunc("POST "+control.PathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))

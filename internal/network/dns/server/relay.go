@@ -181,3 +181,10 @@ func (r *relay) expire(now time.Time) {
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.pending, func(_ uint16, p pendingQuery) bool { return now.Sub(p.asked) > pendingTimeout })
 }
+
+// awaitsDocker reports whether Docker has yet to answer a query.
+func (r *relay) awaitsDocker() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.pending) > 0
+}

@@ -31,6 +31,9 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		}
 	}
 	a, addrs := s.resolveAs(q, full, r.Client)
+	if r.DockerHas(name) && s.lacksDockerAddrs(addrs, r) {
+		return zone.Answer{}, false
+	}
 	isDockerNetwork := func(network string) bool { return r.DockerNetwork(network) != "" }
 	// Answer here if Docker could resolve the name to a container of the wrong compose project.
 	if a.Ours && s.zone.HidesFromDocker(r.Client, strings.TrimSuffix(name, "."), network, isDockerNetwork) {
@@ -61,6 +64,30 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		return zone.Answer{}, false
 	}
 	return s.withDockerAddrs(a, r), true
+}
+
+// lacksDockerAddrs reports whether all leases belong to local containers in the client's connected Docker networks, and
+// the server does not know the Docker address of at least one of them.
+//
+// That is the case for a moment while a network is connected or disconnected. Docker must answer then, because a
+// connection to the lease would break when the lease is removed.
+func (s *Server) lacksDockerAddrs(leases []netip.Addr, r *control.Relay) (lacks bool) {
+	for _, lease := range leases {
+		h := s.zone.Host(lease)
+		if h.Owner == "" { // The container has just left the zone.
+			lacks = lacks || slices.ContainsFunc(r.Links, func(l control.DockerLink) bool { return l.Connected })
+			continue
+		}
+		inConnectedNetwork := slices.ContainsFunc(r.Links, func(l control.DockerLink) bool { return l.Connected && l.Network == h.Network })
+		knownToDocker := r.DockerHas(h.Name) || slices.ContainsFunc(h.Secondary, r.DockerHas)
+		if !inConnectedNetwork || !knownToDocker || h.Node != s.zone.Host(r.Client).Node {
+			return false
+		}
+		if peer, _ := s.relays.neighbor(lease, r); peer == nil {
+			lacks = true
+		}
+	}
+	return lacks
 }
 
 // pointerInDocker answers a PTR query for a Stellar address in one of the client's Docker networks. The answer has the

@@ -23,6 +23,8 @@ const (
 	relayGrace = 3 * time.Second
 	// relaySweepInterval is the minimum time between two scans for the sockets of containers that have left the zone.
 	relaySweepInterval = time.Second
+	// drainTimeout bounds the wait for Docker's answers before a relay is removed. drainInterval is the polling interval.
+	drainTimeout, drainInterval = 700 * time.Millisecond, 50 * time.Millisecond
 )
 
 // relays is the set of a server's DNS relays. A relay serves one Docker container: it answers queries for the cluster's
@@ -45,7 +47,7 @@ func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Re
 	if peer := rs.byLease[lease]; peer != nil {
 		for _, link := range peer.Links {
 			sameNetwork := func(own control.DockerLink) bool { return own.DockerNetwork == link.DockerNetwork }
-			if link.Lease == lease && slices.ContainsFunc(client.Links, sameNetwork) {
+			if link.Lease == lease && link.Addr.IsValid() && slices.ContainsFunc(client.Links, sameNetwork) {
 				return peer, link.Addr
 			}
 		}
@@ -149,6 +151,24 @@ func (rs *relays) drop(r *relay) {
 	defer rs.mu.Unlock()
 	if rs.byOwner[r.config.Load().Owner] == r {
 		rs.close(r)
+	}
+}
+
+// drain closes a container's relay once the queries that it has received are answered, or after drainTimeout.
+func (rs *relays) drain(ctx context.Context, owner string) {
+	rs.mu.RLock()
+	r := rs.byOwner[owner]
+	rs.mu.RUnlock()
+	if r == nil {
+		return
+	}
+	defer rs.drop(r)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	for chans.Sleep(ctx, drainInterval) { // The first pause lets the relay read the queries that wait in its socket.
+		if !r.awaitsDocker() {
+			return
+		}
 	}
 }
 

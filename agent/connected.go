@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"stellar.io/stellar/events"
+)
+
+// `stellar docker connect` adds an ordinary Docker network to a Stellar network. Each container of such a connected
+// network gets a Stellar interface beside Docker's, as if it had a label for the Stellar network.
+
+// connectedLookup is an optional interface of Config.Networks. Without it, no Docker network is connected.
+type connectedLookup interface {
+	// ConnectedNetwork returns the Stellar network to which a Docker network is connected, or "". id may be empty or
+	// outdated. After an error, the agent changes nothing and asks again later.
+	ConnectedNetwork(ctx context.Context, name, id string) (string, error)
+	// Connections maps the names of the connected Docker networks to their Stellar networks. It never blocks.
+	Connections() map[string]string
+}
+
+// seemsConnected reports, without asking dockerd, whether one of a container's Docker networks is connected.
+func (a *Agent) seemsConnected(c *events.Container) bool {
+	lookup, ok := a.cfg.Networks.(connectedLookup)
+	if !ok || c.Docker == nil {
+		return false
+	}
+	connections := lookup.Connections()
+	return slices.ContainsFunc(c.Docker.Networks, func(name string) bool { return connections[name] != "" })
+}
+
+// connectedLink describes a container's membership in one of its Docker networks. The field Network is empty unless
+// that Docker network is connected.
+func (a *Agent) connectedLink(ctx context.Context, c *events.Container, name string) (link DockerLink, err error) {
+	lookup, ok := a.cfg.Networks.(connectedLookup)
+	if !ok {
+		return link, nil
+	}
+	endpoint := c.Docker.Endpoints[name]
+	link = DockerLink{DockerNetwork: name, Addr: endpoint.Addr, Connected: true}
+	link.Network, err = lookup.ConnectedNetwork(ctx, name, endpoint.NetworkID)
+	return link, err
+}
+
+// connection returns the container's connected Docker network for a Stellar network, or the zero DockerLink.
+func (c *container) connection(network string) DockerLink {
+	if i := slices.IndexFunc(c.dockerLinks, func(l DockerLink) bool { return l.Connected && l.Network == network }); i >= 0 {
+		return c.dockerLinks[i]
+	}
+	return DockerLink{}
+}
+
+// followsDocker reports whether each inspection must attach the record's existing endpoint again, because Docker may
+// have changed the container's link or address. That includes the first inspection after a network was disconnected.
+func (c *container) followsDocker(r *record) bool {
+	return r.onDockerBridge() || r.endpoint.Connected || c.connection(r.shared.network).Connected
+}
