@@ -31,6 +31,12 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
 			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.judgesDefault(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
 		}
+		if e.ConnectedNetwork != "" {
+			in.SkipDefault = true // The default route is Docker's.
+			in.Connected = check.ConnectedContainer{
+				Name: labels.Printable(e.Name), Address: e.ConnectedAddress, HadInterfaceAtStart: e.Grade == agent.GradeHeld || e.Grade == agent.GradeEarly,
+			}
+		}
 		if len(all) > 1 {
 			for _, o := range all {
 				if o.Ifname != e.Ifname {

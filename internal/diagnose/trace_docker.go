@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/egress"
 )
 
 // onDockerBridges corrects the facts for the ends on this node that use Docker's interface. The host's routes and
@@ -37,4 +38,22 @@ func (p *parts) onDockerBridges(f *trace.Facts) {
 	_, half := dockerstate.Halves(f.Subnet)
 	f.Routed, f.BridgeName, f.Gateway = false, own, half.Addr()
 	f.Switched = f.Lease.IsValid() && own == remote
+}
+
+// leaveByDocker corrects the facts for a container of a connected network that sends to a host or to the outside.
+// Such packets follow the container's default route, which leads to Docker's bridge and not to Stellar's interface.
+func leaveByDocker(f *trace.Facts, place *trace.Place) error {
+	leavesNetworks := !f.Answering && f.Remote.Kind != api.TraceContainer
+	if !f.ConnectedAddress.IsValid() || !leavesNetworks || place.NS < 0 {
+		return nil
+	}
+	f.Bound = false
+	link, err := egress.ContainerLink(place.NS)
+	if err != nil || link.Bridge == "" {
+		return err
+	}
+	f.Lease, f.Local.Address, f.Wall = f.Local.Address, link.Addr, trace.Wall{}
+	f.Routed, f.BridgeName, f.Gateway = false, link.Bridge, link.Gateway
+	place.Ifname, place.HostIfname, place.MAC = link.Ifname, link.HostIfname, ""
+	return nil
 }

@@ -112,6 +112,9 @@ func (p *parts) endAt(ctx context.Context, b *Backend, a netip.Addr) (out traceE
 		}
 		return out, err
 	}
+	if local := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return e.ConnectedAddress == a }); a.IsValid() && len(local) > 0 {
+		a = local[0].Address // Other nodes know a container of a connected network only by its lease.
+	}
 	out.TraceEnd = api.TraceEnd{Kind: api.TraceOutside, Address: a}
 	p.View(func(s *ipam.State) {
 		if a.Is6() {

@@ -40,11 +40,11 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 // queryDNS sends a query from the local container, if probes are wanted. On a bridge of Docker the query does not
 // leave the container, and is always sent.
 func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool) {
-	if f.Queried = (probe || f.Lease.IsValid()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
+	if f.Queried = (probe || f.UsesDNSRelay()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
 		return
 	}
 	f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {
-		if f.Lease.IsValid() {
+		if f.UsesDNSRelay() {
 			return control.ProbeRelay(ctx)
 		}
 		_, err := control.ProbeServer(ctx, f.DNS)

@@ -50,6 +50,8 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	if ipv6 {
 		b.traceIPv6(ctx, p, prefix, f)
+	} else if err := leaveByDocker(f, &place); err != nil {
+		return api.TraceSide{}, err
 	}
 	if s.Connect {
 		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
@@ -144,7 +146,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
 	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
-	f.Bound = f.Answering
+	f.Bound, f.ConnectedAddress = f.Answering, e.ConnectedAddress
 	if all := p.siblingsOf(e); len(all) > 1 {
 		for _, o := range all {
 			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)

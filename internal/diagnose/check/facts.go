@@ -120,6 +120,8 @@ type Inside struct {
 	Targets     []Target // only beside Siblings
 	// DockerResolver: 127.0.0.11 should answer.
 	DockerResolver bool
+	// Connected is zero unless the interface belongs to a connected Docker network.
+	Connected ConnectedContainer
 
 	// What was found there.
 	host.Snapshot

@@ -65,7 +65,7 @@ func (in *Inside) look(way netip.Addr) (there bool, err error) {
 			has, _ := netsetup.HasDockerResolver(ns) // false on a kernel that cannot have them
 			in.LacksResolver = !has
 		}
-		return true, in.lookupRoutes(conn, way)
+		return true, errors.Join(in.inspectConnected(ns), in.lookupRoutes(conn, way))
 	})
 }
 

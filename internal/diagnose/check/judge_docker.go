@@ -62,9 +62,8 @@ func (j *judgement) docker() {
 				fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name), config.WatchDockerHint)
 		case !d.Ignored && len(c.Missing) > 0:
 			j.warn(cause.ComposeOverride, c.Who,
-				fmt.Sprintf("the container %s of project %s is not in %s, as after `stellar docker revert` or a plain `docker compose up`: other machines do not reach it", c.Name, c.Project, strings.Join(c.Missing, ", ")),
+				fmt.Sprintf("the container %s of project %s is not in %s, as after `stellar docker revert` or `disconnect`: other machines do not reach it", c.Name, c.Project, strings.Join(c.Missing, ", ")),
 				"to connect the container, in the project's folder: stellar compose up -d --no-deps "+c.Service+
-					"; to keep it connected under plain docker compose, first: stellar compose override "+c.Service+
 					"; to leave it disconnected, label the service stellar.io/network=false; if you have reverted in order to uninstall Stellar, ignore this warning")
 		}
 	}

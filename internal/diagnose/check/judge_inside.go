@@ -25,7 +25,7 @@ func (j *judgement) insides() {
 			j.error(cause.ContainerAddress, in.Who, fmt.Sprintf("%s lacks its address %s", in.Who, in.Address), mend)
 		case mac != in.MAC && in.MAC != "":
 			j.error(cause.ContainerMAC, in.Who, fmt.Sprintf("%s of %s has the MAC address %s instead of %s, so the source filter drops its packets", in.Ifname, in.Who, mac, in.MAC), mend)
-		case j.wayOf(in, mend), j.gatewayOf(in, mend):
+		case j.connected(in), j.wayOf(in, mend), j.gatewayOf(in, mend):
 		default:
 			j.multihomed(in, mend)
 			j.defaultsOf(in, mend)

@@ -56,7 +56,12 @@ func NoConnection(node string, port uint16, reason string) api.TraceHop {
 // Listener checks whether the local container listens on f.Port, and returns the answer as a hop. The caller passes in
 // the container's listening TCP sockets. Listener has no side effects.
 func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
-	return listenerVerdict(netip.AddrPortFrom(f.Local.Address, f.Port), sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
+	target := netip.AddrPortFrom(f.Local.Address, f.Port)
+	listensAtDockerAddress := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Addr().Unmap() == f.ConnectedAddress && s.Port() == f.Port })
+	if listensAtDockerAddress && !f.IPv6 { // In a connected network, requests are translated to that address.
+		target = netip.AddrPortFrom(f.ConnectedAddress, f.Port)
+	}
+	return listenerVerdict(target, sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
 }
 
 func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {

@@ -14,13 +14,16 @@ func (f *Facts) AsksDNS() bool {
 	return f.DNS.IsValid() && f.Local.Kind == api.TraceContainer && !f.Answering && !f.IPv6 && f.Host.HostEnd.Exists
 }
 
+// UsesDNSRelay reports whether Local sends its queries to Docker's DNS address, where Stellar's server intercepts them.
+func (f *Facts) UsesDNSRelay() bool { return f.Lease.IsValid() || f.ConnectedAddress.IsValid() }
+
 // Names judges the way from the local container to its node's DNS server, as one hop. Pure.
 func Names(f *Facts) []api.TraceHop {
 	if !f.AsksDNS() {
 		return nil
 	}
 	p := &path{f: f}
-	if f.Lease.IsValid() {
+	if f.UsesDNSRelay() {
 		p.add(whatDNS, "127.0.0.11", p.relayedQuery())
 		return p.hops
 	}

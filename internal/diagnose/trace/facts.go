@@ -40,6 +40,8 @@ type Facts struct {
 	RemoteBridge string
 	// Lease is set if Local uses Docker's interface. Local has Docker's address then, and BridgeName is Docker's bridge.
 	Lease netip.Addr
+	// ConnectedAddress is set if Local is in a connected Docker network. It is the container's address in that network.
+	ConnectedAddress netip.Addr
 	// InDocker: a bridge of Docker is this node's part of Local's network.
 	InDocker bool
 	Wall     Wall

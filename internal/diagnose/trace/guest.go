@@ -39,6 +39,8 @@ func (p *path) endpoint() {
 		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixDockerStopped(known), "%s does not run", known))
 	case !e.Up:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name, e.RejectCode), "%s: %s", e.State, cmp.Or(e.Reason, "the container does not run")))
+	case p.f.Lease.IsValid() && p.f.ConnectedAddress.IsValid():
+		p.add(whatEndpoint, name, fine("%s, %s; it reaches this destination from Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case p.f.Lease.IsValid():
 		p.add(whatEndpoint, name, fine("%s, %s, which the host translates to Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case e.Network != "":
@@ -99,6 +101,8 @@ func (p *path) guestRoute() {
 		v = broken(cause.ContainerRoute, p.repair(), "the source rule for %s or its route is missing: packets to %s leave by %s, not by %s", f.Local.Address, f.Remote.Address, r.Dev, f.Guest.Link.Name)
 	case bySibling:
 		v = broken(cause.ContainerRoute, p.repair(), "the route to %s by %s is missing: the container sends by %s, which is in another network", f.Remote.Address, f.Guest.Link.Name, r.Dev)
+	case r.Dev != f.Guest.Link.Name && f.ConnectedAddress.IsValid() && f.Remote.Kind != api.TraceContainer:
+		v = unknown("packets to %s leave by %s, which does not lead to this host", f.Remote.Address, r.Dev)
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container routes %s out of %s instead of %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)
 	case !f.Lease.IsValid() && (f.Routed || f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address))) && r.Via != f.Gateway:

@@ -210,7 +210,8 @@ func (p *path) source() {
 	if f.Answering {
 		return // what answers keeps the address that was asked
 	}
-	inside := f.Network.Contains(f.Remote.Address)
+	byPlainBridge := f.Lease.IsValid() && f.ConnectedAddress.IsValid() // Docker masquerades all that leaves such a bridge.
+	inside := f.Network.Contains(f.Remote.Address) && !byPlainBridge
 	pkt := p.packet("", f.Host.Uplink.Name)
 	rewrites := f.Host.Filters.Rewrites(pkt)
 	certain := len(rewrites) > 0 && rewrites[len(rewrites)-1].Certain

@@ -25,9 +25,10 @@ var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
 type Link struct {
 	HostIfname string // the name of the pair's host-side interface
 	// Bridge is the name of the host bridge that serves as the container's gateway. Addr is the container's address on
-	// that bridge. Without such a bridge, both fields are empty.
-	Bridge string
-	Addr   netip.Addr
+	// that bridge. Gateway is the bridge's address, and Ifname is the interface in the container. Without such a
+	// bridge, these fields are empty.
+	Bridge, Ifname string
+	Addr, Gateway  netip.Addr
 }
 
 // ContainerLink returns the veth pair that carries a container's default route. The Link is zero if no default route
@@ -62,7 +63,8 @@ func ContainerLink(namespace int) (Link, error) {
 	bridge, bridgeErr := host.LinkByIndex(hostEnd.MasterIndex)
 	hostAddrs, hostErr := host.Addrs()
 	guestAddrs, guestErr := guest.Addrs()
-	if err := errors.Join(bridgeErr, hostErr, guestErr); err != nil {
+	guestEnd, linkErr := guest.LinkByIndex(route.Index)
+	if err := errors.Join(bridgeErr, hostErr, guestErr, linkErr); err != nil {
 		return Link{}, err
 	}
 	hostIsGateway := slices.ContainsFunc(hostAddrs, func(a nlx.Addr) bool { return a.Index == bridge.Index && a.Prefix.Addr() == route.Via })
@@ -70,6 +72,7 @@ func ContainerLink(namespace int) (Link, error) {
 	usable := bridge.Kind == "bridge" && plainName.MatchString(bridge.Name)
 	if usable && hostIsGateway && own >= 0 {
 		link.Bridge, link.Addr = bridge.Name, guestAddrs[own].Prefix.Addr()
+		link.Ifname, link.Gateway = guestEnd.Name, route.Via
 	}
 	return link, nil
 }

@@ -1,0 +1,58 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// ConnectedContainer holds the facts about a container in a connected Docker network.
+type ConnectedContainer struct {
+	Name    string     // Docker's name of the container
+	Address netip.Addr // the container's address in the Docker network
+	// HadInterfaceAtStart is true if the Stellar interface is known to be older than the container's program.
+	HadInterfaceAtStart bool
+
+	// LacksTranslation means that the nftables table that translates between the two addresses is missing.
+	LacksTranslation bool
+	// FirewallBlocks means that the container's own firewall passes Docker's subnet, and drops the Stellar network.
+	FirewallBlocks bool
+}
+
+// connected reports what keeps a container of a connected network from talking to other machines. It returns true if
+// the container's own firewall or routes are the cause, because `stellar endpoint repair` cannot help then.
+func (j *judgement) connected(in Inside) (ownCause bool) {
+	c := in.Connected
+	if !c.Address.IsValid() {
+		return false
+	}
+	if c.LacksTranslation {
+		j.warn(cause.ContainerFilter, in.Who,
+			fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: its nftables table `ip %s` is missing", c.Name, c.Address, dockerstate.TranslationTable(in.Ifname)),
+			cause.FixEndpoint(in.Who))
+	}
+	if !c.FirewallBlocks && !in.routesPastInterface() {
+		return false
+	}
+	fix := "a VPN container reads its local subnets only at its start, so restart it, and then any container that shares its network: docker restart " + c.Name
+	if c.HadInterfaceAtStart {
+		fix = "add the network's subnet to the local subnets in the container's VPN or firewall settings; this shows the subnet: stellar network inspect " + in.Network
+	}
+	j.error(cause.ContainerFilter, in.Who, fmt.Sprintf("the firewall or VPN inside %s blocks its connections to other machines in network %s", c.Name, in.Network), fix)
+	return true
+}
+
+// routesPastInterface reports whether the container sends packets for its Stellar network to another interface,
+// although the route through the Stellar interface exists.
+func (in Inside) routesPastInterface() bool {
+	hasRoute := slices.ContainsFunc(in.Tables, func(r nlx.TableRoute) bool {
+		toOwnNetwork := !r.Default() && r.Dst.Contains(in.Address)
+		return toOwnNetwork && r.Index == in.Own.Index && r.Via.IsValid()
+	})
+	diverted := in.Way != nil && in.Way.Err == nil && in.Way.Index != in.Own.Index
+	return hasRoute && diverted
+}
