@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // underLoad starts containers on every node, one after the other, until stop is called,
@@ -63,7 +64,7 @@ type release struct {
 var (
 	level2Release = release{"2bc412c", 2}
 	level3Release = release{"6624efa2", 3}
-	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}}
+	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, {"d321ce5a", 5}}
 )
 
 // build builds the release's program and returns its path. It skips the test in a checkout
@@ -81,7 +82,7 @@ func (r release) build(t testing.TB) string {
 	for _, args := range [][]string{
 		{"git", gitDir, "archive", "-o", archive, r.commit},
 		{"tar", "-xf", archive, "-C", source},
-		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
+		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", tiers.BuildTags, "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -298,6 +299,10 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	if from.level >= 4 {
 		checkLevel4 = useLevel4(t, nodes)
 	}
+	checkLevel5 := func() {}
+	if from.level >= 5 {
+		checkLevel5 = useLevel5(t, nodes)
+	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -332,6 +337,7 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		} else if i+1 < len(nodes) {
 			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
 		}
+		checkLevel5()
 	}
 	started := stop()
 	for _, f := range lost {

@@ -5,10 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. That release has passed this check, so it has the names of all earlier ones.
-latest=690196b6ce98dfd594b36a0db104b4c17f60db2c
-# 690196b6 lacks a field of an internal type that 6624efa2 exposes. This file is the output of
-# packaging/exposed for 6624efa2, which saves a build of that release.
-earlier=packaging/exposed/testdata/6624efa2.txt
+latest=d321ce5acf47649357b32df05f3a89fc6f44412a
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
@@ -20,7 +17,7 @@ allowed=(
 
 # Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
 # internal/. Other modules cannot name them, so they are moved in the release's tree as well.
-moved=(base/dockerstate:engine/docker/dockerstate)
+moved=()
 
 module=stellar.io/stellar
 version=v0.0.0-20261121134650-e1094eeca1b5
@@ -106,4 +103,3 @@ go build -o "$tmp/exposed" ./packaging/exposed
 unpack "$latest"
 (cd "$tmp/$latest" && "$tmp/exposed") >"$tmp/latest.exposed"
 check_exposed "${latest:0:8}" "$tmp/latest.exposed"
-check_exposed "$(basename "$earlier" .txt)" "$earlier"

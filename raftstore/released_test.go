@@ -292,6 +292,9 @@ func TestReleasedJournal(t *testing.T) {
 		{"690196b6", journal.Header{Node: "996c17c4c3a9fc1acfb3d4caa2f30861", Cluster: "1d2d92b40088470b0b366d740a25e98a"}, map[string]string{
 			"172.31.188.2": level4DB, "172.31.188.3": level4Web, "172.31.188.4": level4App, "172.31.180.2": level4App,
 		}},
+		{"d321ce5a", journal.Header{Node: "ac65a6c759b24d0fa305acd8d300563e", Cluster: "cb6ba321c0bbccf411b465d313189d46"}, map[string]string{
+			"172.31.172.2": level5Web, "172.31.168.2": level5App,
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -324,6 +327,7 @@ func TestReleasedBackup(t *testing.T) {
 	}{
 		{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29},
 		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21}, {"690196b6", "1d2d92b40088470b0b366d740a25e98a", 24},
+		{"d321ce5a", "cb6ba321c0bbccf411b465d313189d46", 19},
 	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))
