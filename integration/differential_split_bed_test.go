@@ -20,7 +20,8 @@ import (
 )
 
 // A split differential test takes the same steps on one host with plain Docker, and on two machines with Docker and Stellar:
-// a server with ufw, and one behind a NAT. After the first `stellar compose up`, all steps are Docker's commands.
+// a server with ufw, and one behind a NAT. Each machine has managed or connected networks. After the first `stellar compose up`,
+// all steps are Docker's commands.
 
 // splitDifferencesHeading precedes the manual's table of differences.
 const splitDifferencesHeading = "## Differences from one Docker host"
@@ -30,6 +31,7 @@ const hostResolver, otherResolver = "192.0.2.254", "192.0.2.253"
 
 // splitSide is a project on one machine without Stellar, or on two with it.
 type splitSide struct {
+	splitSetup
 	t          *testing.T
 	machines   []*engineSide
 	place      map[string]int // each service's machine
@@ -41,24 +43,33 @@ type splitSide struct {
 
 // splitSetup is what varies between the runs of a split differential test.
 type splitSetup struct {
+	name string // names the subtest
 	seed uint64 // draws the machine of each group of services
 	// fastPath is the number of machines with the fast path. With any, both machines are on one link, because it covers no tunnel.
 	fastPath int
+	// connected selects the machines whose networks are connected instead of managed.
+	connected [2]bool
 }
 
-// splitDifferential runs the steps on both sides.
-func splitDifferential(t *testing.T, setup splitSetup, file string, groups [][]string, steps func(*splitSide)) {
+// splitDifferential runs the steps once on one Docker host, and once on two machines for each setup. The parameter
+// packages selects the version of Docker.
+func splitDifferential(t *testing.T, packages string, setups []splitSetup, file string, groups [][]string, steps func(*splitSide)) {
 	t.Helper()
-	image, transcripts := debianPrograms(t), make([][]string, 2)
+	setups = append([]splitSetup{{name: "one-host"}}, setups...)
+	image, transcripts := debianPrograms(t), make([][]string, len(setups))
 	t.Run("sides", func(t *testing.T) {
-		for i, name := range []string{"docker", "stellar"} {
-			t.Run(name, func(t *testing.T) {
+		for i, setup := range setups {
+			t.Run(setup.name, func(t *testing.T) {
 				t.Parallel()
-				s := newSplitSide(t, i+1, setup.fastPath, file, image)
+				machines := 2
+				if i == 0 {
+					machines = 1
+				}
+				s := newSplitSide(t, packages, machines, setup, file, image)
 				s.draw(setup.seed, groups)
 				defer func() {
 					if transcripts[i] = s.transcript; t.Failed() {
-						t.Logf("seed %d: %v\n%s", setup.seed, s.place, strings.Join(s.transcript, "\n"))
+						t.Logf("%+v: %v\n%s", setup, s.place, strings.Join(s.transcript, "\n"))
 						for _, m := range s.machines {
 							t.Logf("logs on %s: %v", m.name, m.run("", "logs", "--tail", "5"))
 						}
@@ -68,12 +79,15 @@ func splitDifferential(t *testing.T, setup splitSetup, file string, groups [][]s
 				steps(s)
 				if len(s.machines) > 1 {
 					s.wantFastPathUsed(setup.fastPath)
+					s.wantNetworkKinds()
 				}
 			})
 		}
 	})
-	if diff := cmp.Diff(transcripts[0], transcripts[1]); diff != "" {
-		t.Errorf("differences that docs/compose-docker.md does not list (-docker +stellar):\n%s", diff)
+	for i := 1; i < len(setups); i++ {
+		if diff := cmp.Diff(transcripts[0], transcripts[i]); diff != "" {
+			t.Errorf("differences that the manual does not list (-one-host +%s):\n%s", setups[i].name, diff)
+		}
 	}
 }
 
@@ -90,20 +104,20 @@ func debianPrograms(t *testing.T) testx.Image {
 	return withFile(img, "bin/debian", "#!/bin/sh\nPATH="+strings.Join(servers, ":")+":/usr/sbin:/usr/bin:/bin exec \"$@\"\n")
 }
 
-func newSplitSide(t *testing.T, machines, fastPath int, file string, image testx.Image) *splitSide {
+func newSplitSide(t *testing.T, packages string, machines int, setup splitSetup, file string, image testx.Image) *splitSide {
 	in := newInternet(t)
 	site := in.newSite(10)
-	s := &splitSide{t: t, outside: []*testx.NetNS{in.lan.Outside, site.router}, addresses: []string{"192.0.2.1", "192.168.1.12"}, queries: serveResolvers(t, in)}
+	s := &splitSide{splitSetup: setup, t: t, outside: []*testx.NetNS{in.lan.Outside, site.router}, addresses: []string{"192.0.2.1", "192.168.1.12"}, queries: serveResolvers(t, in)}
 	places := []func(*machine) *machine{func(m *machine) *machine { return m.atPublic(1) }, func(m *machine) *machine { return m.atSite(site, 12) }}
-	if fastPath > 0 {
+	if setup.fastPath > 0 {
 		places[0], s.outside[0], s.addresses[0] = func(m *machine) *machine { return m.atSite(site, 11) }, site.router, "192.168.1.11"
 	}
 	for i, place := range places[:machines] {
 		o := nodeOptions{images: []testx.Image{image}}
-		if i < fastPath {
+		if i < setup.fastPath {
 			o.config = fastPathConfig
 		}
-		b := in.newDockerBed(o, place)
+		b := in.newDockerBedOf(newDockerdOf(t, packages), o, place)
 		b.useResolver(hostResolver)
 		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t, docker: b, machine: b.machine})
 	}
@@ -158,17 +172,27 @@ func (s *splitSide) start() {
 		s.machines[0].must("up -d")
 		return
 	}
-	for i, m := range s.machines {
-		args := []string{"up", "-d", "--no-deps", "--join=" + fmt.Sprint(i > 0)}
-		for _, service := range slices.Sorted(maps.Keys(s.place)) {
-			if s.place[service] == i {
-				args = append(args, service)
-			}
-		}
-		if r := m.compose(args...); strings.Contains(r.stderr, "warning:") || strings.Contains(r.stderr, "second interface") {
-			s.t.Errorf("the first up on %s: %v", m.name, r)
+	for i := range s.machines {
+		if s.connected[i] {
+			s.startConnected(i)
+		} else {
+			s.stellarUp(i)
 		}
 	}
+}
+
+// stellarUp runs `stellar compose up` for the services of a machine. The command must not warn.
+func (s *splitSide) stellarUp(machine int) {
+	m := s.machines[machine]
+	args := append([]string{"up", "-d", "--no-deps", "--join=" + fmt.Sprint(machine > 0)}, s.servicesOn(machine)...)
+	if r := m.compose(args...); strings.Contains(r.stderr, "warning:") {
+		s.t.Errorf("the first up on %s: %v", m.name, r)
+	}
+}
+
+// servicesOn returns the sorted names of a machine's services.
+func (s *splitSide) servicesOn(machine int) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.place)), func(service string) bool { return s.place[service] != machine })
 }
 
 // at returns the machine of a service.

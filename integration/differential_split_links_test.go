@@ -18,7 +18,7 @@ func TestDifferentialSplitLinks(t *testing.T) {
 	t.Parallel()
 	// In the run with Stellar, these two groups of services always land on different machines.
 	groups := [][]string{{"app", "other"}, {"db"}}
-	splitDifferential(t, splitSetup{seed: 1}, splitLinksFile, groups, func(s *splitSide) {
+	splitDifferential(t, debianDocker, []splitSetup{{name: "managed", seed: 1}}, splitLinksFile, groups, func(s *splitSide) {
 		byNameAndAlias := fetches("db", "database")
 		s.answers("app", byNameAndAlias, "db db")
 		s.answers("other", byNameAndAlias, "db -")

@@ -65,12 +65,28 @@ func healthHidesNoName(s *splitSide) {
 	}
 }
 
+// stellarAddress returns the address that `stellar ps` shows for a service with one network.
+func (s *splitSide) stellarAddress(service string) string {
+	s.t.Helper()
+	endpoints := s.at(service).endpointsOf("p-" + service + "-1")
+	if len(endpoints) != 1 {
+		s.t.Fatalf("want one endpoint of %s, got %+v", service, endpoints)
+	}
+	return endpoints[0].Address.String()
+}
+
 func redisFormsCluster(s *splitSide) {
 	shards := []string{"shard1", "shard2", "shard3"}
 	create := "timeout 60 redis-cli --cluster-yes --cluster create"
 	for _, shard := range shards {
 		s.answers("app", "timeout 3 redis-cli -h "+shard+" ping", "PONG")
-		create += " " + shard + ":6379"
+		// redis-cli tells the shards of both machines the addresses that it has resolved on the app's machine.
+		host := shard
+		if s.isConnected("app") {
+			s.wantConnectedRow(dockerAddressRow)
+			host = s.stellarAddress(shard)
+		}
+		create += " " + host + ":6379"
 	}
 	s.at("app").is("the creation of the cluster", s.sh("app", create+" | tail -n 1"), "[OK] All 16384 slots covered.")
 	// The keys a, b and c are in different shards, so Redis redirects the client. Some redirects lead back to the

@@ -4,51 +4,64 @@ package integration
 
 import (
 	"fmt"
-	"os"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
+)
+
+var (
+	tenSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
+	// connectedSeeds has the seeds of the tests with connected networks, for each version of Docker.
+	connectedSeeds = map[string][]uint64{newDocker: tenSeeds, debianDocker: tenSeeds[:3]}
 )
 
 // TestDifferentialSplitSeeds lives through a site and through the services of splitNamesFile, each on ten placements. STELLAR_SEED replaces the seeds.
 func TestDifferentialSplitSeeds(t *testing.T) {
 	t.Parallel()
-	seeds := os.Getenv(faults.EnvSeed)
-	if seeds == "" {
-		seeds = "1,2,3,4,5,6,7,8,9,10"
+	var setups []splitSetup
+	for _, seed := range chosenSeeds(t, tenSeeds) {
+		setups = append(setups, splitSetup{name: fmt.Sprint("managed-", seed), seed: seed})
 	}
-	for text := range strings.SplitSeq(seeds, ",") {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("%s: %v", faults.EnvSeed, err)
-		}
-		runSplitDifferentials(t, text, splitSetup{seed: seed})
+	runSplitDifferentials(t, debianDocker, setups...)
+}
+
+// TestDifferentialSplitConnected takes the same steps with connected networks on one machine or on both.
+func TestDifferentialSplitConnected(t *testing.T) {
+	t.Parallel()
+	for packages, seeds := range connectedSeeds {
+		t.Run(packages, func(t *testing.T) {
+			t.Parallel()
+			var setups []splitSetup
+			for _, seed := range chosenSeeds(t, seeds) {
+				setups = append(setups, connectedSetup(seed))
+			}
+			runSplitDifferentials(t, packages, setups...)
+		})
 	}
 }
 
 // TestDifferentialSplitFastPath takes the same steps with the fast path on one machine, and on both.
 func TestDifferentialSplitFastPath(t *testing.T) {
 	t.Parallel()
-	runSplitDifferentials(t, "one", splitSetup{seed: 1, fastPath: 1})
-	runSplitDifferentials(t, "both", splitSetup{seed: 2, fastPath: 2})
+	runSplitDifferentials(t, debianDocker, splitSetup{name: "one", seed: 1, fastPath: 1}, splitSetup{name: "both", seed: 2, fastPath: 2})
 }
 
-func runSplitDifferentials(t *testing.T, name string, setup splitSetup) {
-	t.Run(name+"/names", func(t *testing.T) {
+func runSplitDifferentials(t *testing.T, packages string, setups ...splitSetup) {
+	t.Run("names", func(t *testing.T) {
 		t.Parallel()
-		splitDifferential(t, setup, splitNamesFile, splitNamesGroups, func(s *splitSide) {
+		splitDifferential(t, packages, setups, splitNamesFile, splitNamesGroups, func(s *splitSide) {
 			healthHidesNoName(s)
 			redisFormsCluster(s)
 			sentinelCountsReplicas(s)
 			namesakeStaysApart(s)
 		})
 	})
-	t.Run(name+"/site", func(t *testing.T) {
+	t.Run("site", func(t *testing.T) {
 		t.Parallel()
-		splitDifferential(t, setup, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+		splitDifferential(t, packages, setups, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+			firewallReadsRoutes(s)
 			siteWorks(s, "first")
 			siteResolves(s)
 			siteIsUpdated(s)
@@ -77,21 +90,39 @@ func siteHasVisitors(s *splitSide) {
 	m.docker.docker("rm", "-f", "visitor")
 }
 
+// knownAddresses returns the addresses of a service that a program may have learnt: its own, its Stellar address, and
+// those that the askers resolve. It returns one list for each machine, with the addresses that mean the service there.
+func (s *splitSide) knownAddresses(service string, askers ...string) [][]string {
+	own := s.sh(service, "hostname -i")
+	all := []string{own}
+	if len(s.machines) > 1 {
+		all = append(all, s.stellarAddress(service))
+	}
+	for _, asker := range askers {
+		all = append(all, s.sh(asker, resolve(service)))
+	}
+	lists := make([][]string, len(s.machines))
+	for i := range lists {
+		lists[i] = slices.DeleteFunc(slices.Clone(all), func(address string) bool { return address == own && !s.dockerAddressWorks(service, i) })
+	}
+	return lists
+}
+
 // siteIsClosed tries what must not work, with every address that a program may have learnt.
 func siteIsClosed(s *splitSide) {
-	db := []string{s.sh("db", "hostname -i"), s.sh("app", resolve("db"))}
-	bound := []string{s.sh("bound", "hostname -i"), s.sh("app", resolve("bound")), s.sh("proxy", resolve("bound"))}
+	db, bound := s.knownAddresses("db", "app"), s.knownAddresses("bound", "app", "proxy")
 	pings := func(hosts ...string) string {
 		return "for host in " + strings.Join(hosts, " ") + "; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait; echo done"
 	}
-	s.at("app").is("the app's pings", fmt.Sprint(len(strings.Fields(s.sh("app", pings(append(db, bound...)...))))), "6")
-	s.at("proxy").is("the proxy's pings of the database", s.sh("proxy", pings(append(db, "db")...)), "done")
-	s.at("db").is("the database's pings of the rest", s.sh("db", pings(append(bound, "bound", hostResolver)...)), "done")
+	both := slices.Concat(db[s.place["app"]], bound[s.place["app"]])
+	s.at("app").is("the app's pings", fmt.Sprint(len(strings.Fields(s.sh("app", pings(both...))))), fmt.Sprint(len(both)+1))
+	s.at("proxy").is("the proxy's pings of the database", s.sh("proxy", pings(append(db[s.place["proxy"]], "db")...)), "done")
+	s.at("db").is("the database's pings of the rest", s.sh("db", pings(append(bound[s.place["db"]], "bound", hostResolver)...)), "done")
 	s.at("guarded").is("pings past a container's own firewall", s.sh("guarded", pings(hostResolver)), "done")
-	for _, m := range s.machines {
+	for i, m := range s.machines {
 		m.docker.docker("network", "create", "unrelated")
 		for _, network := range []string{"unrelated", "bridge"} {
-			out := m.docker.docker("run", "--rm", "--network", network, testx.BusyboxName, "sh", "-c", pings(append(append(db, bound...), "bound", hostResolver)...))
+			out := m.docker.docker("run", "--rm", "--network", network, testx.BusyboxName, "sh", "-c", pings(append(slices.Concat(db[i], bound[i]), "bound", hostResolver)...))
 			m.is("pings from the network "+network, out, hostResolver+"\ndone")
 		}
 	}
@@ -102,8 +133,20 @@ func siteDiffers(s *splitSide) {
 	apart := s.apart("app", "bound")
 	own := s.sh("bound", "hostname -i")
 	s.answers("app", "[ \"$("+resolve("bound")+")\" = "+own+" ]; echo $?", s.listed("the address behind a name", apart, "0", "1"))
-	s.answers("app", "echo $(timeout 8 /usr/bin/getent hosts "+own+" | awk '{print $2}')", s.listed("reverse DNS of Docker's address", apart, "p-bound-1.p_front", ""))
-	s.answers("proxy", "arping -c1 -w1 -I eth0 "+own+" | grep -ci "+s.sh("bound", "cat /sys/class/net/eth0/address"),
+	reverse := "echo $(timeout 8 /usr/bin/getent hosts " + own + " | awk '{print $2}')"
+	if s.isConnected("bound") {
+		s.answersAtDockerAddress("app", "bound", reverse, "p-bound-1.p_front")
+	} else {
+		s.answers("app", reverse, s.listed("reverse DNS of Docker's address", apart, "p-bound-1.p_front", ""))
+	}
+	// Docker 26 derives a MAC address from the IP address. So a container on the proxy's machine that has the same Docker
+	// address could not be told from the service.
+	target := own
+	if !s.dockerAddressWorks("bound", s.place["proxy"]) {
+		target = s.stellarAddress("bound")
+	}
+	macs := s.sh("bound", "cd /sys/class/net; printf ' -e %s' $(cat eth0/address stellar0/address)")
+	s.answers("proxy", "for link in eth0 stellar0; do arping -c1 -w1 -I $link "+target+"; done | grep -ci "+macs,
 		s.listed("broadcast, multicast and ARP", s.apart("proxy", "bound"), "1", "0"))
 	s.at("bound").must("pause bound")
 	s.answers("app", "[ -n \"$("+resolve("bound")+")\" ]; echo $?", "0")

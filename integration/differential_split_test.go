@@ -57,10 +57,10 @@ services:
     cap_add: [NET_ADMIN]
     command:
       - |
-        subnet=$$(ip route | awk '/scope link/ {print $$1; exit}')
+        subnets=$$(ip route | awk '/scope link/ {printf "%s,", $$1}')
         nft "table ip own {
-          chain i { type filter hook input priority 0; policy drop; iif lo accept; ip saddr $$subnet accept; }
-          chain o { type filter hook output priority 0; policy drop; oif lo accept; ip daddr $$subnet accept; }
+          chain i { type filter hook input priority 0; policy drop; iif lo accept; ip saddr { $$subnets } accept; }
+          chain o { type filter hook output priority 0; policy drop; oif lo accept; ip daddr { $$subnets } accept; }
         }"
         touch /tmp/ready; exec sleep infinity
 networks: {front: {}, back: {internal: true}}
@@ -69,10 +69,12 @@ volumes: {data: {}}
 
 var splitSiteGroups = [][]string{{"proxy"}, {"app"}, {"db"}, {"cache"}, {"replica"}, {"bound"}, {"guarded", "firewall"}}
 
-// TestDifferentialSplit is the short part of TestDifferentialSplitSeeds.
+// TestDifferentialSplit is the short part of TestDifferentialSplitSeeds and TestDifferentialSplitConnected.
 func TestDifferentialSplit(t *testing.T) {
 	t.Parallel()
-	splitDifferential(t, splitSetup{seed: 1}, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+	setups := []splitSetup{{name: "managed", seed: 1}, connectedSetup(1)}
+	splitDifferential(t, debianDocker, setups, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+		firewallReadsRoutes(s)
 		siteWorks(s, "first")
 		siteResolves(s)
 		siteIsUpdated(s)
@@ -86,15 +88,24 @@ func fetches(hosts ...string) string {
 	return "echo $(for host in " + strings.Join(hosts, " ") + "; do timeout 2 wget -qO- http://$host 2>/dev/null || echo -; echo; done)"
 }
 
+// firewallReadsRoutes restarts the firewall's container if that has read its routes before its network was connected.
+func firewallReadsRoutes(s *splitSide) {
+	if s.isConnected("firewall") {
+		s.wantConnectedRow(ownFirewallRow)
+		s.at("firewall").must("restart firewall")
+	}
+}
+
 func siteWorks(s *splitSide, edition string) {
 	s.shows("proxy", "8080/", edition)
 	s.shows("proxy", "8080/dynamic/", edition)
 	s.answers("app", psql+"'create table if not exists rows (n int)' >/dev/null && echo connected", "connected")
 	s.answers("app", "timeout 3 redis-cli -h cache set edition "+edition+" >/dev/null; timeout 3 redis-cli -h replica get edition", edition)
-	s.answers("app", `timeout 3 redis-cli -h $(timeout 3 redis-cli -h cache role | sed -n 3p) role | head -n 1`, "slave")
+	s.answersAtDockerAddress("app", "replica", `timeout 3 redis-cli -h $(timeout 3 redis-cli -h cache role | sed -n 3p) role | head -n 1`, "slave")
 	s.answers("app", psql+"'select 1' template1", "1") // pg_hba.conf names the host
 	s.answers("firewall", "ls /tmp/ready", "/tmp/ready")
-	s.answers("app", fetches("bound", s.sh("bound", "hostname -i"), "guarded", "p-guarded-1", "guarded.p_front"), "bound bound guarded guarded guarded")
+	s.answers("app", fetches("bound", "guarded", "p-guarded-1", "guarded.p_front"), "bound guarded guarded guarded")
+	s.answersAtDockerAddress("app", "bound", fetches(s.sh("bound", "hostname -i")), "bound")
 	s.answers("guarded", fetches("app", "api", "bound"), edition+" "+edition+" bound")
 	s.answers("bound", fetches(s.sh("app", resolve("bound"))), "bound")
 	s.answers("app", fetches(s.sh("db", resolve("app"))), edition)

@@ -21,6 +21,13 @@ type homelab struct {
 	containers int // counts the services, to give each its own port and MAC address
 }
 
+// These constants are the indices in homelab.networks of the networks that the user has created.
+const (
+	labProxy  = iota // All projects use it, and so do containers without a project.
+	labChosen        // It has a subnet that the user has chosen.
+	labEdge          // Only one running project uses it, so every seed converts it.
+)
+
 type labNetwork struct {
 	name string
 	// The next two fields hold the network's settings, either as flags for `docker network create` or as YAML for a
@@ -31,8 +38,8 @@ type labNetwork struct {
 	key      string      // the network's key in the compose files
 	subnet   string      // the first three octets of the subnet, if the user has configured a subnet
 	internal bool
-	// staysPlain means that Stellar must not convert the network, because the conversion would lose a setting.
-	staysPlain bool
+	// losesSetting means that Stellar must not convert the network, because the conversion would lose a setting.
+	losesSetting bool
 }
 
 type labProject struct {
@@ -41,13 +48,13 @@ type labProject struct {
 	services []*labService
 	networks []*labNetwork
 	dir      *composeDir
+	// trustsDocker means that each service has the variable trustedProxies, which new addresses would break.
+	trustsDocker bool
 }
 
 type labService struct {
-	name     string
-	keys     []string // additional "key: value" entries of the service in the compose file
-	networks []*labNetwork
-	needs    *labService // the service that this service refers to in depends_on, links or network_mode
+	name string
+	keys []string // additional "key: value" entries of the service in the compose file
 }
 
 func pickOne[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -68,18 +75,21 @@ func generateHomelab(seed uint64, newDocker bool) *homelab {
 			l.settings[setting[0]] = json.RawMessage(setting[1])
 		}
 	}
+	harmlessFlags := [][]string{nil, {"--attachable", "--label", "owner=a b"}, {"--opt", "com.docker.network.driver.mtu=1300"}}
 	l.networks = []*labNetwork{{
-		name: pickOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy",
-		flags: pickOne(l.rand, nil, []string{"--attachable", "--label", "owner=a b"}, []string{"--opt", "com.docker.network.driver.mtu=1300"}),
+		name: pickOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy", flags: pickOne(l.rand, harmlessFlags...),
 	}, {
-		name: "chosen_net", key: "chosen", subnet: "172.30.0", staysPlain: true,
+		name: "chosen_net", key: "chosen", subnet: "172.30.0", losesSetting: true,
 		flags: pickOne(l.rand, []string{"--subnet", "172.30.0.0/16"}, []string{"--subnet", "172.30.0.0/16", "--gateway", "172.30.0.1"}),
+	}, {
+		name: pickOne(l.rand, "edge", "edge_net", "Web.Edge"), key: "edge", flags: pickOne(l.rand, harmlessFlags...),
 	}}
 	names := []string{"shop", "my_app", "2fa", "home-lab", "a-project-with-a-rather-long-name"}
 	l.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	for i, state := range []string{"running", "running", pickOne(l.rand, "stopped", "created")} {
 		l.addProject(names[i], state)
 	}
+	l.projects[1].trustsDocker = seed%3 == 1
 	return l
 }
 
@@ -89,19 +99,23 @@ func (l *homelab) addProject(name, state string) {
 	back := l.secondNetwork(p)
 	db := l.addService(p, "db", own, back)
 	db.keys = append(db.keys, `healthcheck: {test: [CMD, "true"], interval: 1h, start_period: 1h, start_interval: 200ms}`)
-	web := l.addService(p, "web", pickOne(l.rand, []*labNetwork{l.networks[0]}, []*labNetwork{l.networks[0], own})...)
+	webNetworks := pickOne(l.rand, []*labNetwork{l.networks[labProxy]}, []*labNetwork{l.networks[labProxy], own})
+	if len(l.projects) == 0 || state != "running" {
+		webNetworks = append(webNetworks, l.networks[labEdge])
+	}
+	web := l.addService(p, "web", webNetworks...)
 	web.keys = append(web.keys, fmt.Sprintf(`ports: ["%d:80"]`, 8000+l.containers))
 	if l.oneIn(2) {
-		web.needs, web.keys = db, append(web.keys, pickOne(l.rand, "depends_on: {db: {condition: service_healthy}}", `links: ["db:sql"]`))
+		web.keys = append(web.keys, pickOne(l.rand, "depends_on: {db: {condition: service_healthy}}", `links: ["db:sql"]`))
 	}
 	switch {
 	case len(l.projects) == 0:
 		sidecar := l.addService(p, "sidecar")
-		sidecar.needs, sidecar.keys = web, append(sidecar.keys, `network_mode: "service:web"`, "command: [sleep, infinity]")
+		sidecar.keys = append(sidecar.keys, `network_mode: "service:web"`, "command: [sleep, infinity]")
 	case l.oneIn(2):
 		l.addService(p, "guest", l.projects[0].networks[0])
 	default:
-		l.addService(p, "legacy", l.networks[1])
+		l.addService(p, "legacy", l.networks[labChosen])
 	}
 	l.networks, l.projects = append(l.networks, own, back), append(l.projects, p)
 }
@@ -112,12 +126,12 @@ func (l *homelab) secondNetwork(p *labProject) *labNetwork {
 	n.name = p.name + "_" + n.key
 	switch index := len(l.projects); l.rand.IntN(8) {
 	case 0:
-		n.subnet, n.staysPlain = fmt.Sprintf("192.168.%d", 70+index), true
+		n.subnet, n.losesSetting = fmt.Sprintf("192.168.%d", 70+index), true
 		n.yaml = "ipam: {config: [{subnet: " + n.subnet + ".0/24}]}"
 	case 1:
-		n.yaml, n.staysPlain = fmt.Sprintf(`enable_ipv6: true, ipam: {config: [{subnet: "fd00:%d::/64"}]}`, index+1), true
+		n.yaml, n.losesSetting = fmt.Sprintf(`enable_ipv6: true, ipam: {config: [{subnet: "fd00:%d::/64"}]}`, index+1), true
 	case 2:
-		n.yaml, n.staysPlain = fmt.Sprintf("driver_opts: {com.docker.network.bridge.name: lab%d}", index), true
+		n.yaml, n.losesSetting = fmt.Sprintf("driver_opts: {com.docker.network.bridge.name: lab%d}", index), true
 	case 3:
 		n.name = fmt.Sprint("Named.", index)
 		n.yaml = "attachable: true, name: " + n.name
@@ -131,7 +145,7 @@ func (l *homelab) secondNetwork(p *labProject) *labNetwork {
 
 func (l *homelab) addService(p *labProject, name string, networks ...*labNetwork) *labService {
 	l.containers++
-	s := &labService{name: name, networks: networks, keys: []string{
+	s := &labService{name: name, keys: []string{
 		"restart: " + pickOne(l.rand, `"no"`, "unless-stopped", "always"),
 		"volumes: [" + pickOne(l.rand, "/data", "./"+name+":/data", name+":/data") + "]",
 	}}
@@ -160,7 +174,7 @@ func (l *homelab) endpointSettings(p *labProject, n *labNetwork, position int) [
 	if n.owner == p && l.oneIn(10) {
 		// Compose 2.26 applies a MAC address only in the network with the highest priority.
 		settings = append(settings, fmt.Sprintf(`mac_address: "02:11:22:33:%02d:%02d", priority: %d`, position, l.containers, 10-position))
-		n.staysPlain = true
+		n.losesSetting = true
 	}
 	if l.oneIn(2) && l.newDocker {
 		settings = append(settings, fmt.Sprintf("interface_name: net%d, gw_priority: %d", position, 5+position),
@@ -180,7 +194,11 @@ func (p *labProject) keyOf(n *labNetwork) string {
 func (p *labProject) file() string {
 	services, networks, volumes := "services:\n", "networks:\n", "volumes:\n"
 	for _, s := range p.services {
-		services += fmt.Sprintf("  %s: {<<: *server, environment: {WHO: %s-%[1]s, %[3]s}, %s}\n", s.name, p.name, trustedProxies, strings.Join(s.keys, ", "))
+		environment := "WHO: " + p.name + "-" + s.name
+		if p.trustsDocker {
+			environment += ", " + trustedProxies
+		}
+		services += fmt.Sprintf("  %s: {<<: *server, environment: {%s}, %s}\n", s.name, environment, strings.Join(s.keys, ", "))
 		volumes += "  " + s.name + ": {}\n"
 	}
 	for _, n := range p.networks {
@@ -193,15 +211,26 @@ func (p *labProject) file() string {
 	return composeServer + services + networks + volumes
 }
 
-// recreated reports whether `stellar compose up` may recreate the service's container. There are two causes:
-//   - The service uses a Docker network that Stellar cannot convert. The container then needs a second interface to
-//     reach other machines.
-//   - The service depends on another service that may be recreated.
-func (s *labService) recreated() bool {
-	if slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) {
-		return true
+// outcomeOfUp returns the networks that `stellar compose up` in the running projects must convert, and those that it
+// must connect. It connects a network if a conversion would lose a setting, break a variable, or restart another project.
+func (l *homelab) outcomeOfUp() (converted, connected []string) {
+	for _, n := range l.networks {
+		runningProjects := 0
+		for _, p := range l.projects {
+			if p.state == "running" && slices.Contains(p.networks, n) {
+				runningProjects++
+			}
+		}
+		breaksVariable := n.owner != nil && n.owner.trustsDocker
+		switch {
+		case runningProjects == 0:
+		case runningProjects > 1, n.losesSetting, breaksVariable:
+			connected = append(connected, n.name)
+		default:
+			converted = append(converted, n.name)
+		}
 	}
-	return s.needs != nil && s.needs.recreated()
+	return converted, connected
 }
 
 // newHost starts a test machine with the Docker version and the daemon.json that l specifies. The prepare callback can

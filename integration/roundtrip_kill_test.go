@@ -122,7 +122,7 @@ func killAtEachStep(t *testing.T, l *homelab) {
 	if kills < 14 {
 		t.Errorf("only %d steps were interrupted", kills)
 	}
-	if err := unlisted(t, before, b.recordSettings(), restartAllowance, networkIDAllowance, placeholderAllowance); err != nil {
+	if err := unlisted(t, before, b.recordSettings(), conversionAllowances()...); err != nil {
 		t.Error(err)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"stellar.io/stellar/api"
 )
 
 // lanDevice is the private IP address of a simulated device on the same LAN as the Docker host.
@@ -12,9 +14,9 @@ const lanDevice = "192.168.77.2"
 
 // checkClosedToLAN checks that a LAN device cannot reach containers in Stellar's networks, even with a route to them.
 //
-// Earlier releases left networks open to the LAN, so the test also opens one network. `stellar check` must then suggest
-// a command that closes the network.
-func (h *homelabTrip) checkClosedToLAN() {
+// Earlier releases left networks open to the LAN, so the test also opens the network of e. `stellar check` must then
+// suggest a command that closes the network.
+func (h *homelabTrip) checkClosedToLAN(e api.Endpoint) {
 	h.outside.Run(h.t, "ip", "address", "add", lanDevice+"/32", "dev", "lo")
 	var addresses []string
 	for name := range strings.FieldsSeq(h.docker("ps", "--format", "{{.Names}}")) {
@@ -29,7 +31,6 @@ func (h *homelabTrip) checkClosedToLAN() {
 		h.t.Errorf("a LAN device reaches:\n%s", reached)
 	}
 
-	e := h.endpointsOf("by-hand")[0]
 	h.cli("network", "set", e.Network, "--allow-from", "private")
 	h.eventually("the LAN device reaches an open network", func() error {
 		if h.lanReaches(e.Address.String()) == "" {

@@ -43,7 +43,10 @@ func (r hostRecord) add(path string, value json.RawMessage) {
 type dockerObject struct {
 	ID, Name   string
 	ConfigOnly bool
-	State      struct{ Status string }
+	State      struct {
+		Status string
+		Pid    int
+	}
 	HostConfig struct {
 		PortBindings map[string][]struct{ HostPort string }
 	}
@@ -90,12 +93,12 @@ func (b *dockerBed) recordSettings() hostRecord {
 // insideScript describes a container from the inside. It prints "KEY VALUE" lines for:
 //   - the contents of two files that the test wrote earlier;
 //   - the response of each HTTP server, given as a LABEL=HOST argument;
-//   - internet access and each network interface.
+//   - internet access and each of Docker's network interfaces. wantStellarInterfaces checks the other interfaces.
 const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
 for arg; do echo "reaches:${arg%=*} $(timeout 2 wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
 timeout 2 ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes
 default=$(ip route | awk '$1 == "default" {print $5}')
-ip -o -4 address | while read -r _ dev _ address _; do
+ip -o -4 address | grep -v ': stellar' | while read -r _ dev _ address _; do
   cd /sys/class/net/$dev
   echo "interface:${address%/*} ${dev#eth[0-9]} mtu=$(cat mtu) mac=$(grep ^02:11:22 address) default=$([ $dev = "$default" ] && echo yes)" \
     "martians=$(cat /proc/sys/net/ipv4/conf/$dev/log_martians) ipv6=$(ip -o -6 address show dev $dev | grep -c fd00:)"
@@ -158,6 +161,11 @@ var (
 	placeholderAllowance = allowance{"a placeholder network", `^network [0-9a-f]{64} `}
 )
 
+// conversionAllowances returns the differences that a conversion causes, and that remain after a revert.
+func conversionAllowances() []allowance {
+	return []allowance{restartAllowance, networkIDAllowance, placeholderAllowance}
+}
+
 // managedAllowances returns the differences that are allowed only while Stellar manages the network.
 func managedAllowances(network string) []allowance {
 	name := regexp.QuoteMeta(network)
@@ -165,13 +173,6 @@ func managedAllowances(network string) []allowance {
 		{"addresses", `^network ` + name + ` IPAM\.Config\.0\.|^container \S+ NetworkSettings\.Networks\.` + name + `\.(Gateway|IPPrefixLen)$`},
 		{"the network's labels and bridge", `^network ` + name + ` (Options\.com\.docker\.network\.bridge\.name|Labels\.(stellar\.io/network|com\.docker\.compose\.(project|config-hash)))$`},
 	}
-}
-
-// recreationAllowance returns the differences that are allowed after compose has recreated a container to add Stellar's
-// labels. These labels give the container a second network interface.
-func recreationAllowance(container string) allowance {
-	return allowance{"a second interface", `^container ` + regexp.QuoteMeta(container) + ` (Id|Created|\w+Path|GraphDriver\..*|Config\.Hostname|layer|interface:10\.\d+\.\d+\.\d+|` +
-		`HostConfig\.(NetworkMode|Mounts\..*)|Config\.Labels\.(stellar\.io/.*|com\.docker\.compose\.(config-hash|replace|project\.config_files)))$`}
 }
 
 // unlisted reports unexpected differences between two snapshots as an error. The allowances describe the expected

@@ -3,24 +3,28 @@
 package integration
 
 import (
-	"cmp"
-	"os"
-	"strconv"
-	"strings"
+	"fmt"
 	"testing"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestRoundTripSeeds migrates ten randomly generated Docker hosts to Stellar and back. To generate other hosts, set
 // STELLAR_SEED to a comma-separated list of seeds.
 func TestRoundTripSeeds(t *testing.T) {
 	t.Parallel()
-	for text := range strings.SplitSeq(cmp.Or(os.Getenv(faults.EnvSeed), "1,2,3,4,5,6,7,8,9,10"), ",") {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("%s: %v", faults.EnvSeed, err)
+	for _, seed := range chosenSeeds(t, tenSeeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { roundTrip(t, seed) })
+	}
+}
+
+// TestRoundTripConnected connects and disconnects all networks of the same hosts, and allows no difference.
+func TestRoundTripConnected(t *testing.T) {
+	t.Parallel()
+	for packages, seeds := range connectedSeeds {
+		for _, seed := range chosenSeeds(t, seeds) {
+			t.Run(fmt.Sprint(packages, "/", seed), func(t *testing.T) {
+				t.Parallel()
+				connectedRoundTrip(t, seed, packages)
+			})
 		}
-		t.Run(text, func(t *testing.T) { roundTrip(t, seed) })
 	}
 }

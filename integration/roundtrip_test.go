@@ -2,20 +2,24 @@ package integration
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestRoundTrip runs one seed of TestRoundTripSeeds.
+// TestRoundTrip runs one seed of TestRoundTripSeeds and of TestRoundTripConnected.
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	roundTrip(t, 1)
+	t.Run(newDocker+"/connect", func(t *testing.T) {
+		t.Parallel()
+		connectedRoundTrip(t, 1, newDocker)
+	})
 }
 
 // roundTrip generates a Docker host from the seed, and runs two subtests for each Docker version:
@@ -25,9 +29,7 @@ func roundTrip(t *testing.T, seed uint64) {
 	for _, packages := range []string{debianDocker, newDocker} {
 		t.Run(packages+"/compare", func(t *testing.T) {
 			t.Parallel()
-			l := generateHomelab(seed, packages == newDocker)
-			trip := &homelabTrip{homelab: l, dockerBed: l.newHost(t, func(*dockerd) {})}
-			trip.populate()
+			trip := newHomelabTrip(t, seed, packages)
 			trip.moveIn()
 			trip.moveOut()
 		})
@@ -46,11 +48,19 @@ type homelabTrip struct {
 	settingsBefore, behaviorBefore hostRecord
 }
 
+// newHomelabTrip starts the Docker host that a seed generates, without Stellar.
+func newHomelabTrip(t *testing.T, seed uint64, packages string) *homelabTrip {
+	l := generateHomelab(seed, packages == newDocker)
+	h := &homelabTrip{homelab: l, dockerBed: l.newHost(t, func(*dockerd) {})}
+	h.populate()
+	return h
+}
+
 // populate creates the generated networks and containers with plain Docker. It then takes a snapshot of the host's
 // settings and behavior for later comparisons.
 func (h *homelabTrip) populate() {
 	h.trustDockerRange()
-	for _, n := range h.homelab.networks[:2] {
+	for _, n := range h.homelab.networks[:labEdge+1] {
 		h.docker(slices.Concat([]string{"network", "create"}, n.flags, []string{n.name})...)
 	}
 	// Restart dockerd in half of the runs, to cover both forms of its API output. Only a restarted dockerd reports the
@@ -68,7 +78,7 @@ func (h *homelabTrip) populate() {
 		}
 	}
 	for _, name := range []string{"by-hand", "frozen"} {
-		h.docker("run", "-d", "--name", name, "--stop-signal", "KILL", "--network", h.homelab.networks[0].name, "-v", "/data",
+		h.docker("run", "-d", "--name", name, "--stop-signal", "KILL", "--network", h.homelab.networks[labProxy].name, "-v", "/data",
 			testx.BusyboxName, "sh", "-c", "echo "+name+" >/tmp/index.html; exec httpd -f -h /tmp")
 	}
 	for name := range strings.FieldsSeq(h.docker("ps", "--format", "{{.Names}}")) {
@@ -101,33 +111,52 @@ func (h *homelabTrip) moveIn() {
 		}
 		up := p.dir.compose("up", "-d")
 		h.t.Logf("stellar compose up -d in %s: %v", p.name, up)
-		// Expect warnings only if a network gets converted. The previous project may have converted all networks
-		// already.
-		if strings.Contains(prediction, "would get new addresses") {
-			h.checkTrustWarnings(prediction)
-			h.checkTrustWarnings(up.stderr)
-		}
+		h.checkTrustWarnings(p, prediction)
+		h.checkTrustWarnings(p, up.stderr)
 		h.awaitHealthChecks()
 		h.checkPrediction(prediction, before, h.recordSettings())
 	}
 	h.extendFirewall()
-	var allowances []allowance
+	converted, connected := h.outcomeOfUp()
+	allowances := conversionAllowances()
 	now := h.recordSettings()
 	for _, n := range h.homelab.networks {
-		want := !n.staysPlain && n.owner != h.projects[2]
+		want := slices.Contains(converted, n.name)
 		if managed := now["network "+n.name+" Labels.stellar.io/network"] != ""; managed != want {
-			h.t.Errorf("network %s is managed: %t, want %t", n.name, managed, want)
+			h.t.Fatalf("network %s is managed: %t, want %t", n.name, managed, want)
 		}
 		if want {
 			allowances = append(allowances, managedAllowances(n.name)...)
 		}
 	}
+	h.wantStellarInterfaces(connected)
 	h.compare("after the move into Stellar", allowances...)
+	h.wantUntouched(connected, now)
 	h.projects[0].dir.compose("up", "-d")
 	if err := unlisted(h.t, now, h.recordSettings(), placeholderAllowance); err != nil {
 		h.t.Errorf("a second up: %v", err)
 	}
-	h.checkClosedToLAN() // This call also checks that `stellar check` has no findings.
+	endpoints := h.endpointsOf(h.projects[0].name + "-web-1")
+	onBridge := slices.IndexFunc(endpoints, func(e api.Endpoint) bool { return e.DockerAddress.IsValid() })
+	if onBridge < 0 {
+		h.t.Fatalf("the web server has no endpoint in a managed network: %+v", endpoints)
+	}
+	h.checkClosedToLAN(endpoints[onBridge]) // This call also checks that `stellar check` has no findings.
+}
+
+// wantUntouched checks that the conversions of other networks have neither replaced a connected network, nor restarted
+// the container that is only in the proxy's network.
+func (h *homelabTrip) wantUntouched(connected []string, now hostRecord) {
+	h.t.Helper()
+	paths := []string{"container by-hand State.StartedAt"}
+	for _, network := range connected {
+		paths = append(paths, "network "+network+" Id")
+	}
+	for _, path := range paths {
+		if was := h.settingsBefore[path]; was == "" || was != now[path] {
+			h.t.Errorf("%s: was %q, is %q", path, was, now[path])
+		}
+	}
 }
 
 func (b *dockerBed) initCluster() {
@@ -174,14 +203,23 @@ func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 // moveOut restores the original Docker networks with `stellar docker revert`, and removes Stellar from the machine.
 // Each project must then work with plain `docker compose`.
 func (h *homelabTrip) moveOut() {
+	// The paused container would have prevented a conversion. It joins the converted network now, so that the revert has
+	// to restart it and pause it again.
+	edge := h.homelab.networks[labEdge].name
+	h.docker("network", "connect", edge, "frozen")
 	before, prediction := h.recordSettings(), h.revert("--dry-run").stdout
 	if err := unlisted(h.t, before, h.recordSettings()); err != nil {
 		h.t.Fatalf("the dry run: %v", err)
 	}
 	h.t.Logf("stellar docker revert: %v", h.revert())
-	h.checkPrediction(prediction, before, h.recordSettings())
+	after := h.recordSettings()
+	h.checkPrediction(prediction, before, after)
+	_, connected := h.outcomeOfUp()
+	h.wantUntouched(connected, after)
+	h.wantStellarInterfaces(nil)
+	h.docker("network", "disconnect", edge, "frozen")
 	h.purge()
-	h.compare("after the removal of Stellar")
+	h.compare("after the removal of Stellar", conversionAllowances()...)
 	h.projects[2].dir.plain("start")
 	for _, p := range slices.Backward(h.projects) {
 		if r := p.dir.plain("up", "-d"); strings.Contains(r.stderr, "not created") {
@@ -199,11 +237,7 @@ func (h *homelabTrip) moveOut() {
 // revert runs `stellar docker revert`, which must succeed.
 func (b *dockerBed) revert(flags ...string) composeResult {
 	b.t.Helper()
-	r := b.output(b.command("/", binary, append([]string{"docker", "revert"}, flags...)...))
-	if r.code != 0 {
-		b.t.Fatalf("stellar docker revert: %v\n%s", r, b.tail())
-	}
-	return r
+	return b.mustStellarDocker("revert", flags...)
 }
 
 // purge stops the agent and removes Stellar from the node, imitating the package's removal scripts. TestInstall tests
@@ -217,18 +251,10 @@ func (n *node) purge() {
 	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
 }
 
-// compare checks the host's current settings and behavior against the snapshots from before Stellar. Any undocumented
-// difference fails the test.
+// compare checks the host's current settings and behavior against the snapshots from before Stellar. Any difference
+// without an allowance fails the test.
 func (h *homelabTrip) compare(when string, allowances ...allowance) {
 	h.t.Helper()
-	allowances = append(allowances, restartAllowance, networkIDAllowance, placeholderAllowance)
-	for _, p := range h.projects[:2] {
-		for _, s := range p.services {
-			if s.recreated() {
-				allowances = append(allowances, recreationAllowance(fmt.Sprintf("%s-%s-1", p.name, s.name)))
-			}
-		}
-	}
 	h.awaitHealthChecks()
 	if err := unlisted(h.t, h.settingsBefore, h.recordSettings(), allowances...); err != nil {
 		h.t.Errorf("%s: %v", when, err)

@@ -14,7 +14,7 @@ const (
 	// hostPort is the port of an HTTP service on the host. The firewall admits only clients in dockerPools to this
 	// port.
 	hostPort = "7070"
-	// trustedProxies is an environment variable of every generated service. Its value includes proxySecret, which
+	// trustedProxies is an environment variable of some generated services. Its value includes proxySecret, which
 	// Stellar must never print.
 	trustedProxies = `TRUSTED_PROXIES: "` + proxySecret + ` 172.16.0.0/12,10.200.0.0/16"`
 	proxySecret    = "s3cret"
@@ -40,11 +40,22 @@ func (h *homelabTrip) trustDockerRange() {
 	h.host.Run(h.t, "iptables", "-A", "INPUT", "-p", "tcp", "--dport", hostPort, "-j", "REJECT")
 }
 
-// checkTrustWarnings checks the warnings that Stellar prints when containers leave Docker's address range. Two settings
-// rely on that range: a firewall rule and $TRUSTED_PROXIES. The output must mention both, without revealing the
-// variable's value.
-func (h *homelabTrip) checkTrustWarnings(output string) {
+// checkTrustWarnings checks what `stellar compose up` says of the two settings that rely on Docker's address range:
+//   - If it converts a network of the project, it must warn of the firewall rule.
+//   - If $TRUSTED_PROXIES prevents a conversion, it must name that variable, without revealing the value.
+func (h *homelabTrip) checkTrustWarnings(p *labProject, output string) {
 	h.t.Helper()
+	otherwiseConvertible := slices.ContainsFunc(p.networks, func(n *labNetwork) bool { return n.owner == p && !n.losesSetting })
+	if p.trustsDocker && otherwiseConvertible && !strings.Contains(output, "the variable TRUSTED_PROXIES of the service db") {
+		h.t.Errorf("the output does not name the variable:\n%s", output)
+	}
+	if strings.Contains(output, proxySecret) {
+		h.t.Errorf("the output reveals the value of a variable:\n%s", output)
+	}
+	converted, _ := h.outcomeOfUp()
+	if !slices.ContainsFunc(p.networks, func(n *labNetwork) bool { return slices.Contains(converted, n.name) }) {
+		return
+	}
 	const rule = "--dport " + hostPort + " -j ACCEPT"
 	var warnings []string
 	for line := range strings.Lines(output) {
@@ -52,9 +63,8 @@ func (h *homelabTrip) checkTrustWarnings(output string) {
 			warnings = append(warnings, line)
 		}
 	}
-	namesOnlyThatRule := len(warnings) == 1 && strings.Contains(warnings[0], rule)
-	if !namesOnlyThatRule || !strings.Contains(output, "the variable TRUSTED_PROXIES of the service db") || strings.Contains(output, proxySecret) {
-		h.t.Errorf("want warnings of one rule and of the variable, without its value:\n%s", output)
+	if len(warnings) != 1 || !strings.Contains(warnings[0], rule) {
+		h.t.Errorf("want a warning of exactly one firewall rule:\n%s", output)
 	}
 }
 

@@ -150,9 +150,10 @@ func holdOwnFolders(t *testing.T) []string {
 // form types the commands that make the first world.
 func (c *scenarioCluster) form() {
 	w, first := c.world, c.nodes[0]
+	managed := w.Bridges && !w.ConnectsBridges
 	allowFrom := func(n scenario.Network) []string {
 		isDefault := n.AllowFrom == "private"
-		if w.Bridges && n.Name != "default" { // A node publishes its router only some time after it has joined.
+		if managed && n.Name != "default" { // A node publishes its router only some time after it has joined.
 			isDefault = n.AllowFrom == "none" && !w.HasRouter()
 		}
 		if w.Old || n.Internal || isDefault {
@@ -173,7 +174,7 @@ func (c *scenarioCluster) form() {
 		if n.Project {
 			continue
 		}
-		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(w.Bridges), "--timeout", wait.Timeout.String()}, allowFrom(n)...)...)
+		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(managed), "--timeout", wait.Timeout.String()}, allowFrom(n)...)...)
 	}
 	for _, g := range w.Grants {
 		c.changeGrant(first, "allow", g)

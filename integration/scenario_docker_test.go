@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -38,6 +39,31 @@ func (c *scenarioCluster) startGuest(node int) {
 	}
 }
 
+// connectedSubnet returns Docker's subnet of a connected network. As on real hosts, it is the same on every node.
+func connectedSubnet(network int) netip.Prefix {
+	return netip.MustParsePrefix(fmt.Sprintf("10.99.%d.0/24", network))
+}
+
+// connectNetworks creates the operator's networks in a node's Docker and connects them, if the scenario asks for that.
+func (c *scenarioCluster) connectNetworks(node int) {
+	w, m := c.world, c.nodes[node]
+	if !w.ConnectsBridges || !w.HasBridges(node) {
+		return
+	}
+	bed := &dockerBed{composeBed: newComposeBedFor(m.node, m.docker.client()), daemon: m.docker}
+	bed.env = append(bed.env, m.docker.env()...)
+	existing := strings.Fields(bed.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
+	for i, n := range w.Networks {
+		if i == 0 || n.Project {
+			continue
+		}
+		if !slices.Contains(existing, n.Name) {
+			bed.docker("network", "create", fmt.Sprint("--internal=", n.Internal), "--subnet", connectedSubnet(i).String(), n.Name)
+		}
+		bed.mustStellarDocker("connect", n.Name, "--yes")
+	}
+}
+
 // findOnBridges waits until the agent has an endpoint for each of a container's addresses.
 func (c *scenarioCluster) findOnBridges(w *scenario.World, i int) {
 	container, found := w.Containers[i], &c.containers[i]
@@ -50,11 +76,23 @@ func (c *scenarioCluster) findOnBridges(w *scenario.World, i int) {
 		leases, own := map[int]netip.Addr{}, map[int]netip.Addr{}
 		endpoints := (&composeBed{node: m.node}).endpointsOf(container.Name)
 		for _, e := range endpoints {
-			if at := slices.Index(names, e.Network); at >= 0 && e.Up() && slices.Contains(addrs, e.DockerAddress) {
-				leases[container.Networks[at]], own[container.Networks[at]] = e.Address, e.DockerAddress
+			at := slices.Index(names, e.Network)
+			if at < 0 || !e.Up() {
+				continue
+			}
+			network, dockerIndex := container.Networks[at], slices.Index(addrs, e.DockerAddress)
+			if w.ConnectsBridges && slices.Contains(addrs, e.Address) {
+				dockerIndex = slices.IndexFunc(addrs, connectedSubnet(network).Contains)
+			}
+			if dockerIndex >= 0 {
+				leases[network], own[network] = e.Address, addrs[dockerIndex]
 			}
 		}
-		if len(leases) != len(names) || len(addrs) != len(names) {
+		wantAddresses := len(names)
+		if w.ConnectsBridges {
+			wantAddresses *= 2
+		}
+		if len(leases) != len(names) || len(addrs) != wantAddresses {
 			return fmt.Errorf("it has %v, and the endpoints %+v", addrs, endpoints)
 		}
 		found.addresses, found.onInterface = leases, own

@@ -12,7 +12,14 @@ import (
 )
 
 // TestScenarioFixed is TestScenario with the fixed seeds that CI leaves out.
-func TestScenarioFixed(t *testing.T) { runScenarios(t, scenario.FixedSeeds[scenario.SeedsInCI:]) }
+func TestScenarioFixed(t *testing.T) {
+	runScenarios(t, scenario.Generate, scenario.FixedSeeds[scenario.SeedsInCI:])
+}
+
+// TestScenarioConnected is TestScenario with connected Docker networks. STELLAR_SEED replaces its fixed seeds.
+func TestScenarioConnected(t *testing.T) {
+	runScenarios(t, scenario.GenerateConnected, chosenSeeds(t, scenario.ConnectedSeeds))
+}
 
 // TestScenarioFresh is TestScenario with seeds that nobody has tried: 20, or STELLAR_SEEDS.
 func TestScenarioFresh(t *testing.T) {
@@ -28,5 +35,5 @@ func TestScenarioFresh(t *testing.T) {
 	for i := range uint64(count) {
 		seeds = append(seeds, first+i)
 	}
-	runScenarios(t, seeds)
+	runScenarios(t, scenario.Generate, seeds)
 }

@@ -147,7 +147,7 @@ func (c *scenarioCluster) observe() *observation {
 				o.onInterface[scenario.Endpoint{Container: i, Network: network}] = own
 			}
 			if w.On(node) && w.Kind(node) == scenario.Public {
-				if bridged {
+				if bridged && !w.ConnectsBridges {
 					routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", own, c.publicAddress(w, node), c.nodes[node].port))
 				}
 				routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", address, c.publicAddress(w, node), c.nodes[node].port))
@@ -201,7 +201,8 @@ func (o *observation) hostAddress(node int, at scenario.Address, ipv6 bool) neti
 func (o *observation) target(p scenario.Path) netip.AddrPort {
 	e := scenario.Endpoint{Container: p.To, Network: p.Network}
 	addr := o.address(p.From, e, p.IPv6)
-	if own, bridged := o.onInterface[e]; bridged && p.Port == scenario.SecondPort { // as if it had announced that address
+	own, bridged := o.onInterface[e]
+	if managed := bridged && !o.world.ConnectsBridges; managed && p.Port == scenario.SecondPort { // as if it had announced that address
 		addr = own
 	}
 	if p.At != scenario.AtContainer {

@@ -23,27 +23,32 @@ import (
 // TestScenario builds random clusters, lets events happen to them, and compares who reaches whom
 // with the model (testdata/README.md). STELLAR_SEED replaces the fixed seeds.
 func TestScenario(t *testing.T) {
-	seeds := scenario.FixedSeeds[:scenario.SeedsInCI]
-	if os.Getenv(faults.EnvSeed) != "" {
-		seeds = nil
-		for text := range strings.SplitSeq(os.Getenv(faults.EnvSeed), ",") {
-			seed, err := strconv.ParseUint(text, 10, 64)
-			if err != nil {
-				t.Fatalf("%s: %v", faults.EnvSeed, err)
-			}
-			seeds = append(seeds, seed)
-		}
-	}
-	runScenarios(t, seeds)
+	runScenarios(t, scenario.Generate, chosenSeeds(t, scenario.FixedSeeds[:scenario.SeedsInCI]))
 }
 
-func runScenarios(t *testing.T, seeds []uint64) {
+// chosenSeeds returns the comma-separated seeds of STELLAR_SEED, or the defaults if that variable is empty.
+func chosenSeeds(t *testing.T, defaults []uint64) (seeds []uint64) {
+	t.Helper()
+	if os.Getenv(faults.EnvSeed) == "" {
+		return defaults
+	}
+	for text := range strings.SplitSeq(os.Getenv(faults.EnvSeed), ",") {
+		seed, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatalf("%s: %v", faults.EnvSeed, err)
+		}
+		seeds = append(seeds, seed)
+	}
+	return seeds
+}
+
+func runScenarios(t *testing.T, generate func(seed uint64, events int) scenario.Scenario, seeds []uint64) {
 	need.Root(t)
 	need.Programs(t, "go")
 	oldRelease := sync.OnceValue(func() string { return level2Release.build(t) })
 	var failed atomic.Bool
 	for _, seed := range seeds {
-		s, build := scenario.Generate(seed, scenario.Events), ""
+		s, build := generate(seed, scenario.Events), ""
 		if s.Start.Old {
 			build = oldRelease()
 		}
@@ -72,7 +77,11 @@ func runScenario(t *testing.T, seed uint64, s scenario.Scenario, build string) {
 		if err := c.firstDifference.Load(); err != nil {
 			steps = append(steps, fmt.Sprint("first difference: ", *err))
 		}
-		t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay("TestScenario", "./integration", seed, false))
+		test := "TestScenario"
+		if s.Start.ConnectsBridges {
+			test = "TestScenarioConnected"
+		}
+		t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay(test, "./integration", seed, false))
 	})
 	c.buildSites()
 	defer c.saveLogs()

@@ -22,10 +22,13 @@ type Scenario struct {
 }
 
 // Generate returns the scenario of a seed. A longer one of the same seed begins with the same events.
-func Generate(seed uint64, events int) Scenario {
+func Generate(seed uint64, events int) Scenario { return generate(seed, events, false) }
+
+func generate(seed uint64, events int, connected bool) Scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 6))}
 	s := Scenario{Start: g.world()}
 	w := s.Start
+	w.ConnectsBridges = connected && !w.Old
 	w.addDocker(rand.New(rand.NewPCG(seed, dockerStream)))
 	w.addBridges(rand.New(rand.NewPCG(seed, bridgeStream)))
 	w.addFastPath(rand.New(rand.NewPCG(seed, fastPathStream)))
@@ -72,11 +75,15 @@ const bridgeStream = 7
 // addBridges gives Docker all nodes that lack nerdctl. Their containers outside `default` use its networks, and so have neither
 // ports of Stellar nor IPv6.
 func (w *World) addBridges(r *rand.Rand) {
-	if w.Bridges = r.IntN(100) < 15 && !w.Old; !w.Bridges {
+	drawn := r.IntN(100) < 15 && !w.Old
+	if w.Bridges = drawn || w.ConnectsBridges; !w.Bridges {
 		return
 	}
 	for i, n := range w.Nodes {
 		w.Nodes[i].Docker = !n.Nerdctl
+		if w.ConnectsBridges && w.Nodes[i].Docker {
+			w.Nodes[i].Firewall = false // It would drop the traffic of Docker's own bridges. The node may still get ufw.
+		}
 	}
 	for i := range w.Containers {
 		switch c := &w.Containers[i]; {

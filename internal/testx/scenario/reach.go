@@ -256,8 +256,11 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	if p.At != AtContainer {
 		return w.permitsPort(p, w.Containers[p.To])
 	}
-	c := w.Containers[p.To]
-	switch p.From.Kind {
+	c, kind := w.Containers[p.To], p.From.Kind
+	if w.leavesByDocker(p, s) {
+		kind = FromGuest
+	}
+	switch kind {
 	case FromHost:
 		return Allowed
 	case FromGuest: // "Docker's other containers"

@@ -67,7 +67,7 @@ const (
 	NerdctlLabel Client = "nerdctl-label"
 	NerdctlCNI   Client = "nerdctl-cni"
 	Docker       Client = "docker"         // with labels, and without a network of Docker's
-	DockerBridge Client = "docker-network" // in networks of `network create --docker`, without a label for them
+	DockerBridge Client = "docker-network" // in managed or connected networks of Docker, without a label for them
 	Compose      Client = "compose"        // a service of the project ProjectName
 )
 
@@ -116,7 +116,10 @@ func (w World) HasNeighbors(node int) bool {
 		bridged bool
 	}
 	seen := map[segment]bool{}
-	for _, c := range w.Containers {
+	for i, c := range w.Containers {
+		if w.InConnectedNetworks(i) { // Its neighbors' packets pass no link of Stellar.
+			continue
+		}
 		if c.Node != node || c.Publish != "" && c.Client != DockerBridge {
 			continue
 		}
@@ -187,7 +190,9 @@ type World struct {
 
 	// Bridges: the operator's networks but `default` are made with --docker. Each node with Docker has its default bridge, with a guest.
 	Bridges bool
-	Old     bool // the agents are those of release 2bc412c, which has level 2
+	// ConnectsBridges changes Bridges: the networks are made without --docker, and each node with Docker connects its own.
+	ConnectsBridges bool
+	Old             bool // the agents are those of release 2bc412c, which has level 2
 	// Reelected: there have been three servers, so node 0 may not be the only voter.
 	Reelected bool
 	Backup    *Settings // the last backup, if node 0 made it as the only server
@@ -244,9 +249,12 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	return w.NodeOf(s) == w.Containers[e.Container].Node && slices.Contains(w.networksOf(s), e.Network)
 }
 
-// SeesGateway reports whether a path's container sees its gateway as the source: it is on a bridge of Docker that
+// SeesGateway reports whether a path's container sees its gateway as the source: it is on a managed bridge that
 // lacks its default route, and the source is outside that network (compose-docker.md).
 func (w *World) SeesGateway(p Path) bool {
+	if w.ConnectsBridges {
+		return false
+	}
 	side := w.primary(p.To) != p.Network || w.Networks[p.Network].Internal
 	return p.At == AtContainer && w.Containers[p.To].Client == DockerBridge && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)
 }

@@ -1,0 +1,124 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// connectedRoundTrip generates a Docker host from the seed, and connects all its networks twice. The first connection
+// ends with `stellar docker disconnect`, and the second with `stellar docker revert` and Stellar's removal. No step may
+// change anything that Docker reports, or who reaches whom.
+func connectedRoundTrip(t *testing.T, seed uint64, packages string) {
+	h := newHomelabTrip(t, seed, packages)
+	namespaces := h.recordNamespaces()
+	wantNothingLeft := func(when string) {
+		t.Helper()
+		if err := unlisted(t, namespaces, h.recordNamespaces()); err != nil {
+			t.Errorf("inside the containers %s: %v", when, err)
+		}
+	}
+	var networks []string
+	for _, n := range h.homelab.networks {
+		networks = append(networks, n.name)
+	}
+	h.initCluster()
+
+	inStellar := h.cli("network", "ls", "-o", "name")
+	h.mustStellarDocker("connect", append([]string{"--dry-run"}, networks...)...)
+	if now := h.cli("network", "ls", "-o", "name"); now != inStellar {
+		t.Errorf("the dry run has changed Stellar's networks from %q to %q", inStellar, now)
+	}
+	wantNothingLeft("after the dry run")
+
+	h.mustStellarDocker("connect", networks...)
+	h.wantStellarInterfaces(networks)
+	h.compare("after connect")
+	h.mustStellarDocker("disconnect", networks...)
+	wantNothingLeft("after disconnect")
+
+	h.mustStellarDocker("connect", networks...)
+	for _, p := range h.projects[:2] {
+		p.dir.compose("up", "-d")
+		p.dir.plain("up", "-d")
+	}
+	h.wantStellarInterfaces(networks)
+	h.compare("after a second connect and compose's up")
+	h.checkClosedToLAN(h.endpointsOf("by-hand")[0])
+
+	h.revert()
+	wantNothingLeft("after revert")
+	h.purge()
+	h.compare("after the removal of Stellar")
+}
+
+// mustStellarDocker runs a subcommand of `stellar docker`, which must succeed.
+func (b *dockerBed) mustStellarDocker(subcommand string, args ...string) composeResult {
+	b.t.Helper()
+	r := b.output(b.command("/", binary, append([]string{"docker", subcommand}, args...)...))
+	if r.code != 0 {
+		b.t.Fatalf("stellar docker %s %s: %v\n%s", subcommand, strings.Join(args, " "), r, b.tail())
+	}
+	return r
+}
+
+// inNamespaceOf runs a script with the host's programs in a container's network namespace. Unlike `docker exec`, it
+// also works for a paused container.
+func (h *homelabTrip) inNamespaceOf(c dockerObject, script string) string {
+	h.t.Helper()
+	out, err := exec.Command("nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", c.State.Pid), "sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		h.t.Fatalf("in the network namespace of %s: %v\n%s", c.Name, err, out)
+	}
+	return string(out)
+}
+
+// wantStellarInterfaces checks that each running or paused container has one Stellar interface for each of its
+// networks that is connected, and no other.
+func (h *homelabTrip) wantStellarInterfaces(connected []string) {
+	h.t.Helper()
+	for _, c := range h.inspectAll("container") {
+		if len(c.NetworkSettings.Networks) == 0 { // A sidecar has the interfaces of its main container.
+			continue
+		}
+		want := 0
+		for network := range c.NetworkSettings.Networks {
+			if slices.Contains(connected, network) {
+				want++
+			}
+		}
+		if links := h.inNamespaceOf(c, "ip -o link show up"); strings.Count(links, ": stellar") != want {
+			h.t.Errorf("want %d interfaces of Stellar in %s:\n%s", want, c.Name, links)
+		}
+	}
+}
+
+// namespaceScript prints the configuration of a network namespace, without counters.
+const namespaceScript = `ip -o link; ip -br address; ip neighbor show nud permanent
+for family in -4 -6; do ip $family route show table all; ip $family rule; done
+nft --stateless list ruleset 2>/dev/null
+ss -Hlntu | awk '{print "listener", $1, $5}'
+grep -r --exclude=stable_secret . /proc/sys/net/ipv4/conf /proc/sys/net/ipv6/conf /proc/sys/net/ipv4/*fwmark*`
+
+// recordNamespaces records the network configuration and the resolver files of each running or paused container. Each
+// line of that text is one entry of the record.
+func (h *homelabTrip) recordNamespaces() hostRecord {
+	h.t.Helper()
+	r := hostRecord{}
+	for _, c := range h.inspectAll("container") {
+		for line := range strings.Lines(h.inNamespaceOf(c, namespaceScript)) {
+			r["container "+c.Name+" "+strings.Join(strings.Fields(line), " ")] = "present"
+		}
+		for _, file := range []string{"/etc/hosts", "/etc/resolv.conf"} {
+			text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", c.State.Pid, file))
+			if err != nil {
+				h.t.Fatal(err)
+			}
+			r["container "+c.Name+" "+file] = string(text)
+		}
+	}
+	return r
+}
