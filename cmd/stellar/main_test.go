@@ -102,7 +102,7 @@ func (f *fakeAgent) start() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancel, f.done = cancel, make(chan error, 1)
-	go func() { f.done <- server.New(restoring{f.Backend}, nil).Run(ctx, l) }()
+	go func() { f.done <- server.New(dockerFake{restoring{f.Backend}}, nil).Run(ctx, l) }()
 	return nil
 }
 

@@ -75,6 +75,9 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if n := p.Manager.latest().network(s.Name); s.Docker && n.Project.Name == standaloneProject(s.Name) {
+		return b.joinStandalone(ctx, p, n, s)
+	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom, Docker: s.Docker}
 	c.Discovery = s.Discovery
 	if len(s.Namespaces) == 0 {

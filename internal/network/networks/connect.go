@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -194,6 +197,7 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 		for _, e := range endpoints {
 			switch timedOut := e.Pending && time.Now().After(deadline); {
 			case !c.adds(e):
+			case e.Rejected && c.call.ForCompose: // Compose may be about to replace the container.
 			case e.Rejected || timedOut:
 				return api.Errorf(api.CodeConflict, "nothing was connected, because the container %s gets no interface: %s", cmp.Or(e.Name, e.Container), e.Reason).
 					WithHint("fix the cause or stop that container, and repeat the command")
@@ -204,12 +208,31 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 			}
 		}
 		if !waiting {
+			c.plan.notices = append(c.plan.notices, unseenNotices(c.candidates, endpoints)...)
 			return nil
 		}
 		if !chans.Sleep(ctx, attachPoll) {
 			return ctx.Err()
 		}
 	}
+}
+
+// unseenNotices names the running containers for which the agent has no endpoint. That is no error, because such a
+// container may just have exited.
+func unseenNotices(candidates []dockernet.Candidate, endpoints []DockerEndpoint) (notices []string) {
+	for _, c := range candidates {
+		unseen := maps.Clone(c.Members)
+		for _, e := range endpoints {
+			if e.Network == c.Network {
+				delete(unseen, e.Container)
+			}
+		}
+		if c.Changed && len(unseen) > 0 {
+			notices = append(notices, fmt.Sprintf("these containers of %s have no interface, because they are restarting, were detached by hand, "+
+				"or run on another containerd than the agent's: %s", c.Name, strings.Join(slices.Sorted(maps.Values(unseen)), ", ")))
+		}
+	}
+	return notices
 }
 
 // adds reports whether the endpoint belongs to a network that this call connects. A container with an invalid label

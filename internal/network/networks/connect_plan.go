@@ -50,8 +50,13 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 			Name: project, Namespace: defaultNamespace, Docker: true, Join: join || takesPart || !belongsToCompose,
 			Networks: []api.ProjectNetwork{definition},
 		})
-		if c.Project == project && c.Changed {
+		switch standalone := standaloneProject(c.Network); {
+		case !c.Changed || project == standalone:
+		case project == c.Project:
 			out.place(c, join, own, others)
+		default:
+			// Mark this node as a guest. Otherwise the project would seem to run here, and its next `up` would need --join.
+			out.placements = append(out.placements, api.PlacementChange{Project: standalone, Uses: []string{project}})
 		}
 	}
 	return out, nil
@@ -125,17 +130,15 @@ func refuseCrowded(c dockernet.Candidate, n Network, owners []ipam.Owner) error 
 	if len(c.Members) <= room {
 		return nil
 	}
+	refusal := api.Errorf(api.CodeExhausted, "network %s has %d running containers, and this machine's subnet in the Stellar network has room for %d", c.Name, len(c.Members), room)
 	for 1<<(32-bits)-reservedPerSubnet < len(c.Members)+len(owners) {
 		bits--
 	}
-	verb := "set"
-	if n.Name == "" {
-		verb = "create"
+	switch {
+	case n.Name == "":
+		return refusal.WithHint(fmt.Sprintf("on a server, first type `stellar network create %s --subnet-prefix %d --allow-from none --internal=%t`", c.Network, bits, c.Internal))
+	case n.Project.Name != "" || n.First(): // The subnets of these networks cannot be resized.
+		return refusal.WithHint("move some of the containers to another Docker network")
 	}
-	command := fmt.Sprintf("stellar network %s %s --subnet-prefix %d", verb, c.Network, bits)
-	if n.Name == "" && c.Internal {
-		command += " --internal"
-	}
-	return api.Errorf(api.CodeExhausted, "network %s has %d running containers, and this machine's subnet in the Stellar network has room for %d", c.Name, len(c.Members), room).
-		WithHint("on a server, type `" + command + "`")
+	return refusal.WithHint(fmt.Sprintf("on a server, first type `stellar network set %s --subnet-prefix %d`", c.Network, bits))
 }

@@ -70,7 +70,7 @@ func TestDownWithUnknownOutcome(t *testing.T) {
 			restart()
 			c.up(m)
 
-			down(&Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{lostReply{projectMembers{cluster: c}}, m}, nil }}, raftstore.ErrUnknownOutcome)
+			down(&Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{Members: lostReply{projectMembers{cluster: c}}, Manager: m}, nil }}, raftstore.ErrUnknownOutcome)
 			for _, when := range []string{"at once", "after a second down and a restart"} {
 				if _, err := c.backend(m).UpProject(t.Context(), shop(api.ProjectNetwork{Name: "front"})); !errors.Is(err, raftstore.ErrNoLeader) {
 					t.Errorf("up %s: %v", when, err)
@@ -175,7 +175,7 @@ func TestUpWithUnknownOutcome(t *testing.T) {
 	c := &cluster{t: t, state: state(t)}
 	m, stop := c.start(t.TempDir())
 	defer stop()
-	b := &Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{lostReply{projectMembers{cluster: c}}, m}, nil }}
+	b := &Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{Members: lostReply{projectMembers{cluster: c}}, Manager: m}, nil }}
 	if _, err := b.UpProject(t.Context(), shop(api.ProjectNetwork{Name: "front"})); api.CodeOf(err) != api.CodeNoLeader {
 		t.Errorf("up: %v with code %s, want %s", err, api.CodeOf(err), api.CodeNoLeader)
 	}

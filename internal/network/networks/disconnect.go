@@ -117,8 +117,10 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	down, err := b.downProject(ctx, p, project, []string{n.Name})
-	if err == nil && m.recordedOnlyByConnect(project) {
-		err = m.forgetProject(ctx, project)
+	for _, name := range []string{project, standaloneProject(n.Name)} {
+		if err == nil && m.recordedOnlyByConnect(name) {
+			err = m.forgetProject(ctx, name)
+		}
 	}
 	switch {
 	case err != nil:

@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -29,6 +30,35 @@ func (b *Backend) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec)
 // ConvertDocker implements server.DockerConverter.
 func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
 	return b.Docker.Convert(ctx, call, progress)
+}
+
+// joinStandalone handles `network create --docker` for a network that `stellar docker connect` has created. The network
+// cannot change its owner, so only this node joins it and gets a managed Docker network.
+func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api.NetworkSpec) (api.NetworkDetail, error) {
+	var hasDiscovery bool
+	p.View(func(state *ipam.State) { hasDiscovery = state.Discovery(n.Name) })
+	choosesAddresses := s.Subnet.IsValid() || s.SubnetPrefix != 0
+	changesAccess := s.Internal != n.Access.Internal || len(s.Namespaces) > 0 || cmp.Or(s.AllowFrom, n.AllowFrom) != n.AllowFrom
+	addsDiscovery := s.Discovery && !hasDiscovery
+	if choosesAddresses || changesAccess || addsDiscovery {
+		return api.NetworkDetail{}, api.Errorf(api.CodeConflict, "`stellar docker connect` has already created the network %s with other settings", n.Name).
+			WithHint(fmt.Sprintf("type `stellar network create %s --docker --internal=%t`; afterwards `stellar network set` can change its settings", n.Name, n.Access.Internal))
+	}
+	_, err := b.UpProject(ctx, api.ProjectSpec{Name: n.Project.Name, Join: true, Docker: true, Networks: []api.ProjectNetwork{{Name: n.Name, Internal: s.Internal}}})
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	status, err := b.Docker.Set(ctx, api.DockerNetworkSpec{Name: n.Name, Network: n.Name, External: true})
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	d, err := b.detail(ctx, p, n.Name, followWait)
+	d.Notice = cmp.Or(p.Manager.dockerProblem(ctx, n.Name),
+		"`stellar docker connect` has already created "+n.Name+", so only this machine joins it; repeat the command on each other machine that needs the network")
+	if status.Obstacle != "" && !b.Docker.Connects(n.Name) {
+		d.Notice = "Docker's network " + n.Name + " does not reach other machines: " + status.Obstacle
+	}
+	return d, err
 }
 
 // DockerView returns the Stellar networks and the addresses assigned to this node's containers, in the form that
