@@ -86,9 +86,10 @@ func (c *scenarioCluster) addressesIPv6() (out []expectation) {
 			continue
 		}
 		found := c.containers[i]
+		onManagedBridge := container.Client == scenario.DockerBridge && !w.ConnectsBridges
 		var want []netip.Addr
 		for _, address := range found.addresses {
-			if w.IPv6 && container.Client != scenario.DockerBridge {
+			if w.IPv6 && !onManagedBridge {
 				want = append(want, ipv6Of(address))
 			}
 		}

@@ -16,7 +16,7 @@ func (w *World) InConnectedNetworks(container int) bool {
 // no Stellar interface of the source leads to that network. The source then counts as one of Docker's other containers
 // (connected-networks.md).
 func (w *World) leavesByDocker(p Path, s Settings) bool {
-	if p.From.Kind != FromContainer || !w.InConnectedNetworks(p.From.Index) {
+	if p.IPv6 || p.From.Kind != FromContainer || !w.InConnectedNetworks(p.From.Index) {
 		return false
 	}
 	return !w.internal(p.From) && w.via(p.From, p.Network, s) < 0

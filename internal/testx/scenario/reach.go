@@ -140,8 +140,10 @@ func (w *World) Paths() []Path {
 func (w *World) routesIPv6(p Path) bool {
 	online := func(node int) bool { return node < 0 || w.Sites[w.Nodes[node].Site].IPv6 }
 	from, to := w.NodeOf(p.From), w.Host(p)
+	usesBridge := w.Bridged(p.From) || p.At == AtContainer && w.Containers[p.To].Client == DockerBridge
+	bypassesBridge := w.ConnectsBridges && p.At == AtContainer // Stellar's interface has IPv6, and Docker's does not.
 	switch {
-	case p.From.Kind == FromGuest, w.Bridged(p.From), p.At == AtContainer && w.Containers[p.To].Client == DockerBridge:
+	case p.From.Kind == FromGuest, usesBridge && !bypassesBridge:
 		return false
 	case p.From.Kind == FromLaptop, !w.IPv6 && (p.From.Kind == FromContainer || p.At == AtContainer):
 		return false
