@@ -71,7 +71,9 @@ func TestConnectedAddresses(t *testing.T) {
 	h.client.gets("udp", "192.0.2.1:7001", "web 7001")
 	h.checkFindsContainerFilters()
 	for _, to := range []string{"web:7000", "db:7000", h.client.address} {
-		t.Log(server.cli("trace", "app", to))
+		if out := server.cli("trace", "app", to); !strings.Contains(out, "OK: none of") {
+			t.Errorf("trace app %s:\n%s", to, out)
+		}
 	}
 
 	server.stellarDocker("disconnect", "front")

@@ -152,12 +152,29 @@ func (p *path) forwarding(dev string) {
 func (p *path) forward(in, out string) {
 	pkt := p.packet(in, out)
 	pkt.AnyDestination = p.f.Remote.Kind == api.TraceOutside && !p.f.Answering
-	if in != p.f.door() {
+	arrives := in != p.f.door()
+	if arrives {
 		pkt = p.reply(in, out)
 	}
 	hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "forward"}, {Family: "ip", Name: "postrouting"}}
-	v := worst(p.judge(p.f.Host.Filters, "", pkt, hooks, cause.ForwardDrop), p.xfrm(pkt, "fwd", "out"))
+	beforeNAT := fine("nothing drops")
+	if arrives && p.f.Lease.IsValid() {
+		// Docker 28 drops packets that arrive with a container's address. These packets get that address only by NAT.
+		original := pkt
+		original.Dst = p.addressBeforeNAT()
+		beforeNAT, hooks = p.judge(p.f.Host.Filters, "", original, hooks[:1], cause.ForwardDrop), hooks[1:]
+	}
+	v := worst(beforeNAT, p.judge(p.f.Host.Filters, "", pkt, hooks, cause.ForwardDrop), p.xfrm(pkt, "fwd", "out"))
 	p.add(whatForward, in+" → "+orNothing(out), v)
+}
+
+// addressBeforeNAT returns the destination with which packets for a container on a Docker bridge arrive at the host.
+func (p *path) addressBeforeNAT() netip.Addr {
+	isMasqueraded := !p.f.Answering && p.f.Remote.Kind != api.TraceContainer
+	if isMasqueraded && p.f.HostIP.Is4() {
+		return p.f.HostIP
+	}
+	return p.f.Lease
 }
 
 func orNothing(s string) string {
