@@ -154,7 +154,7 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 		t.Fatal(err)
 	}
 	started := home.startTimes()
-	if atHome.plain("up", "-d", "--no-deps", "app"); home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
+	if atHome.plain("up", "-d", "app"); home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
 		t.Errorf("a plain up has recreated or detached app, which has %+v", home.endpointsOf("shop-app-1"))
 	}
 	if out := atHome.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, "of project shop is missing") || strings.Contains(out, "is not in") {

@@ -28,14 +28,10 @@ func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
 	for _, n := range affected {
 		breaks = breaks || n.FormerSubnet.IsValid()
 	}
-	for _, n := range j.spared {
-		for _, s := range j.settings {
-			if s.covers(n.OldRange) && s.misses(n) {
-				affected[n.Name] = n
-				warnings = append(warnings, fmt.Sprintf("%s covers Docker's addresses of %s (%s), but not the containers of other machines in %s",
-					s.name, n.Name, n.OldRange, n.NewRange))
-			}
-		}
+	remoteWarnings, connected := remoteClientWarnings(j.settings, j.spared)
+	warnings = append(warnings, remoteWarnings...)
+	if c.line.Switch("dry-run") { // A real run connects these networks without a question, so a suggestion would come too late.
+		maps.Copy(affected, connected)
 	}
 	for _, warning := range warnings {
 		c.env.Warn("%s", warning)
@@ -55,7 +51,7 @@ func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
 			continue
 		}
 		if offered = isShared && operatorMayCreate(j.networks, spec.Network); offered {
-			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before this command: %s", spec.Name, command)
+			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before the conversion: %s", spec.Name, command)
 		}
 	}
 	return breaks
@@ -105,6 +101,27 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 		}
 		if len(missed) > 0 {
 			warn(s.name, missed, remark)
+		}
+	}
+	return warnings, affected
+}
+
+// remoteClientWarnings returns one warning for each setting that admits the whole subnet of a connected network, but not
+// the network's containers on other machines. It also returns the affected networks, keyed by name.
+func remoteClientWarnings(settings []setting, networks []api.DockerNetworkOutcome) (warnings []string, affected map[string]api.DockerNetworkOutcome) {
+	affected = map[string]api.DockerNetworkOutcome{}
+	for _, s := range settings {
+		var localRanges, remoteRanges []string
+		for _, n := range networks {
+			if s.covers(n.OldRange) && s.misses(n) {
+				affected[n.Name] = n
+				localRanges = append(localRanges, fmt.Sprintf("%s (%s)", n.Name, n.OldRange))
+				remoteRanges = append(remoteRanges, n.NewRange.String())
+			}
+		}
+		if slices.Sort(remoteRanges); len(localRanges) > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s covers Docker's addresses of %s, but not the containers of other machines in %s",
+				s.name, strings.Join(localRanges, " and "), strings.Join(slices.Compact(remoteRanges), " and ")))
 		}
 	}
 	return warnings, affected
