@@ -5,10 +5,14 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"net"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // lastingProject is a compose file whose services answer with their service and machine. The first instruction of each
@@ -55,12 +59,12 @@ func TestConnectionLasts(t *testing.T) {
 		s.t.Log("a reboot and new networks, without a leader")
 		s.server.powerOff()
 		s.home.powerOff()
-		s.home.powerOn(false)
+		s.bootInSystemdOrder(s.home)
 		s.startedWithInterfacesAtHome()
 		s.recreateAtHome()
 
 		s.t.Log("the leader boots")
-		s.server.powerOn(false)
+		s.bootInSystemdOrder(s.server)
 		s.startedWithInterfaces(s.server, "shop-web-1", 1)
 		s.worksAcrossMachines()
 		s.server.findsExactly("--all-nodes")
@@ -100,6 +104,28 @@ func (s lastingShop) stopDatabaseBesideStrayCopy() {
 	s.worksAcrossMachines()
 	s.atServer.compose("down", "db") // The finding suggests this command.
 	s.home.seesServices("shop", s.server.node, "web running")
+}
+
+// bootInSystemdOrder boots a machine as the package's unit does: dockerd starts once the agent has reported READY=1.
+func (s lastingShop) bootInSystemdOrder(m *dockerBed) {
+	path := filepath.Join(m.dir, "notify.sock")
+	systemd, err := net.ListenPacket("unixgram", path)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer systemd.Close()
+	m.agentEnv = []string{"NOTIFY_SOCKET=" + path}
+	m.composeBed.powerOn(m.machine)
+	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
+		s.t.Fatal(err)
+	}
+	message := make([]byte, 1024)
+	for length := 0; string(message[:length]) != "READY=1"; {
+		if length, _, err = systemd.ReadFrom(message); err != nil {
+			s.t.Fatalf("wait for the agent's READY=1: %v", err)
+		}
+	}
+	m.daemon.start(m.node)
 }
 
 // recreateAtHome removes the containers and networks at home with Docker's commands, and creates them again.

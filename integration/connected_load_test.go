@@ -90,7 +90,7 @@ func (p *plainDockerPair) reachNotesFromServer() {
 	p.stellarDocker(p.server, "connect", "proxy")
 	p.server.cli("network", "set", "proxy", "--discovery")
 	p.startTraefik(p.server, p.server.discoverySocket("proxy"))
-	p.awaitNotesAtServer("first note for " + homelabVisitor + " via 10.")
+	p.awaitNotesAtServer(fmt.Sprintf("first note for %s via %s", homelabVisitor, p.server.endpointsOf("traefik")[0].Address))
 
 	const report = `services:
   report: {image: debian, pull_policy: never, entrypoint: [sleep, 1d], stop_signal: SIGKILL, volumes: ["/usr:/usr:ro"]}`

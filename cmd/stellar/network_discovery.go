@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"stellar.io/stellar/api"
 )
@@ -50,6 +51,11 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 		fmt.Fprintln(w, "Warning:", printable(problem))
 	}
 	fmt.Fprintf(w, proxyComposeLines, printable(filepath.Dir(socket.Path)))
+	// `stellar docker connect` invents a project with a leading underscore for a network that compose has not created.
+	if strings.HasPrefix(d.Project, "_") {
+		fmt.Fprintf(w, "\nAdd the proxy to the Docker network that is connected to %s; `stellar docker ls` shows it.\n", d.Name)
+		return
+	}
 	if d.Project != "" {
 		fmt.Fprintf(w, "\nAdd the proxy to the network %s of project %s.\n", d.Name, printable(d.Project))
 		return
