@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) dockerCommand() *cobra.Command {
-	cmd := group("docker", "Connect Docker's networks to the cluster, and undo that",
+	cmd := group("docker", "Connect, list and revert Docker networks",
 		"`connect` adds a running Docker network to the cluster, and changes nothing in Docker.\n"+
 			"`stellar compose up` instead converts a project's networks where it can, so that they have the\n"+
 			"cluster's addresses. `revert` undoes both.")

@@ -72,7 +72,7 @@ func (c Connector) Connect(ctx context.Context, names []string, join bool) (Conn
 	return c.carryOut(plan, actions, func() (api.DockerConnectionResult, error) { return c.Client.ConnectDocker(ctx, call) })
 }
 
-// Disconnect disconnects Docker networks. On a terminal, it first asks if running containers would lose an interface.
+// Disconnect disconnects Docker networks. On a terminal, it asks first.
 func (c Connector) Disconnect(ctx context.Context, names []string) (ConnectionReport, error) {
 	call := api.DockerDisconnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), DryRun: true}
 	plan, err := c.Client.DisconnectDocker(ctx, call)
@@ -94,8 +94,8 @@ func (c Connector) Disconnect(ctx context.Context, names []string) (ConnectionRe
 // disconnectActions returns what the user must confirm before a disconnection.
 func disconnectActions(plan api.DockerConnectionResult) (actions []string) {
 	for _, n := range plan.Networks {
-		if n.Changed && len(n.Containers) > 0 {
-			actions = append(actions, "disconnect "+n.Name+" ("+strings.Join(n.Containers, ", ")+") from other machines")
+		if n.Changed {
+			actions = append(actions, "disconnect "+n.Name+runningSuffix(n.DockerNetwork)+" from other machines")
 		}
 	}
 	return actions
@@ -148,10 +148,7 @@ func (r ConnectionReport) Describe(say func(format string, args ...any)) {
 		verb = "would be"
 	}
 	for _, n := range r.Networks {
-		containers := ""
-		if len(n.Containers) > 0 {
-			containers = ", with " + strings.Join(n.Containers, ", ")
-		}
+		containers := runningSuffix(n.DockerNetwork)
 		switch connected := n.State == api.DockerConnected; {
 		case connected && n.Changed:
 			say("Network %s %s connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
@@ -165,4 +162,12 @@ func (r ConnectionReport) Describe(say func(format string, args ...any)) {
 			say("Network %s is not connected.", n.Name)
 		}
 	}
+}
+
+// runningSuffix lists a network's running containers in parentheses, for a message. It returns "" if there are none.
+func runningSuffix(n api.DockerNetwork) string {
+	if len(n.Containers) == 0 {
+		return ""
+	}
+	return " (containers: " + strings.Join(n.Containers, ", ") + ")"
 }

@@ -38,7 +38,7 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 // Connect checks the call again, records its connections, and notifies the agent. It waits for a running conversion.
 // If Connect succeeds, undo restores the earlier records. Otherwise no connection has changed.
 func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
-	// The wait ignores ctx, because a caller that left early would not learn that there is something to undo.
+	// Unlike submit, wait for a started job even if ctx ends. The caller must learn whether there is something to undo.
 	done := make(chan struct{})
 	job := func(context.Context) {
 		defer close(done)
@@ -137,24 +137,36 @@ func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h
 		if err := cmp.Or(refuseKind(call, spec.Name, current), refuseRival(call, spec, all, h)); err != nil {
 			return nil, err
 		}
-		settings, stellar := current, cluster.Networks[spec.Network]
-		if declared.Name != "" {
-			settings = declared
-			if call.DryRun && stellar.Project == declared.Labels[composeProjectLabel] {
-				stellar.Internal = declared.Internal // A real run first copies this setting to the Stellar network.
-			}
-		}
-		if m := settings.isolation().mismatchWith(stellar); m.found() && settings.Name != "" {
-			return nil, api.Errorf(api.CodeConflict, "network %s cannot be connected, because %s", spec.Name, m.cause).WithHint(m.fix)
+		if err := refuseMismatch(call, spec, cluster.Networks[spec.Network], current, declared); err != nil {
+			return nil, err
 		}
 		c := Candidate{
 			DockerNetwork: h.describe(spec.Name), Changed: all.active(cluster)[spec.Name] != spec.Network,
-			Internal: settings.Internal, Project: settings.Labels[composeProjectLabel], Members: h.needingAddress(current),
+			Internal: current.Internal, Project: current.Labels[composeProjectLabel], Members: h.needingAddress(current),
 		}
 		c.State, c.Network, c.Services = api.DockerConnected, spec.Network, h.servicesOf(c.Project)
 		list = append(list, c)
 	}
 	return list, nil
+}
+
+// refuseMismatch returns an error if the existing network or its declaration does not match the Stellar network. Both
+// count, because compose may keep the existing network or create the declared one. Each of the three may be zero.
+func refuseMismatch(call api.DockerConnection, spec api.DockerNetworkSpec, stellar StellarNetwork, current, declared network) error {
+	followsFile := stellar.Name == "" || stellar.Project == declared.Labels[composeProjectLabel]
+	if call.DryRun && declared.Name != "" && followsFile {
+		// A real run first copies the declared setting to the Stellar network.
+		stellar.Name, stellar.Internal = spec.Network, declared.Internal
+	}
+	for _, n := range []network{declared, current} {
+		if n.Name == "" || n.isManaged() { // The caller is about to replace a managed network.
+			continue
+		}
+		if m := n.isolation().mismatchWith(stellar); m.found() {
+			return api.Errorf(api.CodeConflict, "network %s cannot be connected, because %s", spec.Name, m.cause).WithHint(m.fix)
+		}
+	}
+	return nil
 }
 
 // refuseKind returns an error for a network that cannot be connected to any Stellar network.

@@ -43,7 +43,15 @@ func TestCandidatesOf(t *testing.T) {
 		{"missing", func(in *input) { in.current = network{} }, "no network named"},
 		{"missing before compose", func(in *input) { in.current, in.stellar.Internal, in.call.ForCompose = network{}, true, true }, ""},
 		{"declared internal", func(in *input) { in.call.Declared["shop_front"] = declaredInternal }, "it is internal"},
-		{"about to become internal", func(in *input) { in.call.Declared["shop_front"], in.call.DryRun = declaredInternal, true }, ""},
+		{"about to become internal", func(in *input) {
+			in.current, in.call.Declared["shop_front"] = network{}, declaredInternal
+			in.call.DryRun, in.call.ForCompose = true, true
+		}, ""},
+		{"internal, but not in the file", func(in *input) { in.current.Internal, in.call.Declared["shop_front"] = true, "{}" }, "it is internal"},
+		{"internal, but not in the file, and new", func(in *input) {
+			in.current.Internal, in.call.Declared["shop_front"] = true, "{}"
+			in.stellar, in.call.DryRun = StellarNetwork{}, true
+		}, "it is internal"},
 		{"managed", func(in *input) { in.converted() }, "is managed"},
 		{"rival in the call", func(in *input) {
 			in.call.Networks = append(in.call.Networks, api.DockerNetworkSpec{Name: "shop-front", Network: "shop-front"})

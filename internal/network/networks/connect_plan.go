@@ -39,7 +39,7 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		takesPart := own.Joined || n.partOf(project)
 		if belongsToCompose && len(others) > 0 && !takesPart && !join {
 			return out, api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, project, others[0].Node).
-				WithHint("if both machines are to share the network, " + api.HintRepeat("--join"))
+				WithHint("to share the network between the machines: " + api.HintRepeat("--join"))
 		}
 		definition := api.ProjectNetwork{Name: c.Network, Internal: c.Internal}
 		if exists {

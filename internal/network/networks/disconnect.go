@@ -82,7 +82,7 @@ func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
 	if len(settings) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("no other machine has the Stellar network %s, and these settings end when it is removed: %s", n.Name, strings.Join(slices.Compact(settings), ", "))}
+	return []string{fmt.Sprintf("no other machine has the Stellar network %s, and removing the network deletes these settings: %s", n.Name, strings.Join(slices.Compact(settings), ", "))}
 }
 
 // awaitDetached waits until no container has an endpoint for one of the disconnected networks.
