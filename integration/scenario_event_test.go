@@ -165,6 +165,9 @@ func (c *scenarioCluster) promote(server *scenarioNode, node int) {
 func (c *scenarioCluster) powerOff(node int) {
 	c.nodes[node].powerOff()
 	if m := c.nodes[node]; c.world.HasBridges(node) {
+		// A real reboot resets this sysctl, which Docker has set. Otherwise the host would forward its neighbor's probes
+		// to the internet until the agent runs.
+		m.host.Run(c.t, "sysctl", "-qw", "net.ipv4.ip_forward=0")
 		c.must(syscall.Kill(m.pid(guestName), syscall.SIGKILL))
 		defer m.stopDocker()
 		defer m.eventually("Docker has seen its containers end", func() error { // containerd keeps their tasks until then

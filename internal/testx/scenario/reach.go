@@ -266,7 +266,10 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	case FromHost:
 		return Allowed
 	case FromGuest: // "Docker's other containers"
-		if allow := s.Networks[p.Network].AllowFrom; allow == "none" || allow == "private" && p.Network != 0 {
+		n := s.Networks[p.Network]
+		madeWithDockerFlag := p.Network != 0 && !w.ConnectsBridges
+		privateExcludesGuests := n.Project || madeWithDockerFlag
+		if n.AllowFrom == "none" || n.AllowFrom == "private" && privateExcludesGuests {
 			return Forbidden
 		}
 		return Unspecified // Docker's rules decide
