@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -181,7 +182,7 @@ func TestAttachedDirectory(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"/plugins/docker-compose compose up":                    ".",
-		"docker-compose -f /srv/wiki/compose.yaml up web":       "/srv/wiki",
+		"docker-compose -f /srv/wiki/compose.yaml up web":       "/srv/wiki/",
 		"docker-compose --project-directory /a -f /b/c.yaml up": "/a",
 		"/plugins/docker-compose compose up -d":                 "",
 		"/plugins/docker-compose compose up --wait":             "",
@@ -191,6 +192,35 @@ func TestAttachedDirectory(t *testing.T) {
 	} {
 		if got := attachedDirectory(strings.Split(line, " ")); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestAttachedUpInSubdirectory(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	cwd := filepath.Join(root, "config")
+	if err := errors.Join(err, os.Mkdir(cwd, 0o700), os.WriteFile(filepath.Join(root, "compose.yaml"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{"docker-compose up": root, "docker-compose -f other.yaml up": cwd} {
+		if got, err := resolveProjectDirectory(cwd, attachedDirectory(strings.Fields(line))); got != want {
+			t.Errorf("%s: got %q (%v), want %q", line, got, err, want)
+		}
+	}
+}
+
+func TestDeclaresMACIfConfigFails(t *testing.T) {
+	c, _ := upWith(t, "exit 1", nil)
+	path := filepath.Join(t.TempDir(), "compose.yaml")
+	var k container
+	k.Config.Labels = map[string]string{configFilesLabel: path}
+	for key, want := range map[string]bool{"mac_address": true, "hostname": false} {
+		if err := os.WriteFile(path, []byte("services: {app: {"+key+`: "${VALUE:?}"}}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := declaresMAC(t.Context(), c.path, k); got != want {
+			t.Errorf("a file with %s: got %t, want %t", key, got, want)
 		}
 	}
 }

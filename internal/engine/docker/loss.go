@@ -85,7 +85,7 @@ func (s stakes) loss(n api.DockerNetworkOutcome) string {
 	}
 	for _, setting := range s.settings {
 		if setting.misses(n) || setting.namesPartOf(n.FormerSubnet) {
-			return fmt.Sprintf("%s refers to addresses in its subnet %s", setting.name, n.FormerSubnet)
+			return fmt.Sprintf("%s refers to addresses in the network's subnet %s", setting.name, n.FormerSubnet)
 		}
 	}
 	return ""
@@ -101,18 +101,32 @@ func attachedDirectories() (dirs []string) {
 		if dir == "" {
 			continue
 		}
-		if !filepath.IsAbs(dir) {
-			dir = process + "/cwd/" + dir
-		}
-		if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		if resolved, err := resolveProjectDirectory(process+"/cwd", dir); err == nil {
 			dirs = append(dirs, resolved)
 		}
 	}
 	return dirs
 }
 
+// resolveProjectDirectory returns the real path of a result of attachedDirectory, for a process with the working
+// directory cwd. Like compose, it searches the parent directories if the working directory has no compose file.
+func resolveProjectDirectory(cwd, dir string) (string, error) {
+	path := dir
+	if !filepath.IsAbs(dir) {
+		path = cwd + "/" + dir // filepath.Join would apply ".." before the symbolic link is followed.
+	}
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil || dir != "." {
+		return path, err
+	}
+	if files := compose.DefaultFiles(path, "", ""); len(files) > 0 {
+		return filepath.Dir(files[0]), nil
+	}
+	return path, nil
+}
+
 // attachedDirectory returns the project directory that the command line of an attached `docker compose up` selects. It
-// returns "" for any other command line.
+// returns "." if compose searches for the file, and "" for any other command line.
 func attachedDirectory(argv []string) string {
 	if filepath.Base(argv[0]) != "docker-compose" {
 		return ""
@@ -127,7 +141,7 @@ func attachedDirectory(argv []string) string {
 	}
 	dir := "."
 	if len(line.Files) > 0 {
-		dir = filepath.Dir(line.Files[0])
+		dir = filepath.Dir(line.Files[0]) + "/"
 	}
 	return cmp.Or(line.Value("project-directory"), dir)
 }

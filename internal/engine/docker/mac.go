@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -66,12 +67,13 @@ func declaresMAC(ctx context.Context, docker string, k container) bool {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	text, err := configAsOwner(ctx, docker, k.Config.Labels[compose.ProjectLabel], files)
-	if err != nil {
-		return false
-	}
-	project, err := parseProject(text)
-	if err != nil {
-		return false
+	project, parseErr := parseProject(text)
+	if err != nil || parseErr != nil {
+		// A required variable may be unset here. Any MAC address in the files could then be this service's.
+		return slices.ContainsFunc(files.Files, func(path string) bool {
+			content, _ := os.ReadFile(path) // An unreadable file declares nothing.
+			return strings.Contains(string(content), "mac_address")
+		})
 	}
 	service := project.Services[k.service()]
 	hasMAC := func(n compose.ServiceNetwork) bool { return n.MACAddress != "" }
