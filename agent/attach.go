@@ -69,7 +69,11 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 		rec.endpoint = &e // the container's names depend on Docker's address
 	}
 	if p.agent.cfg.NameFiles != nil && p.c.shared.more == 0 {
-		p.files.mountFor(ctx, rec, p.task.ns, rec.owner, lease.Addr)
+		proc := p.task.ns
+		if p.keepsHandle(rec) {
+			proc = rec.proc
+		}
+		p.files.mountFor(ctx, rec, proc, rec.owner, lease.Addr)
 		p.clock.lap("names")
 	}
 	rec.routed = spec.DefaultRoute && rec.warning == ""
@@ -173,6 +177,12 @@ func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.S
 	return errInspectAgain
 }
 
+// keepsHandle reports whether the record already has a handle of the opened process. A repeated attach must keep that
+// handle, because NameFiles retains its Exited method, and a closed handle reports that the process has exited.
+func (p *pass) keepsHandle(rec *record) bool {
+	return rec.watches(p.task.ns.PID()) && rec.proc.ID() == p.task.ns.ID()
+}
+
 // settle records that the endpoint is up, and watches its process.
 func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, adopted, parked bool) {
 	first := rec.grade == ""                                      // since the agent started, or the last detach
@@ -193,8 +203,15 @@ func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, ado
 	}
 	rec.endpoint = &e
 	rec.nsid = p.task.ns.ID()
-	rec.closeProc()
-	if !p.c.isAttachment() { // whose namespace was opened without a process
+	switch {
+	case p.c.isAttachment(): // whose namespace was opened without a process
+		rec.closeProc()
+	case p.keepsHandle(rec):
+		rec.closeGuest()
+		_ = p.task.ns.Close() // Close cannot lose data, because the handle is read-only.
+		p.task.ns = nil
+	default:
+		rec.closeProc()
 		rec.proc, p.task.ns = p.task.ns, nil
 		_ = rec.proc.CloseNS() // an open descriptor would keep the namespace alive
 		p.agent.onExit(ctx, rec.proc, func() { p.agent.queue.add(p.c.subject) })
