@@ -114,6 +114,16 @@ func refuseUnusable(n Network) error {
 	return nil
 }
 
+// exposureNotice warns that an existing Stellar network admits clients that Docker keeps out of its own networks. It
+// returns "" for a network that is closed to them, or that is yet to be created.
+func exposureNotice(n Network) string {
+	if n.Name == "" || n.AllowFrom == ipam.AllowNone || n.closedToGuests() {
+		return ""
+	}
+	return fmt.Sprintf("the Stellar network %s has --allow-from %s, so those sources reach the containers' unpublished ports, even from other Docker networks; to close them, on a server: %s",
+		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
+}
+
 // reservedPerSubnet counts a subnet's first address, its gateway and its last address.
 const reservedPerSubnet = 3
 

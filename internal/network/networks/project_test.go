@@ -34,7 +34,9 @@ func (projectMembers) RangesInUse(context.Context) map[netip.Prefix]string {
 }
 
 func (c *cluster) backend(m *Manager) *Backend {
-	return &Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{Members: projectMembers{cluster: c, manager: m}, Manager: m}, nil }}
+	return &Backend{ID: node, Parts: func() (*Parts, error) {
+		return &Parts{Members: projectMembers{cluster: c, manager: m}, Manager: m}, nil
+	}}
 }
 
 func shop(networks ...api.ProjectNetwork) api.ProjectSpec {
