@@ -60,8 +60,9 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 	return links, nil
 }
 
-// useDockerLinks gives the memberships in these networks the names that Docker has there. In a managed network they use
-// Docker's interface, unless the container asks for something that only a Stellar interface has.
+// useDockerLinks adds the container's Docker names and aliases to each membership that has a link. A membership in a
+// managed network also uses Docker's interface, unless the container requests a setting that needs a Stellar
+// interface.
 func useDockerLinks(list []membership, links []DockerLink, c *events.Container) {
 	for i := range list {
 		m := &list[i]
@@ -83,7 +84,7 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 			}
 		}
 		if links[at].Connected {
-			// Docker answers AAAA queries in a network with IPv6, so the other machines do too, unless a label decides.
+			// Docker answers AAAA queries in a network with IPv6. Stellar does the same, unless the AAAA label overrides it.
 			if cmp.Or(c.Labels[labels.AAAA], c.Annotations[labels.AAAA]) == "" {
 				w.AAAA = c.Docker.Endpoints[links[at].DockerNetwork].HasIPv6
 			}

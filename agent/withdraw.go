@@ -8,8 +8,8 @@ import (
 // nameFilesWithdrawer is an optional part of NameFiles.
 type nameFilesWithdrawer interface {
 	// Withdraw removes the process's own line from hosts; with unmount, it gets its own resolv.conf
-	// back. Of n only PID, Exited, Sidecar and Docker are set, and Key unless the process is a sidecar. It is idempotent
-	// and blocks for a few seconds at most.
+	// back. The caller sets only n.PID, n.Exited, n.Sidecar, n.Docker and n.Key; n.Key is zero for a sidecar. Withdraw is
+	// idempotent and blocks for a few seconds at most.
 	Withdraw(ctx context.Context, n Named, unmount bool) error
 }
 

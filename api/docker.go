@@ -87,8 +87,9 @@ type DockerNetworkOutcome struct {
 	NewRange netip.Prefix `json:"newRange,omitzero"`
 	// FirewallRules describe the host's rules that cover OldRange and not NewRange.
 	FirewallRules []string `json:"firewallRules,omitempty"`
-	// UncertainMACs holds, by container name, the fixed MAC addresses in a blocked managed network that Docker may have
-	// picked. An updater makes such an address fixed when it copies a container's settings.
+	// UncertainMACs maps container names to fixed MAC addresses that Docker, and not the user, may have chosen. An updater
+	// such as Watchtower turns a generated address into a fixed address when it recreates a container. The field is set
+	// only for a managed network whose replacement is blocked.
 	UncertainMACs map[string]string `json:"uncertainMACs,omitempty"`
 }
 

@@ -34,7 +34,7 @@ type DockerConnection struct {
 	Declared      map[string]string
 	HostNetworkID string
 	DryRun        bool
-	// Join allows a network of a compose project that runs on other nodes.
+	// Join permits connecting a network whose compose project also runs on other nodes.
 	Join bool
 	// ForCompose means that the caller creates the Stellar networks itself, and that compose creates the missing Docker
 	// networks afterwards. A dry run then accepts a managed network, which the caller is about to make plain.
@@ -44,7 +44,8 @@ type DockerConnection struct {
 // DockerDisconnection asks the agent to disconnect networks of its node's Docker.
 type DockerDisconnection struct {
 	// Networks lists the networks. An empty list means all connected networks. Only the fields Name and Network are used.
-	// Network is optional: it lets the node leave a Stellar network that an earlier call had to keep for lack of a leader.
+	// Network is optional, and matters only for a retry. If an earlier call found no leader, the node is still in the
+	// Stellar network, and the retry needs that network's name to leave it.
 	Networks []DockerNetworkSpec
 	// HostNetworkID and DryRun have the same meaning as in DockerConversion.
 	HostNetworkID string

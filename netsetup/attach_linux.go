@@ -189,7 +189,7 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 	if err := a.addDockerResolver(); err != nil { // the servers of resolv.conf still answer
 		a.links.log.Warn("no DNS server at 127.0.0.11", "container", a.spec.Owner, "err", err)
 	}
-	if err := a.syncTranslation(); err != nil { // Servers on all addresses still answer, and `stellar check` reports the rest.
+	if err := a.syncTranslation(); err != nil { // Servers that listen on 0.0.0.0 still answer, and `stellar check` reports a missing table.
 		a.links.log.Warn("cannot translate between the container's Stellar and Docker addresses", "container", a.spec.Owner, "err", err)
 	}
 	a.links.table.put(ep)

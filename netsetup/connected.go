@@ -85,8 +85,8 @@ func (t translation) table() []rules.Table {
 	sources := rules.Chain{Name: "sources", Type: rules.NAT, Hook: rules.Postrouting, Priority: afterContainerSNAT, Rules: []rules.Rule{
 		rules.NewRule("other local addresses", rules.OutName.Is(name...), rules.Source.Not(t.lease.AsSlice()...), rules.FromHost(), rules.SendAs(t.lease)),
 	}}
-	// Conntrack translates all packets of a flow like the first. If that packet arrives before the server has bound
-	// its socket, the translation may be the wrong one. A packet that nftables refuses leaves no conntrack entry.
+	// Conntrack applies the NAT decision for a flow's first packet to the whole flow. That decision may be wrong if the
+	// server has not bound its socket yet. So reject datagrams to closed ports here, which leaves no conntrack entry.
 	newDatagram := slices.Concat(udp, rules.InName.Is(name...), rules.ConnState.Has(rules.StateNew))
 	closedPorts := rules.Chain{Name: "closed-ports", Type: rules.Filter, Hook: rules.Input, Priority: 1, Rules: []rules.Rule{
 		rules.NewRule("open UDP ports", newDatagram, rules.HasAnySocket(), rules.Accept()),
@@ -97,10 +97,11 @@ func (t translation) table() []rules.Table {
 	return []rules.Table{{Family: rules.IPv4, IPv4Only: true, Chains: append(t.requestChains(), sources, closedPorts)}}
 }
 
-// requestChains returns the chains that lead requests for the lease to a server that listens only on Docker's address.
+// requestChains returns the chains that DNAT requests from the lease to Docker's address, for servers that listen only
+// there.
 //
-// A request is not translated if a socket accepts it at the lease. A UDP server on all addresses answers from the lease,
-// and a VPN container's firewall expects the lease on this interface.
+// A request is normally not translated if a socket listens on the lease or on 0.0.0.0. There are two reasons: a UDP
+// server on 0.0.0.0 replies from the lease, and a VPN container's firewall expects the lease on this interface.
 func (t translation) requestChains() []rules.Chain {
 	if !t.docker.IsValid() {
 		return nil

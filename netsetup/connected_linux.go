@@ -38,8 +38,8 @@ func (a *attachment) observeConnected() error {
 	return nil
 }
 
-// syncTranslation writes the rules of a connected network into the container. It removes them from an interface that
-// stays after its Docker network was disconnected, as an interface that a label asks for does.
+// syncTranslation writes the NAT and routing rules of a connected network into the container. It removes those rules
+// if the network was disconnected but the interface stays, for example because a label also requests the interface.
 func (a *attachment) syncTranslation() error {
 	t := translation{ifname: a.spec.Ifname, index: a.peer, lease: a.spec.Addr, docker: a.connectedAddr}
 	if !a.spec.Connected {

@@ -12,9 +12,9 @@ import (
 )
 
 // cleanGuest removes the routing rules and the nftables table of an interface from a Docker container that keeps
-// running. The kernel removes only the addresses and routes together with the link.
+// running. Deleting the link is not enough, because the kernel then removes only the link's addresses and routes.
 //
-// Call cleanGuest before the link is deleted, because only the link leads a restarted agent to the container.
+// Call cleanGuest before the link is deleted, because a restarted agent needs the link to find the network namespace.
 // A failure is only logged: it must not keep the container in its network.
 func (ls *endpointLinks) cleanGuest(ep endpoint) {
 	hasExited := ep.pid != 0 && !inNamespace(ep.pid, ep.NSID)

@@ -21,8 +21,8 @@ type DockerConnector interface {
 	// DisconnectDocker returns when the running containers are detached. The node then leaves the Stellar networks that
 	// it no longer uses. Without a leader it stays in them, and the result has a notice.
 	DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error)
-	// ListDocker returns Docker's networks and the connected names that Docker lacks, sorted by name. It needs no
-	// leader. For hostNetworkID, see api.DockerConversion.
+	// ListDocker returns Docker's networks, sorted by name. The list includes connected networks that no longer exist in
+	// Docker. ListDocker needs no leader. For hostNetworkID, see api.DockerConversion.
 	ListDocker(ctx context.Context, hostNetworkID string) ([]api.DockerNetwork, error)
 }
 

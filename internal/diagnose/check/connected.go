@@ -14,7 +14,7 @@ import (
 type ConnectedContainer struct {
 	Name    string     // Docker's name of the container
 	Address netip.Addr // the container's address in the Docker network
-	// HadInterfaceAtStart is true if the Stellar interface is known to be older than the container's program.
+	// HadInterfaceAtStart is true if the Stellar interface is known to have existed when the container's program started.
 	HadInterfaceAtStart bool
 
 	// LacksTranslation means that the nftables table that translates between the two addresses is missing.

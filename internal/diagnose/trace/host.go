@@ -159,7 +159,8 @@ func (p *path) forward(in, out string) {
 	hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "forward"}, {Family: "ip", Name: "postrouting"}}
 	beforeNAT := fine("nothing drops")
 	if arrives && p.f.Lease.IsValid() {
-		// Docker 28 drops packets that arrive with a container's address. These packets get that address only by NAT.
+		// Docker 28 drops packets for a container's Docker address in prerouting. The traced packet gets that destination only
+		// after NAT, so evaluate prerouting with the original destination.
 		original := pkt
 		original.Dst = p.addressBeforeNAT()
 		beforeNAT, hooks = p.judge(p.f.Host.Filters, "", original, hooks[:1], cause.ForwardDrop), hooks[1:]

@@ -66,7 +66,7 @@ type ServiceConfig struct {
 
 	// Only the Docker engine sets the remaining fields.
 	Keys       map[string]any    `yaml:"-"` // all keys of the service, including those that have no field above
-	KeptLabels map[string]string `yaml:"-"` // the labels of an earlier release that the override repeats
+	KeptLabels map[string]string `yaml:"-"` // labels that an earlier release generated, and that the override file must keep
 }
 
 // SourceConfig is an entry of the top-level `volumes`, `secrets` or `configs`.

@@ -40,7 +40,8 @@ func (c *Compose) approve(j *joining, recreated []string) error {
 	return c.env.Confirm(strings.Join(actions, ", and "))
 }
 
-// sayRestarts prints and returns the containers that the conversion restarts. It names the command that avoids this.
+// sayRestarts prints and returns the containers that the conversion restarts. It suggests `stellar docker connect`
+// where that command avoids the restart.
 func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
 	var connectable []string
 	for _, n := range j.outcomes {

@@ -49,7 +49,7 @@ type Compose struct {
 	inDocker  map[string]listedNetwork // Docker's networks before the command; nil if they were not listed
 	inStellar []api.Network            // the cluster's networks before the command; nil if they were not listed
 	managed   map[string]string        // maps each Docker network that the agent manages to its Stellar network
-	connected map[string]string        // the same for the connected networks that this command needs
+	connected map[string]string        // maps each connected Docker network of this command to its Stellar network
 	oldLabels map[string]oldLabels     // by service; see oldlabel.go
 	alone     bool                     // true unless the cluster is known to have another node
 }

@@ -22,7 +22,7 @@ type joining struct {
 
 	conversion api.DockerConversion
 	outcomes   []api.DockerNetworkOutcome // the predicted outcomes of the conversion
-	spared     []api.DockerNetworkOutcome // what the conversion would have done to the networks that were taken out of it
+	spared     []api.DockerNetworkOutcome // the predicted outcomes of the conversions that are skipped to avoid a loss
 	causes     map[string]string          // why a network is not converted, by Docker's name
 
 	connection    api.DockerConnection
@@ -116,8 +116,8 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	return j, nil
 }
 
-// planConnection asks the agent whether it would connect the marked networks. It first sets aside the networks with
-// enable_icc=false. Their containers do not reach each other on one Docker host either, so the command goes on.
+// planConnection sends j.connection to the agent as a dry run. It first moves the networks with enable_icc=false to
+// j.unconnectable. Such a network causes only a warning, because its containers are not meant to reach each other.
 func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *joining, services []string) error {
 	for _, n := range slices.Clone(j.networks) {
 		if _, isMarked := j.causes[n.Source]; !isMarked {
@@ -155,8 +155,9 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 	return err
 }
 
-// refuseChangedInternal returns an error if the compose file has changed the setting `internal` of a network that stays
-// Docker's. Some versions of compose keep the old network, which would then no longer match its Stellar network.
+// refuseChangedInternal returns an error if the compose file has changed the setting `internal` of an existing network
+// that is not managed. Some versions of compose keep the old network, which would then differ from its Stellar
+// network.
 func (c *Compose) refuseChangedInternal(n compose.Network) error {
 	existing := c.inDocker[n.Source]
 	isOwnPlain := existing.project == c.project.Name && existing.managedFor == ""

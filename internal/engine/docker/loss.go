@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// The agent finds the obstacles to a conversion that Docker's state shows. This file finds the losses that only the
-// command can see, because they depend on the project and on its compose files.
+// The agent checks Docker's state for obstacles to a conversion. This file checks what else a conversion could break.
+// These checks run in the CLI, because they need the compose project and its files.
 
 // stakes holds what a conversion of the project's networks could break.
 type stakes struct {

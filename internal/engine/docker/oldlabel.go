@@ -13,9 +13,9 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// Earlier releases attached a service by labels if they could not convert its network. Such a service keeps its labels
-// until a command has connected its networks. Otherwise a command without the agent, or a command for another service,
-// would cut it off from other machines.
+// Earlier releases attached a service by labels if they could not convert its network. Such a service must keep those
+// labels until its networks are connected. Otherwise it would lose its Stellar interface when `stellar compose` runs
+// while the agent is stopped, or rewrites the override file for another service.
 
 // oldLabels holds the attachment labels that a service has in its containers or in the saved override.
 type oldLabels struct {
@@ -84,7 +84,8 @@ func (c *Compose) droppingOldLabels(services []string, unconnectable []compose.N
 	return dropping
 }
 
-// keepOldLabels makes the project's override repeat the labels in c.oldLabels.
+// keepOldLabels copies the generated labels from c.oldLabels to each service's KeptLabels, so that the override file
+// still contains them.
 func (c *Compose) keepOldLabels(project *compose.Project) {
 	for name, s := range project.Services {
 		s.KeptLabels = c.oldLabels[name].generatedFor(project, name)

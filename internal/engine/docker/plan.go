@@ -14,7 +14,7 @@ import (
 // newPlan computes the networks of a project's services, and the few labels that they need. It leaves all other
 // settings to Docker. The run argument is nil except for `compose run`.
 //
-// No label attaches a container, because the agent takes its networks and aliases from Docker. A plain
+// The plan adds no network labels except KeptLabels, because the agent reads networks and aliases from Docker. A plain
 // `docker compose up` therefore sees no change and does not recreate the containers.
 func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {

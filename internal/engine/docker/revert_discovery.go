@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/engine"
 )
 
-// warnDiscoveryReaders warns of each container that mounts the discovery socket of the given network, or of any network
-// for "". After a revert or a disconnection, the socket lists none of this machine's Docker containers, so a proxy that
-// reads the socket drops its routes.
+// warnDiscoveryReaders warns of each container that mounts the discovery socket of the given network. An empty name
+// means all networks. After a revert or a disconnection, the socket lists none of this machine's Docker containers, so
+// a proxy that reads the socket drops its routes.
 func warnDiscoveryReaders(ctx context.Context, env *engine.Env, cl *client.Client, docker, network string) error {
 	sockets, err := discoverySockets(ctx, cl)
 	if api.CodeOf(err) == api.CodeNoLeader { // An agent that waits for a leader at its start lists no networks.

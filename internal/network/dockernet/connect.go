@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// Candidate is a Docker network that may be connected, as far as Docker's side is concerned.
+// Candidate is a Docker network that has passed this package's checks for a connection. The caller must still check
+// that the Stellar network admits the containers and has enough addresses.
 type Candidate struct {
 	api.DockerNetwork
 	Changed  bool // the network is not connected yet, or its connection is suspended
@@ -26,7 +27,7 @@ type Candidate struct {
 	Members map[string]string
 }
 
-// PlanConnections describes the networks of a call, or refuses the call. It changes nothing.
+// PlanConnections validates a request, and returns a Candidate for each requested network. It changes nothing.
 func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection) ([]Candidate, error) {
 	cluster, h, err := k.observeForConnect(ctx, call)
 	if err != nil {
@@ -36,7 +37,8 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 }
 
 // Connect checks the call again, records its connections, and notifies the agent. It waits for a running conversion.
-// If Connect succeeds, undo restores the earlier records. Otherwise no connection has changed.
+// If Connect fails, no connection has changed. If it succeeds, the caller can restore the earlier connections with
+// undo. Connect also cancels earlier requests to manage these networks, and undo does not restore those requests.
 func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
 	// Unlike submit, wait for a started job even if ctx ends. The caller must learn whether there is something to undo.
 	done := make(chan struct{})
@@ -62,7 +64,7 @@ func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnectio
 	if _, err := candidatesOf(call, before, cluster, h); err != nil {
 		return nil, err
 	}
-	// Withdraw earlier requests to manage these names. They would take effect again after a disconnection.
+	// Cancel earlier requests to manage these networks. Otherwise the requests would apply again after a disconnection.
 	err = k.store.update(func(all records) {
 		for _, s := range call.Networks {
 			if r, known := all[s.Name]; known {

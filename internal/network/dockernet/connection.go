@@ -17,7 +17,7 @@ type connection struct {
 	// Cluster is the ID of the cluster in which the user made the connection. In any other cluster the connection is
 	// suspended, because a Stellar network with the same name may have other members there.
 	Cluster string `json:"cluster"`
-	// Seen describes the Docker network that last had the connection's name. It is zero if Docker has no such network.
+	// Seen caches the Docker network's settings from the last observation. It is zero if the network did not exist then.
 	// A starting dockerd runs containers before its API answers, so the agent needs this copy after a reboot.
 	Seen isolation `json:"seen,omitzero"`
 }
@@ -61,7 +61,7 @@ func (i isolation) mismatchWith(s StellarNetwork) mismatch {
 	return mismatch{"the Stellar network " + s.Name + " is internal, and Docker's network is not", "create the Docker network again as an internal network"}
 }
 
-// suspension says why a connection attaches no container at present.
+// suspension returns the reason why the connection is suspended, or the zero mismatch if the connection is active.
 func (c connection) suspension(name string, cluster Cluster) mismatch {
 	s, exists := cluster.Networks[c.Network]
 	reconnect := "type `stellar docker connect " + runline.Quote(name) + "`"

@@ -42,7 +42,7 @@ func decide(q request, all records, c Cluster, h host) decision {
 	current := h.networks[q.spec.Name]
 	current.Name = q.spec.Name // The name is needed even if the network does not exist.
 	if c.Connected[q.spec.Name] != "" && !current.isManaged() {
-		// Keeper.apply does not save a record without a name.
+		// The record has no name on purpose, so that Keeper.apply does not save it.
 		return decision{record: record{DockerNetworkSpec: api.DockerNetworkSpec{Obstacle: connectedObstacle}}}
 	}
 	var d decision

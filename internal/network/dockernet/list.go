@@ -36,7 +36,8 @@ func (k *Keeper) List(ctx context.Context, hostNetworkID string) (list []api.Doc
 // isKnown reports whether h was read from dockerd.
 func (h host) isKnown() bool { return h.networks != nil }
 
-// describe returns what Docker knows of a network. The state is plain or managed, because Docker knows no connections.
+// describe returns a network's state and containers as Docker reports them. The state is never DockerConnected,
+// because only the agent records connections.
 func (h host) describe(name string) api.DockerNetwork {
 	current := h.networks[name]
 	n := api.DockerNetwork{Name: name, State: api.DockerPlain, Missing: h.isKnown() && !current.exists()}

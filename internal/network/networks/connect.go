@@ -102,7 +102,7 @@ func (m *Manager) refuseCandidates(candidates []dockernet.Candidate) error {
 	return nil
 }
 
-// withCluster adds to an outcome what the replicated state says of its Stellar network.
+// withCluster fills in the outcome's Discovery and OtherNodes from the replicated state.
 func (b *Backend) withCluster(p *Parts, o api.DockerConnectionOutcome) api.DockerConnectionOutcome {
 	p.View(func(s *ipam.State) {
 		o.Discovery = s.Discovery(o.Network)
@@ -145,7 +145,7 @@ func (c *connector) apply(ctx context.Context) error {
 			})
 		}
 	}
-	// A new network gets smaller subnets if the cluster's range is nearly full.
+	// Check the capacity again, because a new network gets smaller subnets if the cluster's range is nearly full.
 	if err := m.refuseCandidates(c.candidates); err != nil {
 		return err
 	}
@@ -186,7 +186,8 @@ func (c *connector) undo(ctx context.Context) {
 }
 
 // awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then
-// gives the cluster publishTimeout to learn their names, which needs a leader.
+// waits up to publishTimeout for their DNS names to be replicated. That timeout is no error, because there may be no
+// leader.
 func (c *connector) awaitAttached(ctx context.Context) error {
 	deadline := time.Now().Add(attachTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline.Add(usableTimeout))

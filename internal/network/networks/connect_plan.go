@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// standaloneProject returns the project that owns the Stellar network of a Docker network that compose has not created.
-// Compose allows no leading underscore, so the name cannot be taken for a compose project such as "traefik".
+// standaloneProject returns the name of a synthetic project. That project owns the Stellar network if the Docker
+// network belongs to no compose project. The name cannot collide with a real project, because compose allows no
+// leading underscore.
 func standaloneProject(network string) string { return "_" + network }
 
 // connectPlan lists the changes to the cluster that a connection of Docker networks needs.
@@ -55,7 +56,8 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		case project == c.Project:
 			out.place(c, join, own, others)
 		default:
-			// Mark this node as a guest. Otherwise the project would seem to run here, and its next `up` would need --join.
+			// Record that this node only uses the project's network. Otherwise the project would seem to run on this node, and the
+			// next `up` on the project's own node would need --join.
 			out.placements = append(out.placements, api.PlacementChange{Project: standalone, Uses: []string{project}})
 		}
 	}
@@ -76,8 +78,8 @@ func splitPlacements(all []api.Placement, project string) (own api.Placement, ot
 	return own, others
 }
 
-// place records a project's services for this node, except those that only other nodes have. The agents need that record
-// to recognize a stray copy of a service.
+// place adds a placement change that assigns the project's local services to this node. It skips, with a notice, each
+// service that is assigned only to other nodes. The agents need the placement to recognize a stray copy of a service.
 func (p *connectPlan) place(c dockernet.Candidate, join bool, own api.Placement, others []api.Placement) {
 	if slices.ContainsFunc(p.placements, func(change api.PlacementChange) bool { return change.Project == c.Project }) {
 		return

@@ -62,7 +62,8 @@ func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnec
 	return result, nil
 }
 
-// disconnectNotices names the settings that end if this node is the last one in a project's network.
+// disconnectNotices warns of the settings that are lost when a project's network is removed because its last node
+// leaves.
 func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
 	n, _ := s.Network(o.Network)
 	if n.Project.Name == "" || len(o.OtherNodes) > 0 {
@@ -104,8 +105,9 @@ func (p *Parts) awaitDetached(ctx context.Context, outcomes []api.DockerConnecti
 	}
 }
 
-// leaveDisconnected takes this node out of the Stellar network of a disconnected Docker network, unless the node still
-// uses it. It returns a notice if the node stays against the user's expectation.
+// leaveDisconnected takes this node out of the Stellar network of a disconnected Docker network, unless another Docker
+// network still uses that Stellar network. It returns a notice if leaving fails, or if containers still have leases
+// there.
 func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerConnectionOutcome) (notice string) {
 	m := p.Manager
 	n := m.latest().network(o.Network)
@@ -132,8 +134,9 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	return ""
 }
 
-// recordedOnlyByConnect reports whether this node's record of a project has served only connections that have ended. The
-// record of a split project is still needed, because it says which machine has a service's data.
+// recordedOnlyByConnect reports whether this node's record of a project can be deleted: `stellar compose` has not
+// started the project here, and the node has left all the project's networks. A record that is marked as joined must
+// stay, because it says which machine has a service's data.
 func (m *Manager) recordedOnlyByConnect(project string) bool {
 	own := m.Projects().Project(project)
 	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.partOf(project) })

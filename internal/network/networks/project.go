@@ -197,7 +197,8 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	return b.downProject(ctx, p, name, own)
 }
 
-// downProject makes this node leave those of its networks in a project in which it has no container.
+// downProject makes this node leave the project's networks that are listed in own. The node stays in each network
+// where it still has a container.
 func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []string) (down api.ProjectDown, err error) {
 	occupied := p.awaitEmpty(ctx, b.ID, own)
 	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })

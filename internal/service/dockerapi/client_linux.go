@@ -34,8 +34,8 @@ func clientPID(c net.Conn) (pid int) {
 // seenBy returns the snapshot as the process with this PID sees it. If the process runs in a connected Docker network,
 // the result's network includes Docker's subnet, so Network.addressOf selects Docker's addresses.
 //
-// The client's routes decide, and not the container list, because a starting proxy sends requests before it is listed.
-// Every other client gets Stellar's addresses, because Docker isolates its networks from each other.
+// seenBy reads the client's routes, because a starting proxy sends requests before it appears in the container list.
+// Clients outside the Docker network get Stellar's addresses, because Docker isolates its networks from each other.
 func (s *snapshot) seenBy(pid int) *snapshot {
 	if len(s.dockerSubnets) == 0 || !isInContainer(pid) {
 		return s

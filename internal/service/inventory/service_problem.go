@@ -50,8 +50,8 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 	return nil
 }
 
-// ConnectHint returns an alternative to append to a hint that sends a running container to `stellar compose up`. The
-// result is empty unless Docker runs the container.
+// ConnectHint returns a suffix for a hint that recommends `stellar compose up`. The suffix offers `stellar docker
+// connect` as an alternative. It is empty unless Docker runs the container.
 func ConnectHint(s api.ServiceInstance) string {
 	if s.Namespace != dockerstate.Namespace {
 		return ""

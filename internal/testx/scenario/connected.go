@@ -12,9 +12,9 @@ func (w *World) InConnectedNetworks(container int) bool {
 	return w.ConnectsBridges && w.Containers[container].Client == DockerBridge
 }
 
-// leavesByDocker reports whether a path to a container's address leaves its source by Docker's default route, because
-// no Stellar interface of the source leads to that network. The source then counts as one of Docker's other containers
-// (connected-networks.md).
+// leavesByDocker reports whether the source container sends the path's packets by Docker's default route, because none
+// of its Stellar interfaces leads to the destination network. The rules under "Docker's other containers" in
+// security.md then apply.
 func (w *World) leavesByDocker(p Path, s Settings) bool {
 	if p.IPv6 || p.From.Kind != FromContainer || !w.InConnectedNetworks(p.From.Index) {
 		return false

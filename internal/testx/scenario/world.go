@@ -190,7 +190,8 @@ type World struct {
 
 	// Bridges: the operator's networks but `default` are made with --docker. Each node with Docker has its default bridge, with a guest.
 	Bridges bool
-	// ConnectsBridges changes Bridges: the networks are made without --docker, and each node with Docker connects its own.
+	// ConnectsBridges is a variant of Bridges. The Stellar networks are created without --docker, and each node with
+	// Docker creates ordinary Docker networks and connects them.
 	ConnectsBridges bool
 	Old             bool // the agents are those of release 2bc412c, which has level 2
 	// Reelected: there have been three servers, so node 0 may not be the only voter.

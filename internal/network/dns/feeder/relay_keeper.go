@@ -69,7 +69,7 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 	return err
 }
 
-// Remove returns a running container's queries to Docker, and deletes the relay's rules and sockets from the container.
+// Remove deletes the relay's rules and sockets from a running container, so that Docker answers its DNS queries again.
 // pid and exited have the same meaning as in Set. Remove is idempotent.
 func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited func() bool) error {
 	k.sending.Lock() // A registration that is under way must end first.
