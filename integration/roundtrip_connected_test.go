@@ -66,12 +66,16 @@ func (b *dockerBed) mustStellarDocker(subcommand string, args ...string) compose
 }
 
 // inNamespaceOf runs a script with the host's programs in a container's network namespace. Unlike `docker exec`, it
-// also works for a paused container.
+// also works for a paused container. It returns only the standard output, because `ip` prints a warning while another
+// test creates or deletes a named namespace.
 func (h *homelabTrip) inNamespaceOf(c dockerObject, script string) string {
 	h.t.Helper()
-	out, err := exec.Command("nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", c.State.Pid), "sh", "-ec", script).CombinedOutput()
+	var stderr strings.Builder
+	cmd := exec.Command("nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", c.State.Pid), "sh", "-ec", script)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		h.t.Fatalf("in the network namespace of %s: %v\n%s", c.Name, err, out)
+		h.t.Fatalf("in the network namespace of %s: %v\n%s", c.Name, err, &stderr)
 	}
 	return string(out)
 }
@@ -97,7 +101,7 @@ func (h *homelabTrip) wantStellarInterfaces(connected []string) {
 }
 
 // namespaceScript prints the configuration of a network namespace, without counters.
-const namespaceScript = `ip -o link; ip -br address; ip neighbor show nud permanent
+const namespaceScript = `ip -o link | sed 's/ link-netns.*//'; ip -br address; ip neighbor show nud permanent
 for family in -4 -6; do ip $family route show table all; ip $family rule; done
 nft --stateless list ruleset 2>/dev/null
 ss -Hlntu | awk '{print "listener", $1, $5}'
