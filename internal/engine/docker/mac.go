@@ -52,7 +52,7 @@ func previewReplacingMACs(ctx context.Context, env *engine.Env, cl *client.Clien
 }
 
 // declaresMAC reports whether the compose files of a container give its service a MAC address. It returns false if
-// `docker compose config` fails, or if the files cannot be read, as when they are inside Portainer's container.
+// the files cannot be read, as when they are inside Portainer's container.
 func declaresMAC(ctx context.Context, docker string, k container) bool {
 	files := &api.ComposeFiles{Directory: k.Config.Labels[workingDirLabel]}
 	for path := range strings.SplitSeq(k.Config.Labels[configFilesLabel], ",") {
