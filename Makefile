@@ -90,7 +90,7 @@ uninstall: ## Stop the agent and remove what `make install` installed; PURGE=1: 
 reproducible: ## Build programs and package twice, in two places, and compare
 	$(GO) test $(ALL_TIERS) -count 1 -v -run '^TestReproducible$$' ./packaging
 
-# Where the Go vulnerability database is: file:///DIR for a copy (docs/systemd.md).
+# Where the Go vulnerability database is: file:///DIR for a copy.
 VULNDB ?= https://vuln.go.dev
 
 .PHONY: govulncheck

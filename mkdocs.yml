@@ -15,43 +15,34 @@ nav:
   - Guides:
       - Getting started: getting-started.md
       - Add Stellar to a Docker host: guides/existing-host.md
-      - Run your compose files: guides/compose.md
+      - Run, update and move services: guides/compose.md
       - Split a project with git and profiles: guides/git.md
-      - Update a project: guides/update.md
-      - Move a service: guides/move-service.md
       - One proxy for all projects: proxy.md
       - Route by Traefik's labels: guides/traefik.md
-      - Forward a port to a container at home: guides/port.md
+      - Forward a port: forwarded-ports.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md
-      - Back up and replace the server: guides/replace-server.md
-      - Move to a new server: guides/move-server.md
-      - Upgrade Stellar: guides/upgrade.md
+      - Back up, replace or move the server: guides/replace-server.md
+      - Upgrade Stellar: operations/upgrade.md
       - Uninstall Stellar: guides/uninstall.md
       - Find out why something is unreachable: guides/diagnose.md
   - Reference:
       - Overview:
           - Concepts: concepts.md
-          - Requirements: requirements.md
           - Comparison: comparison.md
           - Performance: performance.md
+          - Security: security.md
+          - Promises: reliability.md
       - Containers:
           - Compose: compose.md
-          - Compose with Docker: compose-docker.md
+          - Docker's networks: docker-networks.md
           - Compose with nerdctl: compose-nerdctl.md
-          - Services: services.md
-          - Connected Docker networks: connected-networks.md
-          - Converting Docker's networks: docker-networks.md
-          - stellar run: run.md
-          - Docker, ctr and other clients: clients.md
-          - Labels: labels.md
+          - Single containers: containers.md
           - CNI and podman: cni.md
-          - stellar-runc: runtime.md
       - Networking:
           - Networks: networks.md
           - Names: names.md
           - Published ports: ports.md
-          - Forwarded ports: forwarded-ports.md
           - Discovery: discovery.md
           - IPv6: ipv6.md
           - Firewalls: firewalls.md
@@ -59,34 +50,33 @@ nav:
           - Infrastructure routers: routers.md
           - The fast path: fast-path.md
       - Operations:
-          - How many servers: operations/index.md
-          - Package and unit: systemd.md
+          - Installation: installation.md
           - Nodes: operations/nodes.md
-          - Backup and restore: operations/backup.md
-          - Recovery: operations/recovery.md
-          - Mixed versions and going back: operations/upgrade.md
-          - Tokens and certificates: operations/certificates.md
-      - Diagnosis:
-          - Troubleshooting: troubleshooting.md
-          - The web page: web.md
+          - Backup and recovery: operations/recovery.md
           - Monitoring: metrics.md
-      - Promises:
-          - Security: security.md
-          - When something fails: reliability.md
-      - Tables:
+          - Troubleshooting: troubleshooting.md
           - Commands: cli.md
           - Configuration: config.md
-          - Limits: limits.md
-          - Timers and thresholds: timers.md
   - Internals:
-      - Architecture: architecture.md
-      - Paths between nodes: internals/paths.md
-      - The DNS server's state: internals/dns.md
-      - Rules and routes in the kernel: internals/kernel.md
-      - Authorization between nodes: authorization.md
-      - Tests of promises: internals/promise-tests.md
-      - Benchmarks: internals/benchmarks.md
-      - Dependencies: dependencies.md
+      - Design:
+          - Architecture: architecture.md
+          - Authorization between nodes: authorization.md
+          - Dependencies: dependencies.md
+      - Mechanisms:
+          - Attaching containers: internals/containers.md
+          - Placement and conversion: internals/projects.md
+          - Networks and ports: internals/networks.md
+          - The DNS server: internals/dns.md
+          - The discovery socket: internals/discovery.md
+          - Paths between nodes: internals/paths.md
+          - Membership and restores: internals/cluster.md
+          - Stellar on a host: internals/host.md
+          - Rules and routes in the kernel: internals/kernel.md
+      - Numbers and tests:
+          - Limits: internals/limits.md
+          - Timers: internals/timers.md
+          - Benchmarks: internals/benchmarks.md
+          - Tests of promises: internals/promise-tests.md
       - Decisions:
           - Overview: adr/index.md
           - Why not …: adr/why-not.md

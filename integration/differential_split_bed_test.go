@@ -259,7 +259,7 @@ func (s *splitSide) shows(service, portAndPath, want string) {
 // listed returns what two services on one machine see, or what those on different ones do. The manual must list that difference.
 func (s *splitSide) listed(row string, apart bool, together, split string) string {
 	s.t.Helper()
-	if wantListed(s.t, "docs/compose-docker.md", splitDifferencesHeading, row); apart {
+	if wantListed(s.t, "docs/docker-networks.md", splitDifferencesHeading, row); apart {
 		return split
 	}
 	return together

@@ -82,7 +82,7 @@ func (u *terminal) update(images []testx.Image, program string) {
 	for _, img := range images {
 		u.daemon.load(img.WithLabels(img.Name, map[string]string{"version": "next"}))
 	}
-	up := strings.TrimPrefix(readGuide(u.t, "guides/update.md")[0].script, "sudo docker compose pull\n")
+	up := strings.TrimPrefix(readSection(u.t, "guides/compose.md", "Update")[0].script, "sudo docker compose pull\n")
 	u.enter(tutorialStep{script: strings.ReplaceAll(up, "docker", program)})
 	after := strings.Fields(u.docker("ps", "-q"))
 	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
@@ -274,13 +274,13 @@ func uninstall(home, server, keeper *terminal) {
 
 // replace backs the server up, loses it, and returns its replacement.
 func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *terminal {
-	steps := readGuide(server.t, "guides/replace-server.md")
-	lost := slices.IndexFunc(steps, func(s tutorialStep) bool { return strings.Contains(s.script, "192.0.2.2") })
-	typeSteps(server.t, steps[:lost], map[string][]*terminal{"on the server": {server}, "at home": {home}})
+	const guide = "guides/replace-server.md"
+	typeSteps(server.t, readSection(server.t, guide, "Back up"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	server.powerOff()
 	next := r.machine("second", 2)
 	typeSteps(next.t, install, map[string][]*terminal{"on both machines": {next}})
-	typeSteps(server.t, steps[lost:], map[string][]*terminal{"on the new server": {next}, "at home": {home}})
+	steps := readSection(server.t, guide, "If the server is lost")
+	typeSteps(server.t, steps, map[string][]*terminal{"on the new server": {next}, "at home": {home}})
 	next.machine.awaitRestored()
 	next.eventually("the lost proxy has left DNS", func() error {
 		if out := next.cli("dns", "query", "proxy", "--network", "blog-front"); strings.Count(out, "10.79.") != 1 {
@@ -294,7 +294,7 @@ func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *t
 // move returns the server to which the cluster has moved from the second one. The blog's app stands for the target
 // of the guide's port. The reader overlooks the command that switches the port, so the old server's leave has to.
 func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
-	steps := readGuide(old.t, "guides/move-server.md")
+	steps := readSection(old.t, "guides/replace-server.md", "Move to a new server")
 	confirm := strings.NewReplacer("192.0.2.1", "192.0.2.2", "git:22", "app:80", "agent reset", "agent reset --yes",
 		"cluster leave", "cluster leave --yes 2>&1")
 	for i := range steps {
@@ -329,7 +329,7 @@ func (r *guideReader) awaitApp(server *terminal, address string) {
 
 // moveDatabase moves the database and a file in its volume to the third server.
 func moveDatabase(home, server *terminal) {
-	t, steps := home.t, readGuide(home.t, "guides/move-service.md")
+	t, steps := home.t, readSection(home.t, "guides/compose.md", "Move a service")
 	steps[0].script = strings.ReplaceAll(steps[0].script, "192.0.2.1", "192.0.2.3")
 	home.docker("exec", "blog-db-1", "sh", "-c", "echo post >/var/lib/mysql/row")
 	typeSteps(t, steps, map[string][]*terminal{"at home": {home}, "on the server": {server}})

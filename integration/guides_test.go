@@ -115,7 +115,7 @@ func (r *guideReader) awaitSite(server *terminal, name string, expected func(pag
 
 // forwardPorts types that guide, and connects to the TCP port from the internet before it is removed.
 func (r *guideReader) forwardPorts(server, home *terminal) {
-	steps := readGuide(home.t, "guides/port.md")
+	steps := readSection(home.t, "forwarded-ports.md", "Add a port")
 	game := testx.MustProbe(home.t).WithLabels("docker.io/factoriotools/factorio:stable", nil)
 	game.Args = []string{"probe", "respond", "game", "34197"}
 	home.daemon.load(game, scriptImage(home.t, "docker.io/gitea/gitea:1", "echo git >/tmp/index.html; exec httpd -f -p 22 -h /tmp"))
@@ -129,7 +129,7 @@ func (r *guideReader) forwardPorts(server, home *terminal) {
 
 // relayPorts types the recipe for relay containers, and reaches a container in host mode and a LAN device from the internet.
 func (r *guideReader) relayPorts(t *testing.T, server, home *terminal) {
-	steps := readGuide(t, "forwarded-ports.md")
+	steps := readSection(t, "forwarded-ports.md", "A host or a LAN device")
 	home.daemon.load(imageWith(t, "docker.io/alpine/socat:latest", "socat"),
 		scriptImage(t, "docker.io/library/hass:latest", "echo hass >/tmp/index.html; exec httpd -f -p 0.0.0.0:8123 -h /tmp"))
 	home.docker("run", "-d", "--name", "hass", "--network", "host", "hass")

@@ -150,7 +150,7 @@ func (b *dockerBed) recordBehavior() hostRecord {
 }
 
 // allowance is a change that Stellar may cause when it converts a Docker network. Its fields are:
-//   - row: the title of the table row that documents the change in docs/docker-networks.md.
+//   - row: the title of the table row that documents the change in docs/internals/projects.md.
 //   - paths: a regular expression for the hostRecord keys whose values may change.
 type allowance struct{ row, paths string }
 
@@ -176,14 +176,14 @@ func managedAllowances(network string) []allowance {
 }
 
 // unlisted reports unexpected differences between two snapshots as an error. The allowances describe the expected
-// differences. Each allowance must be documented in docs/docker-networks.md, or the test fails.
+// differences. Each allowance must be documented in docs/internals/projects.md, or the test fails.
 func unlisted(t testing.TB, before, after hostRecord, allowances ...allowance) error {
 	t.Helper()
-	manual, err := os.ReadFile("../docs/docker-networks.md")
+	manual, err := os.ReadFile("../docs/internals/projects.md")
 	patterns := []string{"^$"}
 	for _, a := range allowances {
 		if !strings.Contains(string(manual), "\n| "+a.row+" |") {
-			t.Fatalf("docs/docker-networks.md has no row %q: %v", a.row, err)
+			t.Fatalf("docs/internals/projects.md has no row %q: %v", a.row, err)
 		}
 		patterns = append(patterns, a.paths)
 	}

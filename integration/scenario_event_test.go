@@ -144,7 +144,7 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 }
 
 // promote expects a refusal for a node behind a NAT. Beside a single voter the command reports an
-// error although the node becomes a server (docs/operations/nodes.md), so the role decides.
+// error although the node becomes a server (docs/internals/cluster.md), so the role decides.
 func (c *scenarioCluster) promote(server *scenarioNode, node int) {
 	name := c.world.Nodes[node].Name
 	_, err := server.run("raft", "promote", name)

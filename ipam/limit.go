@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Limits of the replicated tables; docs/limits.md lists them. They are checked before a
+// Limits of the replicated tables; docs/internals/limits.md lists them. They are checked before a
 // command is proposed (State.Admit) and never when it is applied: a log or a snapshot that is
 // over a limit loads whole, and its tables can shrink.
 const (

@@ -282,7 +282,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit, portForwardLimit} {
 		want[l.what] = l.max
 	}
-	page, err := os.ReadFile("../docs/limits.md")
+	page, err := os.ReadFile("../docs/internals/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -293,5 +293,5 @@ func TestLimitsAreDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	equal(t, "docs/limits.md", got, want)
+	equal(t, "docs/internals/limits.md", got, want)
 }

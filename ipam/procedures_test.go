@@ -198,7 +198,7 @@ func recovered(t *testing.T, h history) *State {
 func procedures() []procedure {
 	return []procedure{{
 		name: "no command", do: applying(),
-		sections: []string{"Tokens", "Certificates", "Mixed versions", "After an upgrade", "What a recovery brings back", "If the CA's key was stolen"},
+		sections: []string{"Tokens", "Certificates", "Mixed versions", "If it goes wrong", "What a recovery brings back", "If the CA's key was stolen"},
 	}, {
 		name: "save and load", sections: []string{"Back up the cluster", "Save a snapshot", "Save the data directory"},
 		do: func(t *testing.T, h history) *State { return restoredFrom(t, h.now) },
@@ -242,12 +242,12 @@ func procedures() []procedure {
 			"leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db", // the admitter records them for the new node in the same entry
 		},
 	}, {
-		name: "add", sections: []string{"Adding a machine", "Moving to a new server", "Adding machines by cloud-init or Ansible"}, do: applying(tokenCmd(9), joinCmd(9)),
+		name: "add", sections: []string{"Adding a machine", "Adding machines by cloud-init or Ansible"}, do: applying(tokenCmd(9), joinCmd(9)),
 		want: outcome{"nodes": "+j", "tokens": "+9 void", "subnets": "+j 172.16.20.0/22 +j 172.30.0.128/27 +j 172.31.0.160/27"},
 	}, {
 		name: "drain", sections: []string{"Draining"}, do: applying(DrainNode{nodeID(2), true}), want: outcome{"nodes": "-c +c draining"},
 	}, {
-		name: "remove", sections: []string{"Removing a machine that works", "Moving to a new server", "Renaming a machine"}, do: applying(RemoveNode{Node: nodeID(3)}),
+		name: "remove", sections: []string{"Removing a machine that works", "Renaming a machine"}, do: applying(RemoveNode{Node: nodeID(3)}),
 		want: outcome{"nodes": "-d +d removed", "subnets": "-d 172.16.8.0/22 -d 172.30.0.64/27 -d 172.31.0.64/27"},
 	}, {
 		name: "remove by force", sections: []string{"Removing a machine that is gone", "Resetting a machine"},
@@ -263,7 +263,7 @@ func procedures() []procedure {
 		name: "change the mode", sections: []string{"Changing the mode"}, do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
 		want: outcome{"nodes": "-d +d routed"},
 	}, {
-		name: "restrict", sections: []string{"Restrict routed connections"}, do: applying(SetNetwork{Name: DefaultNetwork, AllowFrom: AllowPrivate}),
+		name: "restrict", do: applying(SetNetwork{Name: DefaultNetwork, AllowFrom: AllowPrivate}),
 		want: outcome{"allowFrom": "+default private"},
 	}}
 }

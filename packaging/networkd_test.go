@@ -52,7 +52,7 @@ func (b *bed) networkd(ours []string) {
 	}
 }
 
-// uplink is what networkd is told of the uplink; docs/systemd.md advises the last line.
+// uplink is what networkd is told of the uplink; docs/installation.md advises the last line.
 const uplink = `[Match]
 Name=eth0
 

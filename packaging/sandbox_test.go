@@ -206,7 +206,7 @@ func named(t testing.TB) (set uint64) {
 	return set
 }
 
-// score compares what systemd thinks of the unit with docs/systemd.md. Each
+// score compares what systemd thinks of the unit with docs/internals/host.md. Each
 // version of systemd counts in its own way.
 func (b *bed) score() {
 	b.t.Helper()
@@ -217,7 +217,7 @@ func (b *bed) score() {
 	}
 	version := strings.Fields(b.run("systemd-analyze", "--version"))[1]
 	b.t.Logf("exposure level %s, by systemd %s", found[1], version)
-	doc, err := os.ReadFile("../docs/systemd.md")
+	doc, err := os.ReadFile("../docs/internals/host.md")
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -225,6 +225,6 @@ func (b *bed) score() {
 		b.t.Errorf("exposure level %s (%v), want %.1f at most", found[1], err, maxExposure)
 	}
 	if version == "252" && !strings.Contains(string(doc), "**"+found[1]+"**") {
-		b.t.Errorf("docs/systemd.md does not say that the score is %s", found[1])
+		b.t.Errorf("docs/internals/host.md does not say that the score is %s", found[1])
 	}
 }

@@ -1,5 +1,5 @@
 // Package labels reads what a container asks for: its labels and annotations, by the label
-// contract (docs/labels.md). It trusts none that only an image has brought. All of it is pure,
+// contract (docs/containers.md). It trusts none that only an image has brought. All of it is pure,
 // except that it looks for the ports of `nerdctl run -p` in nerdctl's file.
 package labels
 

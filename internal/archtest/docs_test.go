@@ -256,8 +256,8 @@ func TestDecisionsAreRecorded(t *testing.T) {
 	}
 }
 
-// TestOnlyTheUpgradePageNamesReleases: the manual describes today. The benchmarks may name their baselines.
-func TestOnlyTheUpgradePageNamesReleases(t *testing.T) {
+// TestManualNamesNoRelease checks that the manual describes only today's product.
+func TestManualNamesNoRelease(t *testing.T) {
 	t.Parallel()
 	all := documents(t)
 	releases := regexp.MustCompile(`(?m)^## .*\b([0-9a-f]{7})[0-9a-f]*\b`).FindAllStringSubmatch(strings.Join(all["CHANGELOG.md"].lines, "\n"), -1)
@@ -265,12 +265,12 @@ func TestOnlyTheUpgradePageNamesReleases(t *testing.T) {
 		t.Fatalf("the headings of CHANGELOG.md name %d commits", len(releases))
 	}
 	for path, d := range all {
-		if !strings.HasPrefix(path, "docs/") || path == "docs/operations/upgrade.md" || path == "docs/internals/benchmarks.md" {
+		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" || path == "docs/internals/benchmarks.md" {
 			continue
 		}
 		for _, line := range slices.Concat(d.lines, d.fenced) {
 			if slices.ContainsFunc(releases, func(release []string) bool { return strings.Contains(line, release[1]) }) {
-				t.Errorf("%s names a release; move this to docs/operations/upgrade.md: %s", path, line)
+				t.Errorf("%s names a release; move this to CHANGELOG.md: %s", path, line)
 			}
 		}
 	}

@@ -113,7 +113,7 @@ func TestPathsFromSelectedMachine(t *testing.T) {
 	}
 }
 
-// TestLimits: at the limits of docs/limits.md, each response is small and counts everything.
+// TestLimits: at the limits of docs/internals/limits.md, each response is small and counts everything.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	f := cluster(4096, 10000)

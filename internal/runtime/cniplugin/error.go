@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/base/servicehint"
 )
 
-// Codes of our own; CNI leaves those from 100 to plugins. docs/cni.md lists them.
+// Codes of our own; CNI leaves those from 100 to plugins. docs/internals/containers.md lists them.
 const (
 	errConflict  = 101 // the state forbids it: address taken, label rejected, …
 	errExhausted = 102 // no address is left

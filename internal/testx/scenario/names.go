@@ -154,7 +154,7 @@ func (w *World) OnSeveralNodes(endpoints []Endpoint) bool {
 }
 
 // learnsOf reports whether a node hears of another's new containers: from the leader, or without
-// one from each node that it can dial (names.md, "Outages").
+// one from each node that it can dial (internals/dns.md, "Without a leader").
 func (w *World) learnsOf(asker, node int) bool {
 	if asker == node || w.Connected(asker) && w.Connected(node) {
 		return true

@@ -85,7 +85,7 @@ func (w *World) internal(s Source) bool {
 }
 
 // via returns the network in which a source sends to a network: that one if it is in it, else its
-// first with a grant that leads there (labels.md, "Several networks"). It is -1 without either.
+// first with a grant that leads there (containers.md, "Several networks"). It is -1 without either.
 func (w *World) via(from Source, to int, s Settings) int {
 	own := w.networksOf(from)
 	if slices.Contains(own, to) {

@@ -242,7 +242,7 @@ func (w *World) Bridged(s Source) bool {
 	return s.Kind == FromContainer && w.Containers[s.Index].Client == DockerBridge
 }
 
-// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (compose-docker.md).
+// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (docker-networks.md).
 func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	if !w.Bridged(s) || e == Outside || !w.Bridged(Source{FromContainer, e.Container}) {
 		return false
@@ -251,7 +251,7 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 }
 
 // SeesGateway reports whether a path's container sees its gateway as the source: it is on a managed bridge that
-// lacks its default route, and the source is outside that network (compose-docker.md).
+// lacks its default route, and the source is outside that network (docker-networks.md).
 func (w *World) SeesGateway(p Path) bool {
 	if w.ConnectsBridges {
 		return false
