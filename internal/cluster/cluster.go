@@ -23,15 +23,14 @@ import (
 // errRestarting is returned while the node waits for the restart that gives it another identity.
 var errRestarting = api.Errorf(api.CodeConflict, "the agent is restarting with a restored server").WithHint("stellar status --wait")
 
-// Local is a node before its store is open. It lets one of Init, Join and RestoreServer run at a
-// time.
+// Local represents this node before its store is open. It serializes calls of Init, Join and RestoreServer.
 type Local struct {
 	*membership.Self
 	Joiner   *joining.Joiner
 	Recovery *recovery.Local
 	host     joining.Host
 
-	mu     sync.Mutex // guards staged; held while the data directory gets a cluster
+	mu     sync.Mutex // guards staged; held during Init, Join and RestoreServer
 	staged bool       // a restored server awaits the restart
 }
 
@@ -64,7 +63,7 @@ func (l *Local) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	return l.Joiner.Join(ctx, s)
 }
 
-// RestoreServer stages the server of a backup; see recovery.Local.RestoreServer.
+// RestoreServer prepares this node to restart as the server in the backup; see recovery.Local.RestoreServer.
 func (l *Local) RestoreServer(ctx context.Context, b *recovery.Backup, force bool) (api.RestoredServer, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +75,7 @@ func (l *Local) RestoreServer(ctx context.Context, b *recovery.Backup, force boo
 	return out, err
 }
 
-// Member is the core of a member together with the parts that build on it.
+// Member combines a membership.Member with the components for recovery, joining, discovery and routers.
 type Member struct {
 	*membership.Member
 	Watcher   *recovery.Watcher
@@ -108,7 +107,7 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 	return m, m.discovery.RefuseDuplicate(ctx)
 }
 
-// peerBackend implements peerapi.Backend: each part answers its own procedures.
+// peerBackend implements peerapi.Backend by embedding the components that serve its RPCs.
 type peerBackend struct {
 	*membership.Member
 	*recovery.Reclaimer
@@ -117,7 +116,7 @@ type peerBackend struct {
 	*routers.Feed
 }
 
-// Serve runs all parts in g until ctx ends. relay and hosts are those of peerapi.Config.
+// Serve runs all components in g until ctx ends. The remaining arguments are passed on in peerapi.Config.
 func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler, hosts peerapi.HostsFunc, containers peerapi.ContainersFunc) {
 	if m.Port != nil {
 		log, gate := logs.Collected(m.Logger()), m.admitter.Gate
@@ -131,7 +130,7 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 	m.discovery.Serve(ctx, g)
 }
 
-// Report adds the checks of all parts to `stellar status`.
+// Report adds the checks of all components to `stellar status`.
 func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
 	m.Member.Report(add)
 	m.Watcher.Report(ctx, add)
@@ -139,17 +138,17 @@ func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
 	recovery.CheckBackup(m.Member, add)
 }
 
-// Advice is recovery.Advice.
+// Advice returns the missing precautions against losing the only voter; see recovery.Advice.
 func (m *Member) Advice(ctx context.Context, status api.StatusReport) []string {
 	return recovery.Advice(ctx, m.Member, status)
 }
 
-// RangesInUse returns the blocks that the members' hosts use, each with the name of one of them.
+// RangesInUse maps each address range that is used by a member's host to the name of one such member.
 func (m *Member) RangesInUse(ctx context.Context) map[netip.Prefix]string {
 	return m.admitter.RangesInUse(ctx)
 }
 
-// AdminParts returns what admin.Backend needs of this member.
+// AdminParts returns the components that admin.Backend uses.
 func (m *Member) AdminParts() *admin.Parts {
 	return &admin.Parts{Member: m.Member, SecureCAKey: m.admitter.SecureCAKey, EnterRaft: m.Watcher.EnterRaft}
 }

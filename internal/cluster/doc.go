@@ -4,4 +4,6 @@
 //	joining, recovery, routers, discovery, admin  one concern each; none imports another
 //	membership                                    the core: identity, store, port, fence
 //	peer, pki, candidates, monitor, backup        connections, certificates, addresses, files
+//
+// The package runs in the agent. Start reading at cluster.go.
 package cluster

@@ -17,16 +17,17 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Parts are what a node has once it holds its subnet. The fields do not change after that.
+// Parts holds the components of a running node. They are set once the node holds its subnet, and do not change
+// afterwards.
 type Parts struct {
 	*cluster.Member
 	Network ipam.Network // the default network
-	Subnet  ipam.Subnet  // this node's, with the mode that the kernel has
+	Subnet  ipam.Subnet  // this node's subnet, with the mode currently set up in the kernel
 	DNS     bool         // Stellar's DNS server is switched on
 
 	Containerd *events.Client
 	Agent      *agent.Agent
-	Hold       *hold.Holder // nil: switched off
+	Hold       *hold.Holder // nil if disabled
 	Net        *netsetup.Network
 	Networks   *networks.Manager
 	Routes     *routes.Manager
@@ -36,7 +37,7 @@ type Parts struct {
 	DockerHealth *dockerstate.HealthWatcher
 }
 
-// Ready returns the parts, or an error that says what the node still waits for.
+// Ready returns the node's components, or an error that explains why the node is still starting.
 type Ready func() (*Parts, error)
 
 // DefaultNetwork returns the default network with the subnet and mode in which this node runs.
@@ -56,7 +57,8 @@ func (p *Parts) Resolver(network string) (servers []netip.Addr, search []string)
 	return []netip.Addr{p.Gateway()}, zone.Search(network)
 }
 
-// Address is where other nodes' connections arrive; zero: nowhere, and this node dials none.
+// Address returns the address of the node-to-node port. It returns the zero value if the node has no port, and so no
+// connections to other nodes.
 func (p *Parts) Address() netip.AddrPort {
 	if p.Port == nil {
 		return netip.AddrPort{}

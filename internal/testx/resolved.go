@@ -20,7 +20,8 @@ const (
 	dirResolved = ".cache/systemd-resolved"
 )
 
-// resolvedHost runs in a new mount namespace. It covers /run and /etc, and becomes the system bus.
+// resolvedHost is a script that runs in a new mount namespace. It mounts a private /run and /etc, and then runs the
+// system bus.
 const resolvedHost = `set -e
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/dbus /run/systemd /run/etc/upper /run/etc/work
@@ -36,8 +37,8 @@ cat >/run/dbus/bus.conf <<END
 END
 exec dbus-daemon --config-file=/run/dbus/bus.conf --nofork --nopidfile --nosyslog --print-address`
 
-// Resolved is the real systemd-resolved on a host of a test. It has a system bus, /run and /etc
-// of its own, in which resolv.conf names its stub.
+// Resolved runs the real systemd-resolved for a test. It has a private system bus, /run and /etc, and its resolv.conf
+// points to the stub resolver.
 type Resolved struct {
 	t    TB
 	ns   *NetNS
@@ -46,8 +47,8 @@ type Resolved struct {
 	stop func()
 }
 
-// ResolvedFiles returns the directory with the unpacked packages of systemd-resolved and the
-// system bus, as `make deps` makes it, or skips the test.
+// ResolvedFiles returns the directory into which `make deps` unpacked systemd-resolved and D-Bus. It skips the test if
+// they are missing.
 func ResolvedFiles(t TB) string {
 	t.Helper()
 	dir := cached(t, envResolved, dirResolved)
@@ -55,7 +56,7 @@ func ResolvedFiles(t TB) string {
 	return dir
 }
 
-// NewResolved starts the bus, and not yet resolved. Both end with the test.
+// NewResolved starts the system bus. Call Start to run systemd-resolved. Both stop when the test ends.
 func NewResolved(t TB, ns *NetNS) *Resolved {
 	t.Helper()
 	need.Programs(t, "unshare", "nsenter")
@@ -106,8 +107,8 @@ func (r *Resolved) Ctl(args ...string) (string, error) {
 	return r.Output(append([]string{filepath.Join(r.bin, "resolvectl")}, args...)...)
 }
 
-// Start starts resolved with the given lines of [Resolve], and waits until it answers. A running one
-// is killed first, and its saved link settings are deleted.
+// Start starts systemd-resolved with the given lines in its [Resolve] section, and waits until it answers. It first
+// kills any running instance and deletes the saved link settings.
 func (r *Resolved) Start(settings string) {
 	r.t.Helper()
 	r.stop()

@@ -1,5 +1,7 @@
 // Package admin answers an operator's requests about the members of a cluster: listing, draining,
 // removing and promoting nodes, and the state of Raft.
+//
+// The package runs in the agent. Start reading at admin.go.
 package admin
 
 import (
@@ -13,11 +15,11 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Backend answers an operator's requests about nodes and Raft. Ready is called at each request,
-// and says what is missing before the node is up.
+// Backend answers an operator's requests about nodes and Raft. Each request calls Ready, which returns an error until
+// the node has started.
 type Backend struct{ Ready func() (*Parts, error) }
 
-// Parts are what a Backend needs of a node that is up.
+// Parts holds the components of a running node that a Backend uses.
 type Parts struct {
 	*membership.Member
 	// SecureCAKey fails unless a voter other than the leaving one holds the CA's key.

@@ -23,7 +23,8 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	_, forwarded := server.Forwarded(ctx)
 	switch id := ipam.NodeID(c.Node); {
 	case id == n.Identity().ID && n.Follows() && forwarded:
-		if n.Hidden() { // a server of an earlier version has not checked
+		// The server that forwarded the request may run an earlier release, which does not check for a NAT.
+		if n.Hidden() {
 			return api.RaftPeer{}, api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
 		}
 		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.EnterRaft(ctx)
@@ -41,7 +42,8 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	if err := n.refuseHidden(m); err != nil && !n.Votes(m.ID) {
 		return api.RaftPeer{}, err
 	}
-	if m.Role == ipam.RoleNode { // its certificate lets it call nobody: it could not lead
+	// This role's certificate does not allow Raft calls, so the node could not lead.
+	if m.Role == ipam.RoleNode {
 		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "%s has the role node and never votes", m.Name).
 			WithHint("on " + m.Name + ": `stellar cluster leave`, then join again with a token from `stellar cluster token create --role server`")
 	}
@@ -53,15 +55,16 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 }
 
 const (
-	// promoteTimeout is how long a promotion waits for a follower to be a member of Raft
-	// that has caught up.
+	// promoteTimeout is how long a promotion waits for the follower to join Raft and catch up.
 	promoteTimeout = 45 * time.Second
 	promotePoll    = 250 * time.Millisecond
 )
 
-// promoteFollower gives a follower the role server, which entitles it to a certificate for Raft, tells
-// it to enter Raft, and gives it a vote once it has caught up. Beside a single voter the leader
-// promotes two servers together, and the second call waits for that. It may be repeated.
+// promoteFollower makes a follower a server, tells it to join Raft, and gives it a vote once it has caught up. It is
+// idempotent.
+//
+// If the cluster has a single voter, the leader adds voters only in pairs. The call for the second follower waits until
+// the leader has done so.
 func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	m := n.Node(ipam.NodeID(c.Node))
 	if m.ID == "" || m.Removed {
@@ -92,7 +95,8 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	}
 }
 
-// sendIntoRaft makes a follower a server and tells it so. After an error its role is as before.
+// sendIntoRaft gives a follower the server role and tells it to join Raft. If that fails, sendIntoRaft restores the
+// follower's previous role.
 func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange) error {
 	if err := n.refuseHidden(m); err != nil {
 		return err
@@ -101,7 +105,8 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 	if err != nil {
 		return err
 	}
-	// The relay may have used a connection that the follower made. Raft cannot.
+	// Relay may have used a connection that the follower opened. Servers must accept incoming connections, so check
+	// that the follower can be dialled.
 	dialling, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
 	defer cancel()
 	if err := n.Port.ReachesAny(dialling, m.ID); err != nil {
@@ -123,7 +128,7 @@ var (
 	secondVoterHint = "a server needs no vote to take over, and a third server makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
 )
 
-// refuseHidden refuses a vote for a node behind a NAT.
+// refuseHidden returns an error if m is behind a NAT and therefore cannot be a voter.
 func (n *Parts) refuseHidden(m ipam.Node) error {
 	if n.BehindNAT(m.ID) {
 		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT and the other servers cannot dial it", m.Name).WithHint(dialHint)
@@ -131,8 +136,8 @@ func (n *Parts) refuseHidden(m ipam.Node) error {
 	return nil
 }
 
-// pairWaits reports whether Raft has a single voter and two servers or more without a
-// vote: the leader makes them voters when they have been well for a while.
+// pairWaits reports whether Raft has a single voter and at least two non-voting servers. The leader promotes such
+// servers together once they have been healthy for a while.
 func (n *Parts) pairWaits() bool {
 	voters, waiting := 0, 0
 	for _, o := range n.Store.Peers() {

@@ -29,13 +29,15 @@ func (a Backend) LeaveCluster(ctx context.Context, force bool) (api.Removal, err
 	return out, err
 }
 
-// leaveTimeout is how long a node that leaves waits for its end in Raft; the leader
-// sees to that in any case.
+// leaveTimeout is how long a leaving node waits to be removed from Raft's configuration. The leader completes the
+// removal even if the node stops waiting.
 const leaveTimeout = 3 * time.Second
 
-// RemoveNode implements server.NodeAdmin. Order: a leader hands over first, for with
-// the tombstone nobody speaks with it any more; then the tombstone, so that nothing
-// is handed out to the node; then Raft.
+// RemoveNode implements server.NodeAdmin.
+//
+// If the node is the leader, it first transfers leadership, because other nodes refuse a removed node's calls.
+// RemoveNode then writes the node's tombstone, so that nothing more is allocated to the node. Finally, it removes the
+// node from Raft.
 func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Removal, err error) {
 	n, err := a.Ready()
 	if err != nil {
@@ -50,7 +52,7 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 		held = sub.SubnetKey
 	})
 	if id == n.Identity().ID && errors.Is(n.CutOff(), membership.ErrRemoved) {
-		return out, nil // it has left before: what it knows of the cluster is old
+		return out, nil // This node has already left, so its replica is stale.
 	}
 	if id == n.Identity().ID && n.Alone() {
 		out.Subnet, out.SubnetState = held.Prefix, ipam.SubnetFree.String()
@@ -59,8 +61,8 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	if err := n.prepareRemoval(ctx, id, r.Force); err != nil {
 		return out, err
 	}
-	// Who leaves by force is alive, and force is about its containers. Another that is
-	// removed by force may be dead: then its key is taken if it answers after all.
+	// A forced removal of another node ignores a failure to fetch the CA key, because that node may be dead. A node
+	// that removes itself is alive, so it must pass the key on even with Force.
 	if err := n.SecureCAKey(ctx, id); err != nil && (!r.Force || id == n.Identity().ID) {
 		return out, err
 	}
@@ -91,9 +93,9 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	return out, nil
 }
 
-// exposedSecrets warns of what a removed server may still know: the CA's key and the unused join
-// tokens. The tokens are revoked if the server is distrusted, and otherwise only named, so that
-// waiting machines can still join.
+// exposedSecrets returns warnings about the secrets that a removed server may still hold: the CA key and the unused
+// join tokens. If the server is distrusted, it also returns commands that revoke the tokens. Otherwise the tokens stay
+// valid, so that waiting machines can still join.
 func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Command, warnings []string) {
 	warnings = []string{m.Name + " was a server and may have the cluster's CA key: delete it there with `stellar agent reset`; if the machine was compromised, create a new cluster"}
 	var ids []string
@@ -118,8 +120,8 @@ func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Comm
 	return revoke, warnings
 }
 
-// tombstone marks the node as removed. A node that removes itself may lose the answer, and then asks
-// the others.
+// tombstone marks the node as removed. A node that removes itself may not receive the leader's reply, so after an error
+// it asks the other nodes whether the removal took effect.
 func (n *Parts) tombstone(ctx context.Context, c ipam.RemoveNode, more ...ipam.Command) error {
 	err := n.Propose(ctx, c, more...)
 	if err == nil || c.Node != n.Identity().ID {

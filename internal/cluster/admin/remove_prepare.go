@@ -17,7 +17,8 @@ import (
 // electionWait is how long the removal of the only voter waits for that voter to lead.
 const electionWait = 3 * time.Second
 
-// endCluster is the removal of the only member. Nobody needs a tombstone, so the fence is all.
+// endCluster removes the cluster's only member. It just fences this node, because no other node exists to read a
+// tombstone.
 func (n *Parts) endCluster(ctx context.Context, force bool) error {
 	if !force {
 		if err := n.refuseInUse(ctx, n.Identity().ID); err != nil {
@@ -28,8 +29,8 @@ func (n *Parts) endCluster(ctx context.Context, force bool) error {
 	return nil
 }
 
-// prepareRemoval refuses a removal before anything has changed. If the node is the only voter, it
-// then gives a standby a vote.
+// prepareRemoval checks that a node may be removed, before anything is changed. If the node is the only voter,
+// prepareRemoval then promotes a standby server.
 func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) error {
 	onlyVoter := n.Votes(id) && len(n.Voters()) == 1
 	standbys := n.Standbys()
@@ -52,7 +53,8 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 		return nil
 	}
 	for _, m := range standbys {
-		// The leader refuses a second voter for the quorum only after it has found it up to date.
+		// Try without Force first. The leader returns ErrQuorum only after it has checked that the standby is up to
+		// date, so forcing the promotion is then safe.
 		promote := raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID}
 		err := n.ChangeRaft(ctx, promote)
 		if promote.Force = true; errors.Is(err, raftstore.ErrQuorum) {

@@ -7,6 +7,8 @@
 //	manifest   JSON
 //	snapshot   as `stellar raft snapshot save` writes it
 //	checksum   SHA-256 of everything before it (32)
+//
+// The agent writes backups, and both the agent and the CLI read them. All code is in backup.go.
 package backup
 
 import (
@@ -43,11 +45,11 @@ var (
 // File is the content of a backup. It holds private keys: never log it.
 type File struct {
 	Created time.Time `json:"created"`
-	// Stale: the server had no leader, so the snapshot may lack committed changes.
+	// Stale is true if the server had no leader, so the snapshot may lack committed changes.
 	Stale bool `json:"stale,omitempty"`
 
 	Node ipam.NodeID `json:"node"`
-	// Former are the node's ids before its store was damaged.
+	// Former lists the node's previous IDs. A node gets a new ID when its store is damaged.
 	Former []ipam.NodeID `json:"former,omitempty"`
 
 	CACert    []byte `json:"caCert"` // PEM
@@ -78,7 +80,8 @@ func (f *File) Write(w io.Writer) error {
 
 // Read reads r to its end and verifies the checksum. It does not parse the keys or the snapshot.
 func Read(r io.Reader) (*File, error) {
-	var all bytes.Buffer // grows with what arrives, whatever sizes the header claims
+	// The buffer grows as data arrives, because the sizes in the header are not trusted.
+	var all bytes.Buffer
 	_, err := io.CopyN(&all, r, int64(headerSize))
 	if !bytes.HasPrefix([]byte(Magic), all.Bytes()[:min(all.Len(), len(Magic))]) {
 		return nil, ErrFormat

@@ -1,12 +1,11 @@
-// Package candidates keeps the addresses at which nodes may be reached.
+// Package candidates tracks the addresses at which nodes may be reached. It runs in the agent.
 //
-// A candidate is HOST:PORT, where HOST is an IP address or a DNS name. It is a hint: whoever
-// answers there must show the node's certificate, so a wrong candidate costs only time.
-// Candidates are never next hops and open no firewall.
+// A candidate is HOST:PORT, where HOST is an IP address or a DNS name. The host that answers there must present the
+// node's certificate, so a wrong candidate only costs time. Candidates are never used as next hops or in firewall
+// rules.
 //
-//   - Book has the candidates of the other nodes, and Race dials them.
-//   - Status is this node's own public address and NAT status, and Prober decides when and
-//     how it changes.
+// Book stores the candidates of the other nodes, and Race dials them. Status holds this node's own public address and
+// NAT status, and Prober keeps it current. Start reading at book.go.
 package candidates
 
 import (
@@ -18,10 +17,10 @@ import (
 	"strconv"
 )
 
-// maxResolved is how many addresses of one name are used.
+// maxResolved is the maximum number of addresses that Resolve returns for a DNS name.
 const maxResolved = 4
 
-// sharedSpace is that of carrier-grade NATs (RFC 6598).
+// sharedSpace is the address range of carrier-grade NATs (RFC 6598).
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 
 // IsName reports whether the host of a candidate is a DNS name.
@@ -35,7 +34,7 @@ func Public(addr netip.Addr) bool {
 	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !sharedSpace.Contains(addr)
 }
 
-// Resolve returns some addresses of a candidate, IPv4 first.
+// Resolve returns up to maxResolved addresses for a candidate, IPv4 first.
 func Resolve(ctx context.Context, candidate string) ([]netip.AddrPort, error) {
 	host, portText, err := net.SplitHostPort(candidate)
 	if err != nil {

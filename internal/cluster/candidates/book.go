@@ -21,30 +21,30 @@ import (
 )
 
 const (
-	// MaxOwn is how many of the addresses that a node announces are kept.
+	// MaxOwn is the maximum number of self-announced addresses stored per node.
 	MaxOwn = 4
-	// MaxTyped is how many addresses of `cluster join` are kept for a node; the oldest goes.
+	// MaxTyped is the maximum number of `cluster join` addresses stored per node. The oldest is dropped first.
 	MaxTyped = 4
-	// saveInterval is the least time between two writes of the file by Run.
+	// saveInterval is the minimum time between two saves in Run.
 	saveInterval = time.Second
 )
 
 // entry is what this node has learned about another one. Its slices are never changed in place.
 type entry struct {
 	Worked string `json:"worked,omitempty"` // where the node last answered
-	// Listed is the node's address in the replicated state at that time.
+	// Listed is the node's address in the replicated state at the time when Worked was recorded.
 	Listed   string   `json:"listed,omitempty"`
 	Own      []string `json:"own,omitempty"`      // announced by the node
-	Observed string   `json:"observed,omitempty"` // where its last connection came from
-	Typed    []string `json:"typed,omitempty"`    // by an operator of this node, newest first
-	Server   bool     `json:"server,omitempty"`   // it was a server when an address was typed
+	Observed string   `json:"observed,omitempty"` // the source address of the node's last connection
+	Typed    []string `json:"typed,omitempty"`    // given to `cluster join` on this node, newest first
+	Server   bool     `json:"server,omitempty"`   // whether the node was a server when Typed last changed
 
-	resolved []netip.AddrPort // from its names, at the last lookup
+	resolved []netip.AddrPort // the result of the last DNS lookup for the node
 }
 
-// Book has the candidates that this node has learned of the other nodes. Those of the
-// replicated state are not stored here: callers pass them as listed, best first. All methods
-// are safe for concurrent use.
+// Book stores the candidate addresses that this node has learned for other nodes. It does not store the addresses from
+// the replicated state; callers pass those in the listed parameter, best first. All methods are safe for concurrent
+// use.
 type Book struct {
 	path    string
 	changed chan struct{} // capacity 1
@@ -66,8 +66,8 @@ func OpenBook(path string) (*Book, error) {
 	return b, nil
 }
 
-// List returns a node's candidates, best first. The address that worked last leads, unless the
-// replicated state has named another one since.
+// List returns a node's candidates, best first. The address that worked last comes first, unless the node has published
+// a different address since then.
 func (b *Book) List(id ipam.NodeID, listed []string) []string {
 	e := b.entry(id)
 	var first []string
@@ -77,8 +77,8 @@ func (b *Book) List(id ipam.NodeID, listed []string) []string {
 	return unique(slices.Concat(first, listed, e.Own, e.Typed, []string{e.Observed, e.Worked}))
 }
 
-// IPs returns the IP addresses among a node's candidates and behind its names, best first. It
-// does not resolve names, and leaves out loopback and link-local addresses.
+// IPs returns the IP addresses of a node's candidates, best first, without loopback and link-local addresses. For DNS
+// names it uses the result of the last lookup.
 func (b *Book) IPs(id ipam.NodeID, listed []string) (ips []netip.Addr) {
 	for _, c := range b.List(id, listed) {
 		if at, err := netip.ParseAddrPort(c); err == nil {
@@ -91,7 +91,7 @@ func (b *Book) IPs(id ipam.NodeID, listed []string) (ips []netip.Addr) {
 	return slices.DeleteFunc(unique(ips), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
 }
 
-// TypedServers returns the newest typed address of each server that has one.
+// TypedServers maps servers to the latest address that an operator gave for them in `cluster join`.
 func (b *Book) TypedServers() map[ipam.NodeID]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -109,7 +109,7 @@ func (b *Book) Worked(id ipam.NodeID, at netip.AddrPort, listed []string) {
 	b.update(id, func(e *entry) { e.Worked, e.Listed = at.String(), cmp.Or(listed...) })
 }
 
-// Announced replaces the addresses that a node names itself. It drops what is no candidate.
+// Announced replaces the addresses that a node has announced for itself. Invalid addresses are ignored.
 func (b *Book) Announced(id ipam.NodeID, addresses []string) {
 	var own []string
 	for _, a := range addresses {
@@ -125,7 +125,8 @@ func (b *Book) Observed(id ipam.NodeID, at netip.AddrPort) {
 	b.update(id, func(e *entry) { e.Observed = at.String() })
 }
 
-// Refuted drops an observed address at which another node has answered: both are behind one NAT.
+// Refuted drops a node's observed address after a different node answered there. That happens when both nodes are
+// behind the same NAT.
 func (b *Book) Refuted(id ipam.NodeID, address string) {
 	b.update(id, func(e *entry) {
 		if e.Observed == address {
@@ -134,13 +135,13 @@ func (b *Book) Refuted(id ipam.NodeID, address string) {
 	})
 }
 
-// Resolved records the addresses of one of a node's names.
+// Resolved records the result of a DNS lookup for a node.
 func (b *Book) Resolved(id ipam.NodeID, addresses []netip.AddrPort) {
 	b.update(id, func(e *entry) { e.resolved = addresses })
 }
 
-// Typed adds an address that an operator has given, at which a node has shown its certificate.
-// A name stays a name.
+// Typed adds an address that an operator gave for a node. The caller must have verified the node's certificate at that
+// address. DNS names are stored unresolved.
 func (b *Book) Typed(id ipam.NodeID, candidate string, server bool) {
 	b.update(id, func(e *entry) {
 		typed := unique(append([]string{candidate}, e.Typed...))
@@ -148,7 +149,7 @@ func (b *Book) Typed(id ipam.NodeID, candidate string, server bool) {
 	})
 }
 
-// Forget drops the nodes for which gone reports true. gone may use the book.
+// Forget drops the nodes for which gone returns true. The callback may call methods of the Book.
 func (b *Book) Forget(gone func(ipam.NodeID) bool) {
 	b.mu.Lock()
 	ids := slices.Collect(maps.Keys(b.entries))
@@ -180,7 +181,7 @@ func (b *Book) Save() error {
 	return nil
 }
 
-// Run calls changed and saves the book after changes, until ctx ends.
+// Run saves the book after each change, until ctx ends. It calls the changed callback before saving.
 func (b *Book) Run(ctx context.Context, log *slog.Logger, changed func()) {
 	for last := false; !last; {
 		select {

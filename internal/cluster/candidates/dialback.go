@@ -12,18 +12,18 @@ import (
 	"time"
 )
 
-// A machine does not know at which address others reach it, or whether they do. So a server
-// dials it back: before it is admitted, and whenever it asks afterwards.
+// A machine cannot tell by itself whether other nodes can reach it, or at which address. A server therefore dials the
+// machine back during the join, and later whenever the machine asks.
 
 const (
-	// NonceSize is how much a joining machine writes to whoever connects to its port.
+	// NonceSize is the length in bytes of the nonce that a joining machine sends on each incoming connection.
 	NonceSize = 16
 	// ProbeTimeout is how long a dial-back waits for a TCP connection. Each join from behind a
 	// NAT takes that long.
 	ProbeTimeout = 1200 * time.Millisecond
 	// publicProbeTimeout replaces ProbeTimeout for a joining server that shows no sign of a NAT.
 	publicProbeTimeout = 4 * time.Second
-	// nonceTimeout is how long the nonce may take on an open connection.
+	// nonceTimeout bounds reading or writing the nonce on an open connection.
 	nonceTimeout = 3 * time.Second
 )
 
@@ -43,7 +43,7 @@ func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
 		for {
 			c, err := t.Accept()
 			if err != nil {
-				return // the deadline
+				return // stop has set a deadline in the past
 			}
 			_ = c.SetDeadline(time.Now().Add(nonceTimeout))
 			_, _ = c.Write(nonce)
@@ -57,9 +57,10 @@ func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
 	}
 }
 
-// FindJoiner returns where a joining machine serves nonce, "" for nowhere. address is what the
-// machine claims, from where its request came from (for IPv6 the /64). server: a wrong "nowhere"
-// would cost the machine its place in Raft.
+// FindJoiner returns the address at which a joining machine serves nonce, or "" if the machine is unreachable. It tries
+// the address that the machine claims, and from, the source of the join request (for IPv6, its /64).
+//
+// A joining server without signs of a NAT gets a longer timeout, because a false negative would keep it out of Raft.
 func FindJoiner(ctx context.Context, address string, from netip.Addr, nonce []byte, server bool) string {
 	timeout := ProbeTimeout
 	if own, err := netip.ParseAddrPort(address); err == nil && server && sameHost(own.Addr(), from) {
@@ -88,8 +89,8 @@ func sameHost(own, from netip.Addr) bool {
 	return own == from.Unmap() || own.Is6() && netip.PrefixFrom(from, 64).Contains(own)
 }
 
-// DialBack probes a node at the address that it claims and at the one that it connects from, at
-// once. It returns the first of the two at which probe succeeds, or "".
+// DialBack concurrently probes a node at its claimed address and at the source address of its connection. It returns
+// the address at which probe succeeds, preferring the claimed address, or "" if both fail.
 func DialBack(ctx context.Context, address string, from netip.Addr, probe func(ctx context.Context, at string) error) string {
 	places := []string{address}
 	if own, err := netip.ParseAddrPort(address); err == nil && from.IsValid() && from.Unmap() != own.Addr() {

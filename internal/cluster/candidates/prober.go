@@ -16,65 +16,63 @@ import (
 const (
 	// The interval between probes doubles from probeMin to probeMax while the status is stable.
 	probeMin, probeMax = time.Minute, 15 * time.Minute
-	// retryMin is the first interval after a probe that no server has answered.
+	// retryMin is the initial retry delay when no server answers a probe request.
 	retryMin = time.Second
-	// eventInterval is the least time between probes that observations cause.
+	// eventInterval is the minimum time between probes that are triggered by a newly observed address.
 	eventInterval = 5 * time.Second
 	// missesToHide is how many dial-backs in a row must fail before a node counts as hidden.
 	missesToHide = 3
-	// missInterval lies between those, unless the node's address has changed: a short outage
-	// must not hide a node.
+	// missInterval is the delay after a failed dial-back, so that a short outage does not mark the node as hidden.
+	// There is no delay if the node's address has changed.
 	missInterval = 20 * time.Second
-	// dialledHold is how long a public address stays published after a peer has last used it, so
-	// that a node with two does not alternate.
+	// dialledHold is how long a public address stays published after a peer last used it. It keeps a node with two
+	// public addresses from flapping between them.
 	dialledHold = time.Minute
-	// resolveInterval is between two lookups of the node's own name.
+	// resolveInterval is the time between lookups of the node's own DNS name.
 	resolveInterval = 30 * time.Second
 )
 
-// ProberConfig is what a Prober needs of its node.
+// ProberConfig configures a Prober.
 type ProberConfig struct {
 	Own       netip.AddrPort // where the node listens
-	Advertise string         // its configured candidate; "": none
-	Status    Status         // as stored
+	Advertise string         // the configured advertise address, or ""
+	Status    Status         // the status saved by the previous run
 	Logger    *slog.Logger
 
 	// Servers returns the other nodes that can dial back, in a stable order.
 	Servers func() []ipam.NodeID
-	// FindMe has a server dial this node at address and at the address that the request comes
-	// from. It returns where the node has answered, zero for nowhere.
+	// FindMe asks a server to dial this node at address and at the request's source address. It returns the address at
+	// which the node answered, or the zero value if neither worked.
 	FindMe func(ctx context.Context, server ipam.NodeID, address netip.AddrPort) (netip.AddrPort, error)
-	// Role returns the node's present part in Raft.
+	// Role returns the node's current role in Raft.
 	Role func() Role
-	// MayPublish reports whether the node may replace its published address by addr although
-	// peers reach the present one.
+	// MayPublish reports whether the node may publish addr even though its current address still works.
 	MayPublish func(addr netip.Addr) bool
-	// Resolve is the function Resolve.
+	// Resolve looks up a candidate's DNS name. Outside tests it is this package's Resolve function.
 	Resolve func(ctx context.Context, candidate string) ([]netip.AddrPort, error)
 	// Changed is called with each new status, by Run's goroutine.
 	Changed func(old, now Status)
 }
 
-// Role is a node's part in Raft.
+// Role is a node's role in Raft.
 type Role int
 
 const (
 	Follower Role = iota // outside Raft
-	Member               // of Raft, and not its leader
+	Member               // in Raft, but not the leader
 	Leader
 )
 
-// Prober keeps a node's Status current. It has servers dial the node back after each change of
-// address and periodically, takes note of the addresses at which peers reach the node, and
-// resolves the node's name.
+// Prober keeps a node's Status current. It asks servers to dial the node back, both periodically and after each address
+// change. It also records the addresses at which peers reach the node, and resolves the node's DNS name.
 //
-// One successful dial-back makes a node reachable; only missesToHide failures in a row hide it.
-// A member of Raft is hidden only after it has moved, and a leader never.
+// One successful dial-back marks the node as reachable, and missesToHide consecutive failures mark it as hidden. A Raft
+// member can become hidden only after its address has changed. A leader never becomes hidden.
 type Prober struct {
 	cfg  ProberConfig
 	wake chan struct{} // capacity 1
 
-	// Of Run's goroutine.
+	// These fields are used only by Run's goroutine.
 	status     Status
 	misses     int // failed dial-backs in a row
 	rounds     int // probes since the last change
@@ -82,10 +80,10 @@ type Prober struct {
 
 	mu       sync.Mutex // guards what follows
 	observed map[ipam.NodeID]netip.Addr
-	observer ipam.NodeID    // has seen a new address, which was not probed yet; "": nobody
-	dialled  netip.AddrPort // the last public address other than at that a peer has used
-	at       netip.AddrPort // what the node publishes
-	atUsed   time.Time      // when a peer last used at
+	observer ipam.NodeID    // the server that saw a new, unprobed address, or ""
+	dialled  netip.AddrPort // the last unpublished public address that a peer dialled
+	at       netip.AddrPort // the published address
+	atUsed   time.Time      // when a peer last dialled the published address
 }
 
 // NewProber returns a Prober that does nothing before Run.
@@ -96,7 +94,7 @@ func NewProber(cfg ProberConfig) *Prober {
 	}
 }
 
-// Observed tells that a server sees this node's connections come from addr. It does not block.
+// Observed records that a server sees addr as the source of this node's connections. It does not block.
 func (p *Prober) Observed(server ipam.NodeID, addr netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +108,7 @@ func (p *Prober) Observed(server ipam.NodeID, addr netip.Addr) {
 	}
 }
 
-// Dialled tells that a member has reached this node at an address. It does not block.
+// Dialled records that a member has reached this node at an address. It does not block.
 func (p *Prober) Dialled(at netip.AddrPort) {
 	if !Public(at.Addr()) || Public(p.cfg.Own.Addr()) || p.cfg.Advertise != "" {
 		return
@@ -196,8 +194,8 @@ func (p *Prober) pendingObserver() ipam.NodeID {
 	return p.observer
 }
 
-// adoptDialled publishes the public address at which a member has reached this node: behind a
-// 1:1 NAT, the only server has no other way to learn it. It returns when to call it again.
+// adoptDialled publishes the public address at which a member has reached this node. A single server behind a 1:1 NAT
+// has no other way to learn that address. The result is the delay until the next call.
 func (p *Prober) adoptDialled() time.Duration {
 	p.mu.Lock()
 	at, hold := p.dialled, time.Until(p.atUsed.Add(dialledHold))
@@ -211,11 +209,11 @@ func (p *Prober) adoptDialled() time.Duration {
 		return eventInterval
 	}
 	p.set(Status{Own: p.cfg.Own, At: at})
-	p.Dialled(at) // starts its hold
+	p.Dialled(at) // Keep the new address for at least dialledHold.
 	return probeMax
 }
 
-// probe has the node dialled back, and returns the time until the next probe.
+// probe asks a server to dial this node back, and returns the time until the next probe.
 func (p *Prober) probe(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	observer := p.observer
@@ -224,9 +222,9 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	role, now := p.cfg.Role(), p.settled()
 	mayHide := role == Follower || role == Member && p.moved()
 	if role == Leader && len(p.cfg.Servers()) == 0 {
-		now.Hidden = false // all others have to dial it
+		now.Hidden = false // All other nodes must dial the only server.
 	}
-	// Raft dials its members all the time: only a public address is left to find.
+	// Raft already shows that its members are reachable, so they probe only to discover a new public address.
 	if !mayHide && !now.Hidden && (observer == "" || p.cfg.Advertise != "") {
 		p.set(now)
 		return probeMax
@@ -257,13 +255,15 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	}
 	p.set(now)
 	p.misses = 0
-	if p.rounds++; now.Hidden && p.rounds > 1 { // confirmed, and each probe costs a home's line 8 KB
+	// Probe rarely once the NAT is confirmed, because each probe costs 8 KB of traffic.
+	if p.rounds++; now.Hidden && p.rounds > 1 {
 		return probeMax
 	}
 	return backoff.Delay(p.rounds-1, probeMin, probeMax)
 }
 
-// ask has one server dial back: after each miss another one, and at first the observer, if any.
+// ask requests a dial-back from one server. It starts with the observer, if there is one, and uses the next server
+// after each failed dial-back.
 func (p *Prober) ask(ctx context.Context, observer ipam.NodeID, address netip.AddrPort) (at netip.AddrPort, answered bool) {
 	servers := p.cfg.Servers()
 	if slices.Contains(servers, observer) {
@@ -279,7 +279,7 @@ func (p *Prober) ask(ctx context.Context, observer ipam.NodeID, address netip.Ad
 	return netip.AddrPort{}, false
 }
 
-// reachedAt returns s after a server has reached the node at an address.
+// reachedAt returns s, updated for a successful dial-back at the given address.
 func (p *Prober) reachedAt(s Status, at netip.AddrPort, role Role) Status {
 	needed := s.Hidden || role == Follower
 	s.Hidden = false

@@ -12,21 +12,23 @@ import (
 const (
 	// stagger is the head start of an attempt over the next one (RFC 8305).
 	stagger = 250 * time.Millisecond
-	// handshakeGrace is the head start of an attempt from its TCP connection on. It spares the
-	// second TLS handshake with a distant node that answers at two addresses.
+	// handshakeGrace delays the next attempt once an attempt has established its TCP connection. This avoids a second
+	// TLS handshake with a distant node that answers at two addresses.
 	handshakeGrace = 750 * time.Millisecond
 	// probeAttempts is how many connections Connect starts at most.
 	probeAttempts = 6
 )
 
-// Attempt makes a connection in one way. It calls connected when somebody has answered and only
-// a handshake remains, and returns soon after ctx ends.
+// Attempt is one way to connect to a node. It must call connected when the other end has answered and only the
+// handshake remains, and must return soon after ctx ends.
 type Attempt func(ctx context.Context, connected func()) (net.Conn, error)
 
-// Race starts the attempts in order, each when the one before has failed or had its head start,
-// and returns the first connection. All start in the first half of ctx's time, if nobody answers.
-// An error for which final reports true ends the race and is returned; otherwise Race returns the
-// error of the first attempt. No attempt runs when Race returns. There must be at least one.
+// Race runs staggered connection attempts and returns the first connection that succeeds. Each attempt starts when the
+// previous attempt fails, or after a short delay. If no host answers, all attempts start within the first half of ctx's
+// timeout.
+//
+// If final returns true for an error, Race stops and returns that error. If all attempts fail, it returns the first
+// attempt's error. Race waits for all started attempts before it returns. The list must not be empty.
 func Race(ctx context.Context, attempts []Attempt, final func(error) bool) (net.Conn, error) {
 	if len(attempts) == 1 {
 		return attempts[0](ctx, func() {})
@@ -85,8 +87,8 @@ func Race(ctx context.Context, attempts []Attempt, final func(error) bool) (net.
 	return nil, cmp.Or(errs...)
 }
 
-// Connect makes a TCP connection within timeout. It starts several, so that lost packets do not
-// make an open port look closed; the kernel repeats a lost SYN only after a second.
+// Connect opens a TCP connection within timeout. The kernel retransmits a lost SYN only after a second, so Connect
+// starts several attempts to keep packet loss from making an open port look closed.
 func Connect(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -12,16 +12,16 @@ import (
 // resolveTimeout bounds a lookup of the node's own name.
 const resolveTimeout = 2 * time.Second
 
-// Status is how the other nodes reach this one, as last found.
+// Status records how other nodes can reach this node, according to the last probe.
 type Status struct {
-	// Own is where the node listened then. If it listens elsewhere now, it has moved: At is void,
-	// and Hidden holds until a probe says otherwise.
+	// Own is the node's listen address at the time of the probe. If the listen address has changed since, At is
+	// ignored, and Hidden stays in effect until the next probe.
 	Own netip.AddrPort `json:"own"`
-	// At is the address that the node publishes instead of Own; zero: none.
+	// At, if valid, is the address that the node publishes instead of Own.
 	At netip.AddrPort `json:"at,omitzero"`
-	// Name is the configured name that At was resolved from; "": At was found otherwise.
+	// Name is the configured DNS name that resolved to At. It is empty if At did not come from DNS.
 	Name string `json:"name,omitempty"`
-	// Hidden: the node is behind a NAT or a firewall, and cannot be dialled.
+	// Hidden is true if the node cannot be dialled because it is behind a NAT or a firewall.
 	Hidden bool `json:"hidden,omitempty"`
 }
 
@@ -36,8 +36,8 @@ func LoadStatus(path string) (s Status) {
 // Save writes the file at path.
 func (s Status) Save(path string) error { return atomicfile.WriteJSON(path, s) }
 
-// Published returns the IP address and port that a node publishes. own is where it listens, and
-// advertise its configured candidate, or "".
+// Published returns the IP address and port that a node publishes, given its listen address and its configured
+// advertise address, which may be empty.
 func (s Status) Published(own netip.AddrPort, advertise string) netip.AddrPort {
 	if at, err := netip.ParseAddrPort(advertise); err == nil {
 		return at
@@ -48,12 +48,12 @@ func (s Status) Published(own netip.AddrPort, advertise string) netip.AddrPort {
 	return own
 }
 
-// Resolved returns s with the present address of name, or unchanged if there is none. It prefers
-// the address that the node listens on, then the one that it has published.
+// Resolved looks up name and returns s updated with the result, or s unchanged if the lookup fails. Among several
+// addresses it prefers the listen address, and then the address that is already published.
 func (s Status) Resolved(ctx context.Context, own netip.AddrPort, name string, resolve func(context.Context, string) ([]netip.AddrPort, error)) Status {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, _ := resolve(ctx, name) // peers resolve the name themselves
+	found, _ := resolve(ctx, name) // A failure is harmless, because peers resolve the name themselves.
 	// /etc/hosts may map a machine's own name to loopback.
 	found = slices.DeleteFunc(found, func(at netip.AddrPort) bool { return !at.Addr().IsGlobalUnicast() })
 	if len(found) == 0 {

@@ -1,6 +1,8 @@
-// Package discovery finds the address at which other nodes reach this one, and publishes it. A node
-// behind a NAT dials the others and is asked over those connections; the leader chooses a relay for
-// such nodes.
+// Package discovery finds and publishes the address at which other nodes can reach this node. A node behind a NAT opens
+// connections to the other nodes and receives their requests over those connections. The leader chooses a relay for
+// traffic between such nodes.
+//
+// The package runs in the agent. Start reading at discovery.go.
 package discovery
 
 import (
@@ -20,26 +22,26 @@ import (
 	"stellar.io/stellar/internal/linux/hostaddr"
 )
 
-// Discovery keeps this node's address and NAT status current, and the node reachable.
+// Discovery tracks this node's address and NAT status, and keeps the node reachable.
 type Discovery struct {
 	member    *membership.Member
 	id        membership.Identity
 	log       *slog.Logger
-	republish chan struct{} // filled when the address to publish may have changed
+	republish chan struct{} // signalled when the address to publish may have changed
 
-	// Set by ConfigurePort; zero without a port.
+	// ConfigurePort sets these fields. They stay zero if the node has no node-to-node port.
 	listens       netip.AddrPort
-	uplinks       string // the interfaces that received packets for that address then
+	uplinks       string // the interfaces that receive packets for the listen address
 	prober        *candidates.Prober
-	ownCandidates atomic.Pointer[[]string] // for greetings
+	ownCandidates atomic.Pointer[[]string] // the addresses announced on each new connection
 }
 
-// New returns the discovery of m, which need not be open yet.
+// New returns a Discovery for m. It may be called before m is open.
 func New(m *membership.Member) *Discovery {
 	return &Discovery{member: m, id: m.Identity(), log: m.Logger(), republish: make(chan struct{}, 1)}
 }
 
-// Serve runs in g until ctx ends.
+// Serve starts the background tasks in g. They run until ctx ends.
 func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return d.followAddress(ctx) })
 	if d.member.Port == nil {
@@ -51,13 +53,14 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return d.keepRelay(ctx) })
 }
 
-// addressInterval is between two checks of the host's address.
+// addressInterval is the time between checks of the host's address.
 const addressInterval = time.Second
 
-// followAddress restarts the node when the host gets its first or another address, or when the address
-// moves to another interface, which then has to forward. Two checks must agree, and the old address
-// must be gone from every interface, because the default route may change for a while. With --listen
-// the address stays. Running containers are not affected.
+// followAddress restarts the node when the host's address changes, or when the address moves to another interface,
+// which then needs forwarding enabled. Running containers are not affected.
+//
+// Because the default route may change temporarily, two consecutive checks must agree, and a new address counts only
+// once the old address is gone from every interface. An address set with --listen never changes.
 func (d *Discovery) followAddress(ctx context.Context) error {
 	type place struct {
 		at      netip.AddrPort
@@ -92,12 +95,12 @@ func (d *Discovery) followAddress(ctx context.Context) error {
 	return nil
 }
 
-// duplicateTimeout bounds the call of this node's former address.
+// duplicateTimeout bounds the call that RefuseDuplicate makes to this node's previous address.
 const duplicateTimeout = 2 * time.Second
 
-// RefuseDuplicate keeps a copy of a data directory from running beside its original. A cloned machine
-// differs only in its address, so if that has changed since the cluster last confirmed this node, the
-// old address is dialled. Call it after the store opens and before Raft runs: a copy must not vote.
+// RefuseDuplicate returns an error if another machine runs with a copy of this data directory. A clone differs only in
+// its address, so if the address has changed, RefuseDuplicate checks whether this node's identity still answers at the
+// old address. Call it after the store opens and before Raft runs, so that a clone never votes.
 func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	before, known := d.member.Remembered()
 	now := d.member.Advertised()
@@ -106,7 +109,7 @@ func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)
 	defer cancel()
-	// The port takes nobody for us whose certificate is not ours.
+	// The call succeeds only if the other end presents a certificate with this node's ID.
 	c := d.member.Client(d.id.ID, before.Address)
 	if _, err := c.WhoAmI(ctx); err != nil {
 		d.log.Info("this node's address has changed", "was", before.Address, "is", now)

@@ -22,18 +22,18 @@ import (
 )
 
 const (
-	// findMeTimeout covers a dial-back with its handshake.
+	// findMeTimeout bounds a dial-back, including its TLS handshake.
 	findMeTimeout = 8 * time.Second
-	// publishInterval is between two attempts to write this node's address into the state.
+	// publishInterval is the time between attempts to write this node's address to the replicated state.
 	publishInterval = 500 * time.Millisecond
-	// publishTimeout bounds one attempt.
+	// publishTimeout bounds one attempt to publish the address.
 	publishTimeout = 3 * time.Second
 )
 
 // FindMe implements peerapi.Linked.
 func (d *Discovery) FindMe(ctx context.Context, c peerapi.Caller, address string) (string, error) {
 	from := peer.From(ctx)
-	var slow atomic.Bool // a port is open, but its handshake has not ended
+	var slow atomic.Bool // set if TCP connected but the TLS handshake timed out
 	at := candidates.DialBack(ctx, address, from, func(ctx context.Context, at string) error {
 		conn, err := candidates.Connect(ctx, at, candidates.ProbeTimeout)
 		if err != nil {
@@ -63,7 +63,7 @@ func (d *Discovery) ConfigurePort(c *peer.Config) {
 	c.Own = func() []string { return *d.ownCandidates.Load() }
 }
 
-// setOwnCandidates sets what this node announces in each greeting.
+// setOwnCandidates updates the addresses that this node announces on each new connection.
 func (d *Discovery) setOwnCandidates() {
 	own := []string{d.member.Advertised().String(), d.member.LocalAddress().String()}
 	if name := d.member.Config().AdvertiseCandidate(); candidates.IsName(name) {
@@ -80,7 +80,7 @@ func (d *Discovery) findMe(ctx context.Context, server ipam.NodeID, address neti
 		address = d.member.LocalAddress()
 	}
 	reached, err := d.member.Client(server, d.member.RaftPeer(server).Address).FindMe(ctx, address.String())
-	at, _ := netip.ParseAddrPort(reached) // zero for nowhere
+	at, _ := netip.ParseAddrPort(reached) // zero if the server could not reach this node
 	return at, err
 }
 
@@ -94,10 +94,10 @@ func (d *Discovery) raftRole() candidates.Role {
 	return candidates.Member
 }
 
-// mayPublish reports whether addr may replace an address at which members reach this node.
+// mayPublish reports whether it is safe to publish addr in place of an address that currently works.
 func (d *Discovery) mayPublish(addr netip.Addr) (ok bool) {
 	d.member.Read(func(s replica.View) {
-		// Without a link address, the published one is the others' next hop.
+		// If this node has no link address, other nodes use its published address as the next hop.
 		f, _ := s.Facts(d.id.ID)
 		ok = s.CaughtUp && f.Link.IsValid() && !membership.InSubnet(s.State, addr)
 		if self, _ := s.Node(d.id.ID); membership.HasPublic(self) {
@@ -110,7 +110,7 @@ func (d *Discovery) mayPublish(addr netip.Addr) (ok bool) {
 	return ok
 }
 
-// candidatesLevel is the first level whose nodes dial all candidates.
+// candidatesLevel is the first compatibility level at which nodes try all of a peer's candidate addresses.
 const candidatesLevel = 3
 
 func (d *Discovery) statusChanged(old, now candidates.Status) {
@@ -151,11 +151,12 @@ func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
 	return true
 }
 
-// offerAll is up to how many members a hidden node offers connections to all; beyond it, only to
-// servers.
+// offerAll is the maximum number of members to which a node behind a NAT keeps connections open. In a larger cluster,
+// the node connects only to the servers.
 const offerAll = 64
 
-// offerConnections keeps connections open from a hidden node, over which the other members call it.
+// offerConnections keeps connections to other members open if this node is behind a NAT, so that they can send it
+// requests.
 func (d *Discovery) offerConnections(ctx context.Context) error {
 	if !d.member.Hidden() {
 		return nil
@@ -187,7 +188,8 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 // askers returns the members to which this hidden node offers connections.
 func (d *Discovery) askers() map[ipam.NodeID]bool {
 	out := map[ipam.NodeID]bool{}
-	for _, id := range d.member.Servers() { // the state of a member of Raft is empty until a leader reaches it
+	// Start with Raft's configuration, because the replica may be empty until a leader reaches this node.
+	for _, id := range d.member.Servers() {
 		out[id] = true
 	}
 	d.member.Store.View(func(s *ipam.State) {

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// relayInterval is between two checks of the relay.
+	// relayInterval is the time between checks of the relay.
 	relayInterval = time.Second
 	// relayMisses is how many checks in a row must fail before the relay is replaced.
 	relayMisses = 3
 )
 
-// keepRelay chooses, while this node leads, the member that relays between nodes behind NATs. A relay
-// that answers is kept, because each change interrupts traffic.
+// keepRelay chooses the member that relays traffic between nodes behind NATs. It acts only on the leader. It keeps a
+// working relay, because each change interrupts traffic.
 func (d *Discovery) keepRelay(ctx context.Context) error {
 	misses := 0
 	for chans.Wait(ctx, chans.NextTick(relayInterval)) {
@@ -55,8 +55,8 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 	return nil
 }
 
-// relays returns the present relay, those that could be it, this node first, and those that need it.
-// None are able while fewer than two nodes need one.
+// relays returns the current relay, the nodes that are able to relay (this node first), and the nodes behind NATs. Both
+// lists are empty if fewer than two nodes need a relay.
 func (d *Discovery) relays() (relay ipam.Node, able, hidden []ipam.Node) {
 	d.member.Store.View(func(s *ipam.State) {
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))

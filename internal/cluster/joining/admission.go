@@ -14,23 +14,21 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A token makes one machine a member. What it may do to a member beyond that:
+// A join token admits one machine. A join may affect an existing member in three cases.
 //
-//   - who was one joins again as itself when it shows the key that it had: its ids are no
-//     secret;
-//   - a machine takes the place of one that the cluster has lost;
-//   - a token that names a member (ipam.Token.Names) does both without a proof, and also
-//     to one that is alive.
+// First, a member may join again if it proves that it has its previous key. Its ID is not enough, because IDs are
+// public. Second, a machine may replace a member that is lost. Third, a token created for a specific member
+// (ipam.Token.Names) allows both without a proof, even if that member is alive.
 
-// admission is a join that the state allows.
+// admission describes a join request that has passed validation against the replicated state.
 type admission struct {
 	command ipam.JoinNode
 	token   ipam.Token
 	follow  bool
 	result  ipam.Result
-	done    bool      // the result is what the node has already
-	gone    ipam.Node // whose place it takes; zero: nobody's
-	cutOff  []string  // the clients that ended with gone
+	done    bool      // the same join was committed before
+	gone    ipam.Node // the member being replaced, if any
+	cutOff  []string  // the clients that lose access with the replaced member
 }
 
 // evaluate returns what a join would do, or why it is refused. It changes nothing and does not block.
@@ -45,7 +43,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 		Network: ipam.DefaultNetwork, Replace: r.Replace,
 	}
 	var known ipam.Node
-	joinedBy := false // the key is the one that the member once joined with
+	joinedBy := false // whether the member used the same key in an earlier join
 	a.member.Store.View(func(s *ipam.State) {
 		if c, _ := s.Cluster(); j.command.Version.Level() < c.Level {
 			j.result.Err = api.Errorf(api.CodeConflict, "version %s of Stellar is too old for this cluster", j.command.Version).
@@ -56,10 +54,10 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 		j.token, _ = s.Token(r.TokenID)
 		j.command.Role = j.token.Role
 		if r.Hidden {
-			j.command.Role = ipam.RoleNode // Raft calls its members
+			j.command.Role = ipam.RoleNode // A server must be reachable for Raft.
 		}
 		if m, ok := s.Node(r.Node); ok && !m.Removed {
-			known, j.command.Role = m, m.Role // a token gives a member no other role
+			known, j.command.Role = m, m.Role // A token never changes an existing member's role.
 		}
 		j.result, j.done = j.command.Judge(s)
 		if m, ok := s.NodeByName(r.Name); ok && m.ID != r.Node && errors.Is(j.result.Err, ipam.ErrNodeExists) {
@@ -89,15 +87,18 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	return j, err
 }
 
-// errNameTaken is the refusal for a reinstalled machine, and for two machines with one host name.
+// errNameTaken returns the error for a name that another member has. This happens when a machine was reinstalled, or
+// when two machines share a host name.
 func errNameTaken(name string) error {
 	return api.Errorf(api.CodeConflict, "%s: %w", name, ipam.ErrNodeExists).WithHint("if this machine takes its place: " + api.HintRepeat("--replace "+name) +
 		"; otherwise give it another name: `" + config.SetCommand("node-name", "NAME") + "`")
 }
 
-// mayReplace refuses a join that would take the place of a member which is alive and which
-// the token does not name, or whose loss the cluster would not survive. A leader that is to
-// be replaced hands over first: the joiner asks again and is admitted by its successor.
+// mayReplace checks that a join may replace an existing member. The cluster must keep its quorum without that member,
+// and a live member can be replaced only with a token created for it.
+//
+// If the member is the leader, it transfers leadership and returns an error. The joining machine then retries, and the
+// new leader admits it.
 func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 	if j.done || j.gone.ID == "" {
 		return nil
@@ -127,14 +128,15 @@ func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 	return api.Errorf(api.CodeNoLeader, "%s was the leader and has transferred leadership so that it can be replaced", j.gone.Name).WithHint("try again")
 }
 
-// askAnother refuses a join that would end this node: its answer would not arrive.
+// askAnother returns the error for a join that would replace this node. Once replaced, this node could not deliver the
+// reply.
 func (a *Admitter) askAnother() error {
 	return api.Errorf(api.CodeConflict, "%s cannot handle its own replacement", a.id.Name).
 		WithHint("join through another server; `stellar node ls` lists the servers")
 }
 
-// toFollow decides whether a joining node follows a server: if it asks to, or if Raft has
-// maxNonvoters. A server's token is refused in those cases.
+// toFollow reports whether a joining node should follow a server instead of joining Raft. A node follows if it asks to,
+// or if Raft already has maxNonvoters non-voters. In both cases a server token is an error.
 func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error) {
 	others, listed := 0, false
 	for _, m := range a.member.Store.Peers() {
@@ -178,7 +180,6 @@ func (a *Admitter) modeOf(r peerapi.JoinRequest) (m ipam.Mode, err error) {
 	return m, err
 }
 
-// maxNonvoters is how many members of Raft do not vote, at most: the leader sends each
-// of them some 20 messages a second also when nothing happens. Further nodes follow a
-// server instead.
+// maxNonvoters is the maximum number of non-voting Raft members. It is limited because even an idle leader sends each
+// member about 20 messages per second. Additional nodes follow a server instead.
 const maxNonvoters = 64

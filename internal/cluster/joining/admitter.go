@@ -35,9 +35,9 @@ func NewAdmitter(m *membership.Member, host Host) *Admitter {
 	return &Admitter{member: m, host: host, id: m.Identity(), log: m.Logger()}
 }
 
-// A join is evaluated completely before anything is proposed, so a refused one leaves no Raft entry.
-// The leader evaluates one join at a time, so that no two pass with the same token or name. Any other
-// node forwards the requests that its replica does not refuse for certain.
+// A join is fully validated before anything is proposed, so a refused join leaves no Raft entry. The leader validates
+// one join at a time, so that two machines cannot use the same token or name. Other nodes reject requests that are
+// certainly invalid, and forward the rest to the leader.
 
 // Gate implements peerapi.Gate.
 func (a *Admitter) Gate(ctx context.Context, from netip.Addr) (forgive func(), err error) {
@@ -91,8 +91,8 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	return answer, err
 }
 
-// checkToken refuses a token with a wrong secret, and a revoked one. Only the leader refuses an
-// unknown token, because another replica may lack it.
+// checkToken rejects a token that is revoked or has the wrong secret. Only the leader rejects an unknown token, because
+// other replicas may be behind.
 func (a *Admitter) checkToken(r peerapi.JoinRequest, leads bool) (err error) {
 	a.member.Store.View(func(s *ipam.State) {
 		switch t, known := s.Token(r.TokenID); {
@@ -121,7 +121,8 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 	if err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
-	if err := a.mayReplace(ctx, j); err != nil { // may take seconds: outside the lock
+	// This check can take seconds, so it runs before enrol takes the lock.
+	if err := a.mayReplace(ctx, j); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
 	if !j.done {
@@ -157,9 +158,9 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 	return answer, nil
 }
 
-// enrol evaluates the join again under the lock, signs the certificate, and then proposes the join,
-// unless it is a repetition. It holds the lock until a replaced node has left Raft, so that two
-// replacements cannot lose the quorum together.
+// enrol validates the join again under the lock, signs the certificate, and proposes the join unless it is already
+// committed. It holds the lock until a replaced node has left Raft, so that concurrent replacements cannot break the
+// quorum.
 func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinRequest, key [32]byte, ca *pki.CA, now time.Time) (der []byte, err error) {
 	a.enrolling.Lock()
 	defer a.enrolling.Unlock()
@@ -212,8 +213,7 @@ func (a *Admitter) answerTo(j admission, ca *pki.CA, der []byte) peerapi.JoinAns
 	return answer
 }
 
-// reservedWith returns the host ranges that were reserved by the entry that handed
-// the subnet out.
+// reservedWith returns the host ranges that were reserved in the same Raft entry that allocated subnet.
 func (a *Admitter) reservedWith(subnet netip.Prefix) (out []netip.Prefix) {
 	a.member.Store.View(func(s *ipam.State) {
 		sub, ok := s.Subnet(ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: subnet})
@@ -229,7 +229,7 @@ func (a *Admitter) reservedWith(subnet netip.Prefix) (out []netip.Prefix) {
 	return out
 }
 
-// dialBackJoiner dials a machine that wants to join, and has the request say what was found.
+// dialBackJoiner checks whether a joining machine is reachable, and records the result in r.
 func (a *Admitter) dialBackJoiner(ctx context.Context, r *peerapi.JoinRequest, j admission) error {
 	if len(r.Callback) != candidates.NonceSize {
 		return nil
@@ -242,7 +242,7 @@ func (a *Admitter) dialBackJoiner(ctx context.Context, r *peerapi.JoinRequest, j
 	switch {
 	case at != "":
 		r.Address = at
-	case ctx.Err() != nil: // the joiner has gone, which says nothing about its port
+	case ctx.Err() != nil: // The request was cancelled, so the dial-back is inconclusive.
 		return ctx.Err()
 	default:
 		a.log.Info("cannot dial the joining machine: it will follow a server", "node", r.Name, "address", r.Address, "from", from)

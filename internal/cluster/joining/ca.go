@@ -20,17 +20,18 @@ import (
 const (
 	// caKeyInterval is how often a voter without the CA's key asks for it.
 	caKeyInterval = time.Second
-	// caKeyTimeout bounds one question for it.
+	// caKeyTimeout bounds one request for the CA key.
 	caKeyTimeout = 2 * time.Second
-	// caKeyWait is how long a removal waits for another voter to have it.
+	// caKeyWait is how long a removal waits for another voter to obtain the CA key.
 	caKeyWait = 5 * time.Second
 )
 
-// KeepCAKey fetches the CA's key once this node is a voter or a standby, so that whoever leads or
-// takes over can sign.
+// KeepCAKey fetches the CA key once this node is a voter or a standby, so that it can sign certificates if it becomes
+// the leader.
 func (a *Admitter) KeepCAKey(ctx context.Context) error {
 	for {
-		if _, err := a.member.TLS.CA(); err == nil || a.member.Follows() { // a promoted follower restarts
+		// A follower needs no key. If it is promoted, it restarts and runs this function again.
+		if _, err := a.member.TLS.CA(); err == nil || a.member.Follows() {
 			return nil
 		}
 		if a.member.MayHoldCAKey(a.id.ID) {
@@ -44,8 +45,8 @@ func (a *Admitter) KeepCAKey(ctx context.Context) error {
 	}
 }
 
-// caKey returns the CA with its key; a voter that has none yet asks the other voters
-// for it: who leads now may lack it as well.
+// caKey returns the CA with its private key, fetching the key if this node lacks it. It tries all other voters, because
+// the current leader may lack the key too.
 func (a *Admitter) caKey(ctx context.Context) (*pki.CA, error) {
 	ca, err := a.member.TLS.CA()
 	if err == nil || a.member.Port == nil {
@@ -60,7 +61,7 @@ func (a *Admitter) caKey(ctx context.Context) (*pki.CA, error) {
 	return ca, a.member.TLS.SaveCA(ca)
 }
 
-// fetchCA returns the CA with the key of the first other voter that has it.
+// fetchCA asks the other voters for the CA key, one after the other, until one of them returns it.
 func (a *Admitter) fetchCA(ctx context.Context) (ca *pki.CA, err error) {
 	err = errors.New("no other node votes")
 	for _, other := range a.member.Store.Peers() {
@@ -81,14 +82,14 @@ func (a *Admitter) fetchCA(ctx context.Context) (ca *pki.CA, err error) {
 	return ca, err
 }
 
-// SecureCAKey waits until a voter other than going holds the CA's key, and fails if none does: no node
-// could join any more. It checks nothing on a node without a vote.
+// SecureCAKey waits until a voter other than the departing node holds the CA key. It fails if no such voter is found,
+// because nodes cannot join without the key. On a non-voter it does nothing.
 func (a *Admitter) SecureCAKey(ctx context.Context, going ipam.NodeID) error {
 	if a.member.Port == nil || !a.member.Votes(a.id.ID) || !a.member.Votes(going) {
 		return nil
 	}
 	if going != a.id.ID {
-		_, err := a.caKey(ctx) // takes it from the other, if need be
+		_, err := a.caKey(ctx) // fetches the key if this node lacks it
 		return lastKey(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, caKeyWait)
@@ -129,7 +130,7 @@ func (a *Admitter) RenewCertificate(ctx context.Context, c peerapi.Caller, csr [
 	if m.Role == 0 || m.Removed {
 		return nil, api.Errorf(api.CodeDenied, "%s is not a member", c.Name)
 	}
-	// A follower that was made a server is to enter Raft.
+	// A follower that was promoted to server needs a certificate that allows Raft.
 	id := pki.Identity{Cluster: ca.Cluster(), Node: c.Node, Name: c.Name, Role: m.Role, Raft: c.Raft || m.Role == ipam.RoleServer}
 	if released, err := a.releaseFromRaft(ctx, c, csr); err != nil {
 		return nil, err
@@ -143,7 +144,8 @@ func (a *Admitter) RenewCertificate(ctx context.Context, c peerapi.Caller, csr [
 	return [][]byte{der}, nil
 }
 
-// signByProof answers RenewByProof. An expired certificate still needs a token.
+// signByProof is the server side of membership.RenewByProof. It replaces only certificates that are not valid yet;
+// renewing an expired certificate requires a token.
 func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
 	id, err := a.member.TLS.VerifyProof(pki.Proof{Certificate: r.Certificate, Signature: r.Proof}, r.CSR)
 	if err != nil {
@@ -154,7 +156,8 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 	}
 	chain, err := a.RenewCertificate(ctx, peerapi.Caller{Node: id.Node, Name: id.Name, Raft: id.Raft}, r.CSR)
 	answer := peerapi.JoinAnswer{Cluster: id.Cluster, Chain: chain, CA: a.member.TLS.Roots()[0].Raw, Role: id.Role.String()}
-	a.member.Store.View(func(s *ipam.State) { // the caller refuses an answer without them
+	// The client rejects an answer that lacks the network and the subnet.
+	a.member.Store.View(func(s *ipam.State) {
 		network, _ := s.Network(ipam.DefaultNetwork)
 		subnet, _ := s.SubnetIn(ipam.DefaultNetwork, id.Node)
 		answer.NetworkPrefix, answer.Subnet = network.Prefix, subnet.Prefix
@@ -162,8 +165,8 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 	return answer, err
 }
 
-// releaseFromRaft makes a member without a vote a follower, if its certificate request asks for
-// that. It reports whether it has, and may be repeated.
+// releaseFromRaft turns a non-voter into a follower if its certificate request asks for that, and reports whether it
+// did. It is idempotent.
 func (a *Admitter) releaseFromRaft(ctx context.Context, c peerapi.Caller, csr []byte) (bool, error) {
 	request, err := pki.ParseRequest(csr)
 	if err != nil || !c.Raft || request.Identity.Raft || request.Identity.Role != pki.RoleNode || a.member.Votes(c.Node) {

@@ -12,15 +12,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// rememberTyped stores an address of `cluster join` as a candidate of the member that has answered
-// there. It stays on this node.
+// rememberTyped records the address given to `cluster join` as a candidate for the member that answered there. The
+// address is stored locally and is not replicated.
 func (j *Joiner) rememberTyped(member pki.Identity, address string) error {
 	j.self.Book.Typed(member.Node, address, member.Role == pki.RoleServer)
 	return j.self.Book.Save()
 }
 
-// addCandidate is `cluster join` on a member: whichever member answers at the address is dialled
-// there from now on. tokenCluster is the cluster of the token, "" without one.
+// addCandidate handles `cluster join` on a node that is already a member. It identifies the member at s.Address and
+// remembers that address for it. tokenCluster is the token's cluster ID, or "" if no token was given.
 func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.JoinSpec) (api.Joined, error) {
 	tls, err := j.self.OpenTLS()
 	if err != nil {

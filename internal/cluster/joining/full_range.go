@@ -10,10 +10,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxLostNamed is the number of lost nodes that a refusal names.
+// maxLostNamed is the maximum number of lost nodes listed in an error.
 const maxLostNamed = 10
 
-// explainFullRange adds the remedy to the refusal of a join for which no subnet is left.
+// explainFullRange adds a hint to the error of a join that failed because no subnet is free.
 func (a *Admitter) explainFullRange(ctx context.Context, refusal error) error {
 	presence := a.member.Presence(ctx)
 	var lost []string

@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
-// refuseCut refuses a network that contains addresses which this host talks to: they would become
-// unreachable. For a network that the operator has chosen, only live connections count.
+// refuseCut rejects a network that contains addresses with which this host communicates, because they would become
+// unreachable. If the operator chose the network, only live connections count.
 func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	uses := j.host.InUse(s.Network)
 	cut := inuse.Present(inuse.Cut(uses, s.Network))
@@ -39,8 +39,7 @@ func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	return api.Errorf(api.CodeConflict, "network %s would cut this host off from addresses that it uses: %s", s.Network, inuse.Text(cut)).WithHint(hint)
 }
 
-// freeRange is the command that makes the cluster with a range that nobody is known to
-// use.
+// freeRange returns a hint with the command that creates the cluster in an unused address range.
 func (j *Joiner) freeRange(s api.ClusterSpec, uses []inuse.Use) string {
 	free := inuse.Free(hostRanges(j.host, j.log), uses)
 	if !free.IsValid() {
@@ -53,8 +52,8 @@ func (j *Joiner) freeRange(s api.ClusterSpec, uses []inuse.Use) string {
 	return out
 }
 
-// Unattended returns the plan for `stellar agent --init`: the default range, or a free one if this
-// host uses addresses of the default.
+// Unattended returns the cluster configuration for `stellar agent --init`. It selects the default address range, or a
+// free range if the default conflicts with this host.
 func (j *Joiner) Unattended() api.ClusterSpec {
 	uses := j.host.InUse(defaultNetwork)
 	ranges := hostRanges(j.host, j.log)
@@ -68,7 +67,8 @@ func (j *Joiner) Unattended() api.ClusterSpec {
 	return api.ClusterSpec{Network: free}
 }
 
-// DefaultRangeShared says who else takes addresses from the default range on a host; "" if nobody is known to.
+// DefaultRangeShared returns a message that describes another user of the default address range on the host, or "" if
+// none is known.
 func DefaultRangeShared(host Host, hasDocker bool) string {
 	used, _ := host.Ranges(defaultNetwork) // Init reports the error
 	switch {
@@ -106,8 +106,8 @@ func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
 	return out
 }
 
-// refuseLeftovers refuses a host with interfaces of another identity: they are running containers.
-// Those of a former identity are accepted with replace, which takes their subnet over.
+// refuseLeftovers returns an error if containers still run on interfaces that were created under another node ID. If
+// replace is true, this node's own former IDs are accepted, because the join takes over their subnet.
 func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 	left, err := j.host.Leftovers(ctx)
 	if err != nil {
@@ -124,9 +124,9 @@ func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 	return left[0].Refusal()
 }
 
-// refuseClosed refuses to join where this host's own firewall drops what the other nodes
-// will send: Raft would have a silent member. A follower dials, and is not dialled; a machine
-// with a private address that joins a public server becomes one.
+// refuseClosed returns an error if this host's firewall blocks the node-to-node port, because Raft would gain an
+// unreachable member. Followers only dial out, so they skip the check. So does a machine with a private address that
+// joins a public server, since it will become a follower.
 func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.AddrPort) error {
 	server, err := netip.ParseAddrPort(s.Address)
 	if s.Follow || err != nil || candidates.Public(server.Addr()) && !candidates.Public(j.self.Advertised().Addr()) {
@@ -142,14 +142,14 @@ func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.Addr
 	return api.Errorf(api.CodeConflict, "this host's firewall blocks %s (tcp) for the other nodes: %s", at, rule).WithHint("open the port, then join again: " + fix)
 }
 
-// explainRefusal adds to a server's refusal what only this host knows: on which interface the range
-// is that the cluster uses, and which range would be free. server is nil if none has answered.
+// explainRefusal adds a hint to a server's error about overlapping address ranges. The hint names the conflicting
+// interface and a free range, which only this host knows. server is nil if no server answered.
 func (j *Joiner) explainRefusal(refusal error, server *pki.Identity) error {
 	if server == nil || api.CodeOf(refusal) != api.CodeConflict {
 		return refusal
 	}
 	ranges, _ := j.host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0)) // none after an error
-	// Only the text of ipam.ErrSubnetInUse arrives from the server.
+	// Match on the message, because the RPC carries only the text of ipam.ErrSubnetInUse.
 	i := slices.IndexFunc(ranges, func(r Range) bool { return strings.Contains(refusal.Error(), "the host uses "+r.Prefix.String()+",") })
 	if i < 0 {
 		return refusal

@@ -24,11 +24,12 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// joinClockSkew is how far a joiner's clock may be off: certificates are dated.
+// joinClockSkew is the maximum clock error of a joining machine. Certificates need a roughly correct clock.
 const joinClockSkew = 10 * time.Minute
 
-// Join makes this node a member of the cluster that s names, and returns when the data directory has
-// that cluster. On a member it renews an expired certificate, or else adds s.Address as a candidate.
+// Join makes this node a member of the cluster at s.Address, and returns once the membership is stored on disk. If the
+// node is already a member, Join renews an expired certificate, or otherwise records s.Address as another address of a
+// peer.
 func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if s.Token == "" {
 		if j.self.HasCluster() {
@@ -67,7 +68,7 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 		return api.Joined{}, api.Errorf(api.CodeConflict, "this machine has no routable IPv4 address, which its containers need for egress").
 			WithHint("give the machine an IPv4 address (a private one is enough) and a default route; nodes may still reach each other over IPv6")
 	}
-	// The leader calls the moment it has admitted us: it must not find nobody there.
+	// Listen before sending the request, because the leader dials this node as soon as it has admitted it.
 	l, err := peer.Listen(ctx, at)
 	if err != nil {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "%v", err).WithHint(membership.PortTakenHint(at))
@@ -110,8 +111,7 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 	return j.joined(answer), nil
 }
 
-// initStore makes the store that the certificate is for: of a member of Raft, or of a
-// follower.
+// initStore creates a store for a Raft member or for a follower, depending on the node's certificate.
 func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer peerapi.JoinAnswer) error {
 	if id, ok := tls.Identity(); !ok || id.Raft {
 		return raftstore.InitJoin(ctx, cfg)
@@ -163,8 +163,8 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
 	return out
 }
 
-// requestJoin sends the token to a server, once that has proven to belong to the token's cluster, and
-// installs the certificate of the answer.
+// requestJoin verifies that the server belongs to the token's cluster, sends it the token, and installs the certificate
+// that the server returns.
 func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(pki.Identity) ([]byte, error), token pki.Token, s api.JoinSpec, callback []byte) (peerapi.JoinAnswer, error) {
 	mode, implied := j.self.ModeToJoin()
 	csr, err := request(j.self.CertIdentity(token.Cluster, token.Role))
@@ -209,11 +209,11 @@ func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(p
 const (
 	// joinTimeout is how long a join is retried during changes of leadership.
 	joinTimeout = 10 * time.Second
-	// joinInterval lies between two requests.
+	// joinInterval is the delay before a join request is retried.
 	joinInterval = time.Second
 )
 
-// retryJoin repeats a request that fails for a change of leadership. The cluster executes it once.
+// retryJoin sends a join request, and retries if it fails because the leader changed. The request is idempotent.
 func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
 	for deadline := time.Now().Add(joinTimeout); ; {
 		answer, err := c.Join(ctx, r)
@@ -226,8 +226,8 @@ func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (p
 	}
 }
 
-// sendJoin asks to join. A name server that the cluster's network would cut off counts only
-// if somebody answers there.
+// sendJoin sends the join request together with the addresses that this host uses. After a conflict it retries without
+// the name servers that do not answer, because losing the route to those is harmless.
 func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
 	uses := j.joinUses()
 	r.InUse = inUseRequest(uses)
@@ -241,10 +241,10 @@ func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.Join
 	return answer, err
 }
 
-// rememberDialBack stores what the leader found before it admitted this node.
+// rememberDialBack stores the result of the leader's attempt to dial this node during the join.
 func (j *Joiner) rememberDialBack(a peerapi.JoinAnswer, own netip.AddrPort) error {
 	if a.Reached == "" && !a.Hidden {
-		return nil // it did not try
+		return nil // The leader did not dial back.
 	}
 	s := j.self.NATStatus()
 	if j.self.Config().Advertise == "" {
@@ -255,7 +255,7 @@ func (j *Joiner) rememberDialBack(a peerapi.JoinAnswer, own netip.AddrPort) erro
 	return j.self.SaveNATStatus(s)
 }
 
-// formerID returns the id that this node had before its store was damaged; empty if it was not.
+// formerID returns the ID that this node had before its store was damaged, or "" if the store is not damaged.
 func (j *Joiner) formerID() ipam.NodeID {
 	if j.id.Damaged == nil || len(j.id.Former) == 0 {
 		return ""

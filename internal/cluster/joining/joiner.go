@@ -1,5 +1,7 @@
-// Package joining makes machines members of a cluster. Joiner is the side of the machine that
-// creates or joins one, Admitter the side of the server, and Admin manages the join tokens.
+// Package joining adds machines to a cluster. Joiner runs on the machine that creates or joins a cluster, Admitter runs
+// on the server that admits the machine, and Admin manages the join tokens.
+//
+// The package runs in the agent. Start reading at joiner.go.
 package joining
 
 import (
@@ -19,17 +21,17 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Host is the machine, as far as it decides whether it can be a member.
+// Host provides the facts about the local machine that decide whether it can join a cluster.
 type Host interface {
-	// Ranges are the blocks of network that the machine itself uses.
+	// Ranges returns the machine's own address ranges that overlap network.
 	Ranges(network netip.Prefix) ([]Range, error)
-	// InUse are the addresses of network that the machine speaks with; the zero prefix
-	// means all.
+	// InUse returns the addresses in network with which the machine communicates. The zero prefix matches all
+	// addresses.
 	InUse(network netip.Prefix) []inuse.Use
-	// Leftovers are the interfaces that a node has made here.
+	// Leftovers returns the interfaces that Stellar has created on the machine.
 	Leftovers(ctx context.Context) ([]membership.Leftover, error)
-	// Closed says which rule of the machine's firewall keeps a server from at, and what
-	// opens it; "": none is known.
+	// Closed returns the firewall rule that blocks connections from server to the given local address, and a command
+	// that opens the port. The rule is "" if none is found.
 	Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, fix string, err error)
 }
 
@@ -48,20 +50,19 @@ type Joiner struct {
 	log  *slog.Logger
 }
 
-// NewJoiner returns the joiner of an inspected node.
+// NewJoiner returns a Joiner for self. Call self.Inspect first.
 func NewJoiner(self *membership.Self, host Host) *Joiner {
 	return &Joiner{self: self, host: host, id: self.Identity(), log: self.Logger()}
 }
 
-// The plan of a new cluster unless one is chosen: 1,024 nodes with 1,022
-// addresses each.
+// The default address plan allows 1,024 nodes with 1,022 addresses each.
 var (
 	defaultNetwork    = netip.MustParsePrefix("172.16.0.0/12")
 	defaultSubnetBits = 22
 )
 
-// Init makes a one-node cluster in the data directory, once. A crash at
-// any point leaves a whole cluster or none.
+// Init creates a one-node cluster in the data directory, and fails if a cluster exists. A crash leaves either a
+// complete cluster or none.
 func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	if j.self.HasCluster() {
 		return errHasCluster
@@ -128,8 +129,8 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	return nil
 }
 
-// initialAllowFrom returns what a new cluster stores for the requested sources. AllowAny needs
-// no record, and without one, nodes of an earlier level can join.
+// initialAllowFrom returns the allow-from value that a new cluster stores. AllowAny is stored as the empty value, so
+// that nodes running an earlier release can still join.
 func initialAllowFrom(requested ipam.AllowFrom) ipam.AllowFrom {
 	switch requested {
 	case "":
@@ -140,8 +141,8 @@ func initialAllowFrom(requested ipam.AllowFrom) ipam.AllowFrom {
 	return requested
 }
 
-// reserveHostRanges keeps the subnets that this host itself uses from being
-// handed out: Docker's 172.17.0.0/16 lies inside the default network.
+// reserveHostRanges returns commands that reserve the ranges used by this host, so that they are not allocated to
+// nodes. For example, Docker's 172.17.0.0/16 lies inside the default network.
 func (j *Joiner) reserveHostRanges(s api.ClusterSpec) ([]ipam.Command, error) {
 	used, err := j.host.Ranges(s.Network)
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// proposeJoin proposes a join and notes the clients that it cuts off. A machine that replaces a member
-// gets that member's compose services. A machine that takes its own place also keeps its leases and clients.
+// proposeJoin proposes a join and records the clients that lose access because of it. A machine that replaces a member
+// inherits that member's compose services. A machine that replaces its own former identity also keeps its leases and
+// clients.
 func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.NodeID) (err error) {
 	c := j.command
 	c.Resume = former != "" && former == j.gone.ID
@@ -86,7 +87,7 @@ func fitsInEntry(commands []ipam.Command) bool {
 	return err == nil
 }
 
-// heldLease is an active lease, and the client that has it, if one does.
+// heldLease is an active lease together with the WireGuard client that owns it, if any.
 type heldLease struct {
 	ipam.Lease
 	client ipam.Client
@@ -107,11 +108,11 @@ func leasesOf(s *ipam.State, node ipam.NodeID) (held []heldLease) {
 	return held
 }
 
-// maxRebindBatch bounds the commands of one entry.
+// maxRebindBatch is the maximum number of commands that rebind puts in one Raft entry.
 const maxRebindBatch = 128
 
-// rebind does what JoinNode.Resume does with commands that older members know. It is not atomic:
-// the join stands if it fails.
+// rebind restores a rejoined node's leases and clients when some members are too old for JoinNode.Resume. A failure is
+// logged and does not undo the join.
 func (a *Admitter) rebind(ctx context.Context, node ipam.NodeID, held []heldLease) {
 	var commands []ipam.Command
 	a.member.Store.View(func(s *ipam.State) {

@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// addressFor is what this machine says of its address to a server that it joins at. A router may
-// have no way out, and is known by the address that it calls from.
+// addressFor returns the address that this machine reports when it joins through server. A router may have no default
+// route; it then reports the source address of its route to the server.
 func (j *Joiner) addressFor(server string) string {
 	own := j.self.Registration().Address
 	if own != "" || !j.self.IsRouter() {
@@ -32,14 +32,15 @@ func (j *Joiner) addressFor(server string) string {
 	return netip.AddrPortFrom(at.Addr(), config.DefaultPort).String()
 }
 
-// joinAsRouter makes this machine a router of the cluster, or one again: it has nothing to lose.
+// joinAsRouter joins the cluster as an infrastructure router. A router may join repeatedly, because it has no state to
+// lose.
 func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
 	tls, err := j.self.OpenTLS()
 	if err != nil {
 		return api.Joined{}, err
 	}
 	request := tls.Repeat
-	if tls == j.self.Certificates() { // it is running
+	if tls == j.self.Certificates() { // The router has joined before and is running.
 		request = tls.Request
 	}
 	answer, err := j.requestJoin(ctx, tls, request, token, s, nil)
@@ -62,7 +63,7 @@ func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSp
 	return j.joined(answer), nil
 }
 
-// admitRouter makes a router a member and signs its certificate. This node leads.
+// admitRouter registers a router and signs its certificate. It must be called on the leader.
 func (a *Admitter) admitRouter(ctx context.Context, r peerapi.JoinRequest, key [32]byte, now time.Time) (answer peerapi.JoinAnswer, err error) {
 	if r.Replace != "" {
 		return answer, api.Errorf(api.CodeInvalid, "a router cannot replace a node").WithHint("omit --replace")

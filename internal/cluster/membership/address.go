@@ -11,10 +11,11 @@ import (
 	"stellar.io/stellar/internal/linux/hostaddr"
 )
 
-// ListenAddress is where other nodes reach this one: as configured; else the advertised address, if
-// the host has it; else where the cluster last confirmed this node, while the host has that address,
-// for a VPN may have taken the default route; else the address by which the host's packets leave it.
-// The zero value: nowhere, for the host has no way out and nothing was configured.
+// ListenAddress returns the address of the node-to-node port, or the zero value if the host has no usable address.
+//
+// A configured listen address always wins. Next come the advertised address and the address that the cluster last
+// confirmed, if the host still has them. The source address of the default route comes last, because a VPN may have
+// taken over that route.
 func (n *Self) ListenAddress() netip.AddrPort {
 	if a := n.opts.Config.Listen; a.IsValid() {
 		return a
@@ -27,11 +28,13 @@ func (n *Self) ListenAddress() netip.AddrPort {
 	if confirmed.IsValid() && hostaddr.InterfaceOf(confirmed.Addr()) != "" {
 		return netip.AddrPortFrom(confirmed.Addr(), config.DefaultPort)
 	}
-	if s := n.NATStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" { // it has published another
+	// The node published an address other than its own, so use the listen address of the last probe.
+	if s := n.NATStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" {
 		return netip.AddrPortFrom(s.Own.Addr(), config.DefaultPort)
 	}
 	a := hostaddr.Outward()
-	if !a.IsValid() && !confirmed.Addr().Is4() { // a node that had IPv4 waits for it: at boot, IPv6 may come first
+	// A node that used IPv4 waits for an IPv4 address, because IPv6 may come up first at boot.
+	if !a.IsValid() && !confirmed.Addr().Is4() {
 		a = hostaddr.OutwardIPv6()
 	}
 	if a.IsValid() {
@@ -40,7 +43,7 @@ func (n *Self) ListenAddress() netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// LocalAddress is ListenAddress, with an address of this host in place of "all".
+// LocalAddress is like ListenAddress, but replaces a wildcard address with an actual address of this host.
 func (n *Self) LocalAddress() netip.AddrPort {
 	at := n.ListenAddress()
 	if !at.Addr().IsUnspecified() {
@@ -56,8 +59,8 @@ func (n *Self) LocalAddress() netip.AddrPort {
 	return netip.AddrPortFrom(addr, at.Port())
 }
 
-// LinkAddress is the IPv4 address of this host on its link, by which others on the same one send
-// packets to its containers: also where all else goes by IPv6. The zero value: it has none.
+// LinkAddress returns the IPv4 address that nodes on the same link use as the next hop to this node's containers, even
+// if the nodes otherwise talk over IPv6. It returns the zero value if the host has no such address.
 func (n *Self) LinkAddress() netip.Addr {
 	if a := n.LocalAddress().Addr(); a.Is4() {
 		return a
@@ -65,8 +68,8 @@ func (n *Self) LinkAddress() netip.Addr {
 	return hostaddr.Outward()
 }
 
-// Advertised is the address that this node publishes in the replicated state. It is never a name:
-// earlier versions read it as IP:PORT.
+// Advertised returns the address that this node publishes in the replicated state. It is never a DNS name, because
+// earlier releases parse it as IP:PORT.
 func (n *Self) Advertised() netip.AddrPort {
 	at := n.NATStatus().Published(n.ListenAddress(), n.opts.Config.AdvertiseCandidate())
 	if at.Addr().IsUnspecified() {
@@ -78,13 +81,13 @@ func (n *Self) Advertised() netip.AddrPort {
 // RaftAddress is the advertised address in the form that the store uses.
 func (n *Self) RaftAddress() string { return peer.RaftAddress(n.id.ID, n.Advertised().String()) }
 
-// statusFile is inside the data directory.
+// statusFile is the file in the data directory that stores the NAT status.
 const statusFile = "reached.json"
 
-// NATStatus is the stored result of the probes of this node's address.
+// NATStatus returns the stored result of the last check of whether other nodes can dial this node.
 func (n *Self) NATStatus() candidates.Status { return candidates.LoadStatus(n.Path(statusFile)) }
 
-// SaveNATStatus stores what NATStatus returns.
+// SaveNATStatus writes the NAT status to disk.
 func (n *Self) SaveNATStatus(s candidates.Status) error { return s.Save(n.Path(statusFile)) }
 
 // Hidden reports whether the others cannot dial this node.

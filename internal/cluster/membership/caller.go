@@ -14,21 +14,21 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A certificate is valid for a month and a connection lasts a day, so neither proves present rights.
-// The replicated state is consulted at each request (caller), when a connection opens (Admit), and
-// when the members change (enforceMembership).
+// A certificate is valid for a month and a connection lasts a day, so neither proves that a node is still authorized.
+// The replicated state is therefore checked on each request (caller), on each new connection (Admit), and whenever the
+// membership changes (enforceMembership).
 
 const (
-	// dropDelay is how long the connections of a node outlive its removal: over them it
-	// hears of that, and binds no new address. Its requests are refused already.
+	// dropDelay is how long a removed node's connections stay open, so that the node learns of its removal and stops
+	// allocating addresses. Its requests are already refused during that time.
 	dropDelay = 250 * time.Millisecond
-	// recheckInterval is how often the open connections are checked without a change of members.
+	// recheckInterval is how often open connections are authorized again when the membership has not changed.
 	recheckInterval = 2 * time.Second
 )
 
-// Record returns another node's record and membership. An unknown node counts as a member without a
-// record while this replica may be incomplete: before it has caught up, if Raft lists the node, and
-// during a reclaim.
+// Record returns another node's record and membership status. An unknown node is treated as a member if this replica
+// may be incomplete. That is the case if the replica is not current, if Raft lists the node, or if a reclaim is in
+// progress.
 func (n *Member) Record(id ipam.NodeID) (m ipam.Node, status peerapi.Membership) {
 	known, reclaim := false, false
 	n.Store.View(func(s *ipam.State) {
@@ -46,14 +46,14 @@ func (n *Member) Record(id ipam.NodeID) (m ipam.Node, status peerapi.Membership)
 	return m, peerapi.Unknown
 }
 
-// Read implements replica.Reader. View is for callers to which the state's age does not matter.
+// Read implements replica.Reader. Callers that do not care whether the state is current can use View.
 func (n *Member) Read(fn func(replica.View)) {
-	caughtUp := n.confirmed.Load() // first: the state may catch up between the two
+	// Read the flag before the state, so that an old state is never reported as caught up.
+	caughtUp := n.confirmed.Load()
 	n.Store.View(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: caughtUp}) })
 }
 
-// Current reports whether this node's state is the cluster's: it has caught up since the
-// start, and has heard a leader lately.
+// Current reports whether this node's replica has caught up since the start and has recently heard from a leader.
 func (n *Member) Current() bool {
 	if !n.confirmed.Load() {
 		return false
@@ -88,10 +88,12 @@ func (n *Member) rights(other peer.Peer) peerapi.Caller {
 	return c
 }
 
-// Admit refuses removed nodes, whose certificates are still valid, and nodes of an earlier
-// incarnation. For Raft, which trusts any caller, it also refuses nodes without a vote. A node that
-// was left behind speaks Raft only with the new incarnation: with other such nodes it would form a
-// second cluster.
+// Admit decides whether a connection with another node is allowed. It refuses removed nodes, whose certificates are
+// still valid, and nodes from before the last recovery. It also refuses Raft connections from non-voters, because Raft
+// trusts any caller.
+//
+// If the cluster was recovered without this node, Admit allows Raft connections only with the recovered cluster.
+// Otherwise the nodes that were left behind could form a second cluster.
 func (n *Member) Admit(other peer.Peer) error {
 	if since, left := n.LeftBehind(); left && other.Protocol == peer.Raft && IncarnationOf(other.Generation).Compare(since) < 0 {
 		return ErrLeftBehind
@@ -161,12 +163,12 @@ func (n *Member) enforceMembership(ctx context.Context) error {
 	}
 }
 
-// outdated reports whether a caller belongs to an earlier incarnation; a member of Raft that only lags
-// does not. Generation 0 is a node without a state: it may use the API like one that has just joined,
-// but Raft only if Raft lists it.
+// outdated reports whether a caller belongs to an earlier incarnation of the cluster. A node in Raft's configuration is
+// never outdated, even if it lags. A caller with generation 0 has no state yet; it may use the API, but may use Raft
+// only if it is in Raft's configuration.
 func (n *Member) outdated(other peer.Peer) bool {
 	if !other.Raft && other.Protocol != peer.Raft {
-		return false // a follower is where its server was, and is sent what is newer
+		return false // A follower receives the newer state from its server.
 	}
 	if !other.Inbound || IncarnationOf(other.Generation).Compare(n.Incarnation()) >= 0 || other.Generation == 0 && other.Protocol != peer.Raft {
 		return false

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// clockPoll is how soon a clock that was set makes the node renew its certificate.
+	// clockPoll is how often the certificate's renewal time is compared with the clock, which may have been set.
 	clockPoll = 5 * time.Second
 	// proofTimeout bounds one request of RenewByProof.
 	proofTimeout = 10 * time.Second
 )
 
-// OpenTLS returns the certificates that are in use, or else opens their directory.
+// OpenTLS returns the certificate store that is in use, or opens it from disk if none is in use yet.
 func (n *Self) OpenTLS() (*pki.Store, error) {
 	if tls := n.certs.Load(); tls != nil {
 		return tls, nil
@@ -27,8 +27,8 @@ func (n *Self) OpenTLS() (*pki.Store, error) {
 	return pki.Open(n.Path(TLSDir), pki.Options{Logger: n.log, ClockPoll: clockPoll})
 }
 
-// UseTLS opens the certificates of a member and makes them the result of Certificates. hint says
-// what to do if they are missing.
+// UseTLS opens a member's certificate store, which Certificates returns from then on. If the certificates are missing,
+// the error includes hint.
 func (n *Self) UseTLS(hint string) (*pki.Store, error) {
 	tls, err := n.OpenTLS()
 	if err != nil {
@@ -43,11 +43,12 @@ func (n *Self) UseTLS(hint string) (*pki.Store, error) {
 
 // CertIdentity is the identity for which this node requests a certificate.
 func (n *Self) CertIdentity(cluster string, role pki.Role) pki.Identity {
-	return pki.Identity{Cluster: cluster, Node: n.id.ID, Name: n.id.Name, Role: role, Raft: true} // the leader may grant less
+	// The leader may issue a certificate with fewer rights than requested.
+	return pki.Identity{Cluster: cluster, Node: n.id.ID, Name: n.id.Name, Role: role, Raft: true}
 }
 
-// CreateCA makes the certificates of a new cluster's first node. A cluster that a
-// crash left half made is made anew.
+// CreateCA creates the CA of a new cluster and this node's certificate. It first deletes any files left by an
+// interrupted attempt.
 func (n *Self) CreateCA(cluster string) error {
 	tls, err := n.OpenTLS()
 	if err != nil {
@@ -63,7 +64,7 @@ func (n *Self) CreateCA(cluster string) error {
 	return SelfSign(tls, ca, n.CertIdentity(cluster, pki.RoleServer))
 }
 
-// SelfSign stores the CA's key in tls, and a certificate for id.
+// SelfSign saves the CA's key in tls, and then signs and installs a certificate for id.
 func SelfSign(tls *pki.Store, ca *pki.CA, id pki.Identity) error {
 	if err := tls.SaveCA(ca); err != nil {
 		return err
@@ -83,7 +84,8 @@ func SelfSign(tls *pki.Store, ca *pki.CA, id pki.Identity) error {
 	return tls.Install(der, roots)
 }
 
-// renew gets this node a new certificate: from its own CA key, or a server's.
+// renew returns a new certificate for this node. It signs the request locally if this node has the CA key, and asks a
+// server otherwise.
 func (n *Member) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	id, _ := n.TLS.Identity()
 	if ca, err := n.TLS.CA(); err == nil {
@@ -114,9 +116,9 @@ func (n *Member) SignedByLeader(ctx context.Context, csr []byte) ([]byte, error)
 	return chain[0], nil
 }
 
-// A certificate that was signed while the clock was ahead opens no connection until its time
-// comes. Its owner asks for a new one as a joiner does, with a proof of the key instead of a
-// token. That grants nothing which the certificate would not grant later.
+// A certificate that was signed while the clock was ahead is not valid yet, so its owner cannot connect normally. The
+// owner requests a replacement through the join RPC, and proves that it has the key instead of presenting a token. This
+// is safe, because the old certificate would grant the same rights later.
 
 // RenewByProof asks the servers, one after the other, to replace a certificate that is not valid
 // yet.
@@ -154,7 +156,7 @@ func OutOfDate(err error) bool {
 	return errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
 }
 
-// CheckCertificate says whether the other nodes still believe this one.
+// CheckCertificate adds a status check that reports whether this node's certificate is valid.
 func (n *Self) CheckCertificate(add AddCheck) {
 	tls := n.certs.Load()
 	if tls == nil {

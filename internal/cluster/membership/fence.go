@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	// ErrRemoved, ErrLeftBehind and errDrained are why a node binds no new address.
+	// ErrRemoved, ErrLeftBehind and errDrained are the reasons why a node stops allocating addresses.
 	ErrRemoved    = errors.New("node was removed from the cluster")
 	ErrLeftBehind = errors.New("the cluster was restored or recovered without this node")
 	errDrained    = errors.New("node is draining")
@@ -25,7 +25,7 @@ const RejoinHint = "to use this machine again: `stellar cluster join HOST:PORT -
 // silence is how long a leader may be silent before this node counts as leaderless.
 const silence = 3 * time.Second
 
-// Barred says why this node binds no new address, nil when it may.
+// Barred returns the reason why this node must not allocate new addresses, or nil if it may.
 func (n *Member) Barred() error {
 	if err := n.CutOff(); err != nil {
 		return err
@@ -50,9 +50,8 @@ func (n *Member) CutOff() error {
 	return nil
 }
 
-// Removed wraps ErrRemoved when the node is a member no more, for good. Its subnet
-// may be another node's, so that a container of its own that is started anew must not
-// get the address that it had.
+// Removed returns an error that wraps ErrRemoved if this node was permanently removed from the cluster. Its subnet may
+// now belong to another node, so a restarted container must not get its previous address.
 func (n *Member) Removed() error {
 	if err := n.CutOff(); errors.Is(err, ErrRemoved) {
 		return err
@@ -60,7 +59,7 @@ func (n *Member) Removed() error {
 	return nil
 }
 
-// ownRecord returns an error if the replica has this node as removed or draining.
+// ownRecord returns an error if the replica marks this node as removed or draining.
 func (n *Member) ownRecord() error {
 	switch m := n.Node(n.id.ID); {
 	case m.Removed:
@@ -71,7 +70,7 @@ func (n *Member) ownRecord() error {
 	return nil
 }
 
-// checkMembership reports why the node binds no new address, if it does not.
+// checkMembership adds a status check that explains why the node cannot allocate addresses, or reports OK.
 func (n *Member) checkMembership(add AddCheck) {
 	const name = CheckName
 	if err := n.CutOff(); err != nil {
@@ -95,8 +94,8 @@ func (n *Member) checkMembership(add AddCheck) {
 	add(name, api.OK, "")
 }
 
-// NoteLeaderContact reports whether a leader was heard lately, and whether this node is it. If one
-// was, it records the time and the other nodes' addresses.
+// NoteLeaderContact reports whether this node has recently heard from a leader, and whether it is the leader itself. If
+// there is a leader, it also records the time of the contact and the other nodes' addresses.
 func (n *Member) NoteLeaderContact() (led, leads bool) {
 	s := n.Store.QuickStats()
 	leads = s.State == "leader"
@@ -108,8 +107,8 @@ func (n *Member) NoteLeaderContact() (led, leads bool) {
 	return led, leads
 }
 
-// SetFence fences the node for err, or clears the fence for nil. A new fence closes the connections to
-// all nodes.
+// SetFence fences the node with err as the reason, which stops it from allocating addresses. A nil err clears the
+// fence. Setting a new fence closes the connections to all other nodes.
 func (n *Member) SetFence(err error, since Incarnation) {
 	if !n.fence.set(err, since) || err == nil {
 		return
@@ -119,7 +118,7 @@ func (n *Member) SetFence(err error, since Incarnation) {
 	if n.Port == nil {
 		return
 	}
-	for id := range n.Others() { // what admit would not let in any more
+	for id := range n.Others() { // Admit may now refuse these connections.
 		n.Port.DropNode(id)
 	}
 }

@@ -11,19 +11,18 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// FenceFile is inside the data directory while the node is fenced.
+// FenceFile is the file in the data directory that exists while the node is fenced.
 const FenceFile = "fence.json"
 
-// fenceState records that other nodes have denied this node's membership. It is persistent, so that
-// nodes which a recovery left behind elect no leader among themselves after a restart. The zero value
-// is that of a member, and is kept in memory.
+// fenceState records that other nodes no longer accept this node as a member. It is stored on disk, so that nodes left
+// out of a recovery do not elect their own leader after a restart. The zero value is not fenced and writes no file.
 type fenceState struct {
-	path string // "": memory alone
+	path string // empty if the state is not stored on disk
 
 	mu    sync.Mutex  // guards what follows
 	err   error       // ErrRemoved, ErrLeftBehind or nil
 	since Incarnation // with ErrLeftBehind: the incarnation that began without this node
-	why   error       // with ErrLeftBehind: why it does not take this node back
+	why   error       // with ErrLeftBehind: why the leader refused the rejoin
 }
 
 // fenced is the content of FenceFile.
@@ -33,7 +32,7 @@ type fenced struct {
 	Life       uint32 `json:"life,omitempty"`
 }
 
-// The reasons in the file.
+// fenceReasons maps the reasons stored in FenceFile to their errors.
 var fenceReasons = map[string]error{"removed": ErrRemoved, "left behind": ErrLeftBehind, "superseded": ErrSuperseded}
 
 // load reads FenceFile, if there is one.
@@ -54,7 +53,7 @@ func (f *fenceState) load(dir string) error {
 
 var errFenceFile = errors.New("damaged file")
 
-// SetRejoinRefusal records why the leader does not take back this node, which was left behind.
+// SetRejoinRefusal records why the leader refused to let this node rejoin after a recovery.
 func (n *Self) SetRejoinRefusal(why error) {
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()
@@ -68,8 +67,9 @@ func (n *Self) LeftBehind() (since Incarnation, left bool) {
 	return n.fence.since, errors.Is(n.fence.err, ErrLeftBehind)
 }
 
-// set records err and, for ErrLeftBehind, the incarnation that lacks this node. It reports whether the
-// reason is new. A failed write is ignored: the other nodes repeat their answer. ErrRemoved is final.
+// set records the reason for the fence, and reports whether the reason changed. ErrRemoved is never replaced. For
+// ErrLeftBehind, since is the incarnation that excludes this node. Write errors are ignored, because the other nodes
+// will report the same reason again.
 func (f *fenceState) set(err error, since Incarnation) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,7 +85,8 @@ func (f *fenceState) set(err error, since Incarnation) bool {
 	return fresh
 }
 
-// write updates or removes FenceFile. The caller holds f.mu; membership changes rarely.
+// write updates or removes FenceFile. The caller holds f.mu, which is acceptable during I/O because the fence rarely
+// changes.
 func (f *fenceState) write() error {
 	if f.err == nil {
 		if err := os.Remove(f.path); err != nil {
@@ -102,8 +103,8 @@ func (f *fenceState) write() error {
 	return atomicfile.WriteJSON(f.path, was)
 }
 
-// Unfence clears the fence once the node has the current incarnation: it has rejoined, or was itself
-// recovered.
+// Unfence clears an ErrLeftBehind fence once this node's replica has reached the cluster's current incarnation. That
+// happens when the node rejoins or is itself recovered.
 func (n *Member) Unfence() {
 	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) >= 0 {
 		n.log.Info("this node has rejoined the restored cluster", "generation", n.Incarnation())
@@ -111,7 +112,7 @@ func (n *Member) Unfence() {
 	}
 }
 
-// supersededError fences an original for good, as a removal does.
+// supersededError is the type of ErrSuperseded. Like a removal, it fences the node permanently.
 type supersededError struct{}
 
 func (supersededError) Error() string {
@@ -119,5 +120,5 @@ func (supersededError) Error() string {
 }
 func (supersededError) Is(target error) bool { return target == ErrRemoved }
 
-// ErrSuperseded is the fence of a server that was restored on another machine. It is an ErrRemoved.
+// ErrSuperseded fences a server whose backup was restored on another machine. It matches ErrRemoved in errors.Is.
 var ErrSuperseded error = supersededError{}

@@ -7,9 +7,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Incarnation identifies the cluster from one restore or recovery to the next. Two survivors that are
-// recovered separately have the same Generation; the higher Life then wins on both sides. The zero
-// value is that of a node without a state.
+// Incarnation identifies the period between two restores or recoveries of a cluster. If two nodes are recovered
+// separately, they get the same Generation, and the higher Life breaks the tie. A node without a state has the zero
+// value.
 type Incarnation struct {
 	Generation uint64
 	Life       uint32 // random; 0 before the first recovery
@@ -27,8 +27,8 @@ func (e Incarnation) String() string {
 	return fmt.Sprintf("%d-%08x", e.Generation, e.Life)
 }
 
-// Wire encodes the incarnation for a greeting: Life in the upper half, Generation in the lower. With a
-// zero Life it equals the greeting of earlier versions.
+// Wire encodes the incarnation for the connection handshake, with Life in the upper 32 bits and Generation in the lower
+// 32 bits. If Life is zero, the encoding matches earlier releases.
 func (e Incarnation) Wire() uint64 { return uint64(e.Life)<<32 | e.Generation }
 
 // IncarnationOf is the inverse of Wire.
@@ -49,8 +49,8 @@ func (n *Member) Incarnation() (e Incarnation) {
 	return e
 }
 
-// Greeting returns the incarnation that this node tells others. A node that was left behind sends 0,
-// so that it may ask for its status and to rejoin.
+// Greeting returns the encoded incarnation that this node sends on new connections. A node that was left out of a
+// recovery sends 0, so that its status and rejoin requests are accepted.
 func (n *Member) Greeting() uint64 {
 	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) < 0 {
 		return 0
@@ -58,7 +58,7 @@ func (n *Member) Greeting() uint64 {
 	return n.Incarnation().Wire()
 }
 
-// Generation is the cluster's generation in this node's replica; 0 if that is empty.
+// Generation returns the cluster's generation in this node's replica, or 0 if the replica is empty.
 func (n *Member) Generation() uint64 { return n.Incarnation().Generation }
 
 // Reclaiming reports whether a reclaim is in progress, during which no subnet is handed out.

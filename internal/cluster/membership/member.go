@@ -18,37 +18,37 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// Member is this node in its cluster: the replicated state, and the port to the other nodes.
-// Set Self and Hooks, then call Open and Serve.
+// Member represents this node as a cluster member. It holds the replicated store and the node-to-node port. Set Self
+// and Hooks, then call Open and Serve.
 type Member struct {
 	*Self
 	Hooks  Hooks
 	TLS    *pki.Store
-	Port   *peer.Port // nil: the node is alone
+	Port   *peer.Port // nil if the host has no address to listen on
 	Store  *raftstore.Store
-	Holder *holder.Holder // of the assigned subnet; nil before it is open
+	Holder *holder.Holder // manages the assigned subnet; nil until opened
 
-	assigned  Assignment    // what the node serves; zero before it has claimed it
+	assigned  Assignment    // the node's subnet; zero until claimed
 	confirmed atomic.Bool   // the state has caught up since the start
-	recheck   chan struct{} // filled when the members have changed
+	recheck   chan struct{} // signalled when the members have changed
 
 	savedStandby atomic.Pointer[standbyRecord] // the content of standbyFile; nil before it is read
 }
 
-// Hooks are the calls of a Member into the packages that build on it. All are required.
+// Hooks are the callbacks from a Member to the packages that build on it. All are required.
 type Hooks struct {
 	// ConfigurePort completes the configuration of the port before it opens.
 	ConfigurePort func(*peer.Config)
-	// Admit may refuse a connection before the member's own checks. The store is open.
+	// Admit may refuse a connection before Member's own checks. It is called only when the store is open.
 	Admit func(peer.Peer) error
-	// OnApply is called for each entry by the store's goroutine, and without deltas when the
-	// whole state was replaced.
+	// OnApply is called on the store's goroutine after each log entry. The list of deltas is empty if the whole state
+	// was replaced.
 	OnApply func([]ipam.Delta)
-	// OnNewGeneration receives the state that one of a later generation is about to replace.
+	// OnNewGeneration is called with the current state just before a state of a later generation replaces it.
 	OnNewGeneration func(former *ipam.State)
 	// Verify asks the other nodes whether this one is still a member, and fences it if not.
 	Verify func(context.Context)
-	// Routers returns the routers that have a stream from this node.
+	// Routers returns the routers that are receiving subnet updates from this node.
 	Routers func() []raftstore.FollowerStat
 }
 
@@ -140,10 +140,10 @@ func (n *Member) Announce(ctx context.Context, c peerapi.Caller, a peerapi.Annou
 	return n.Ensure(ctx, ipam.UpdateNode{Node: c.Node, Address: a.Address, Version: ipam.Version(a.Version)})
 }
 
-// WhoAmI implements peerapi.Members. A node that the state has and Raft has not was
-// left behind by a recovery, or has not been entered yet: it is no member.
+// WhoAmI implements peerapi.Members. A caller with a Raft certificate counts as a member only if it is also in Raft's
+// configuration. Otherwise it was left out of a recovery, or has not been added yet.
 func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standing, _ error) {
-	listed := !c.Raft || n.InRaft(c.Node) // a follower is registered, that is all
+	listed := !c.Raft || n.InRaft(c.Node) // Followers are never in Raft's configuration.
 	n.Store.View(func(s *ipam.State) {
 		out.Index, out.Membership = s.Index(), peerapi.Unknown
 		out.Generation, _ = s.Generation()
@@ -175,8 +175,8 @@ func (n *Member) Leads() bool { return n.Store.QuickStats().State == "leader" }
 // NameOf returns a node's name, or its short id if the replica lacks the node.
 func (n *Member) NameOf(id ipam.NodeID) string { return cmp.Or(n.Node(id).Name, id.Short()) }
 
-// Ensure proposes an idempotent command, also when leaders change meanwhile. Unlike Propose it
-// needs no request id, and so works before the node is up.
+// Ensure proposes an idempotent command, and retries if the leader changes. It needs no request ID, so it works while
+// the node is still starting.
 func (n *Member) Ensure(ctx context.Context, c ipam.Command) error {
 	var results []ipam.Result
 	err := raftstore.Retry(ctx, func(ctx context.Context) (err error) {
@@ -189,7 +189,7 @@ func (n *Member) Ensure(ctx context.Context, c ipam.Command) error {
 	return results[0].Err
 }
 
-// ProposeOnce proposes a command without a retry. The error is the store's or the command's.
+// ProposeOnce proposes a command without retrying. It returns an error if either the proposal or the command fails.
 func (n *Member) ProposeOnce(ctx context.Context, c ipam.Command) (ipam.Result, error) {
 	results, err := n.Store.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{c}})
 	if err != nil {

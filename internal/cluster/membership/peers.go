@@ -21,8 +21,8 @@ func (n *Member) Moved() bool {
 	return n.Port != nil && n.Advertised().IsValid() && listed.ID != "" && listed.Address != n.RaftAddress()
 }
 
-// EachPeer calls fn for all other nodes, several at once, and returns when all have
-// returned. Routers answer nobody.
+// EachPeer calls fn concurrently for all other nodes, and waits for the calls to return. It skips routers, because they
+// accept no requests.
 func (n *Member) EachPeer(fn func(ipam.Node)) {
 	var tasks sync.WaitGroup
 	turns := make(chan struct{}, askedAtOnce)
@@ -36,8 +36,8 @@ func (n *Member) EachPeer(fn func(ipam.Node)) {
 	tasks.Wait()
 }
 
-// UnnamedVoters returns the other voters that this node's state lacks, named by their short ids.
-// A server that starts without a leader has applied no log yet, and knows only Raft's configuration.
+// UnnamedVoters returns the other voters that are in Raft's configuration but not in this node's replica, with their
+// short IDs as names. This happens on a server that starts without a leader, because it has not applied its log yet.
 func (n *Member) UnnamedVoters() (voters []ipam.Node) {
 	for _, other := range n.Store.Peers() {
 		if other.Voter && other.Node == "" && other.ID != n.id.ID {
@@ -47,21 +47,21 @@ func (n *Member) UnnamedVoters() (voters []ipam.Node) {
 	return voters
 }
 
-// Peers are the other members, as AskPeers needs them: see Member.
+// Peers gives AskPeers access to the other members. Member implements it.
 type Peers interface {
 	EachPeer(fn func(ipam.Node))
 	Relay(ctx context.Context, id ipam.NodeID, address string) (*client.Client, error)
 }
 
-// Answer is what another member has said, or why it has not.
+// Answer holds one member's reply or error.
 type Answer[T any] struct {
 	Node  ipam.Node
 	Value T
 	Err   error
 }
 
-// AskPeers passes a question on to all other members, several at once, and returns the answers sorted
-// by node name. timeout applies to each node.
+// AskPeers calls ask concurrently for all other members, and returns the answers sorted by node name. The timeout
+// applies to each node separately.
 func AskPeers[T any](ctx context.Context, p Peers, timeout time.Duration, ask func(context.Context, *client.Client) (T, error)) (all []Answer[T]) {
 	var mu sync.Mutex // guards all
 	p.EachPeer(func(m ipam.Node) {

@@ -18,8 +18,8 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// openPort listens for the other nodes. Without an address there is no port, and
-// the node stays alone.
+// openPort opens the node-to-node port. If the host has no address, it leaves n.Port nil and the node runs without
+// peers.
 func (n *Member) openPort(ctx context.Context) (err error) {
 	if n.TLS, err = n.UseTLS("restore them, or join again as a new node"); err != nil {
 		return err
@@ -46,25 +46,26 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 // KeepListener hands over the socket that was opened for a join. Open uses it for the port.
 func (n *Self) KeepListener(at netip.AddrPort, l net.Listener) { n.listening = pendingListener{at, l} }
 
-// pendingListener is the socket that a join has opened for the port. The join stores it before it
-// closes Self.Initialized; Open takes it afterwards.
+// pendingListener is a socket that was opened during a join and will become the node-to-node port. The join stores it
+// before closing Self.Initialized, and Open takes it afterwards.
 type pendingListener struct {
 	at       netip.AddrPort
-	listener net.Listener // nil: none
+	listener net.Listener // may be nil
 }
 
-// take returns the listener, if it is at the address, and gives it up.
+// take transfers the listener to the caller. If the listener is bound to a different address, take closes it and
+// returns nil.
 func (e *pendingListener) take(at netip.AddrPort) net.Listener {
 	l := e.listener
 	e.listener = nil
-	if l != nil && e.at != at { // the host's address has changed since
+	if l != nil && e.at != at { // The host's address has changed since the join.
 		_ = l.Close()
 		l = nil
 	}
 	return l
 }
 
-// connect puts what needs the other nodes into the store's configuration.
+// connect sets the fields of the store's configuration that communicate with other nodes.
 func (n *Member) connect(c *raftstore.Config) {
 	if n.Port == nil {
 		return
@@ -92,7 +93,8 @@ func (n *Member) connect(c *raftstore.Config) {
 	}
 	c.Forward = func(ctx context.Context, leader ipam.NodeID, address string, request []byte) ([]byte, error) {
 		answer, err := n.Client(leader, address).Forward(ctx, request)
-		if code := api.CodeOf(err); code == api.CodeDenied || code == api.CodeInvalid { // before it was looked at
+		// The leader rejected the request before processing it.
+		if code := api.CodeOf(err); code == api.CodeDenied || code == api.CodeInvalid {
 			return nil, fmt.Errorf("%w: %w", raftstore.ErrRefused, err)
 		}
 		if err != nil && !peerapi.Sent(err) {
@@ -119,8 +121,8 @@ func (n *Member) Leader() (*peerapi.Client, error) {
 	return n.Client(s.Leader, s.LeaderAddress), nil
 }
 
-// servePort serves the other nodes until the store has ended: a leader that stops
-// hands over through it.
+// servePort serves the node-to-node port until the store has stopped, because a stopping leader needs the port to
+// transfer leadership.
 func (n *Member) servePort(ctx context.Context, ended <-chan struct{}) error {
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -131,8 +133,8 @@ func (n *Member) servePort(ctx context.Context, ended <-chan struct{}) error {
 	return n.Port.Run(serving)
 }
 
-// requested counts a request to another node. The names come from the state, so that
-// they are as many as the cluster has had members.
+// requested records metrics for a request to another node. The node's name comes from the replicated state, which
+// bounds the number of label values.
 func (n *Member) requested(to ipam.NodeID, path string, took time.Duration, status int) {
 	name := ""
 	if to != "" && n.Store != nil {
@@ -141,14 +143,14 @@ func (n *Member) requested(to ipam.NodeID, path string, took time.Duration, stat
 	n.opts.Meters.Requested(name, path, took, status)
 }
 
-// HandleAPI serves the other nodes' requests on the port, each with its sender's present rights.
+// HandleAPI serves the node-to-node API on the port. Each request is authorized with its sender's current rights.
 func (n *Member) HandleAPI(c peerapi.Config) {
 	c.Caller = n.caller
 	n.Port.HandleAPI(n.opts.Meters.Serving(peerapi.Handler(c)))
 }
 
-// listener opens the socket for the other nodes. At the start of a machine its network
-// may come later than the agent: then the socket waits for the address.
+// listener opens the node-to-node socket. At boot the agent may start before the network is configured, so listener can
+// also bind to an address that the host does not have yet.
 func (n *Self) listener(ctx context.Context, at netip.AddrPort) (net.Listener, error) {
 	if l := n.listening.take(at); l != nil {
 		return l, nil

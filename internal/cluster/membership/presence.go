@@ -16,19 +16,20 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// unansweredProbes is after how many probes a peer that has never answered is not ready any more.
+// unansweredProbes is the number of failed probes after which a peer that has never answered is reported as unknown
+// instead of ready.
 const unansweredProbes = 3
 
-// Presence is what this node knows about which members are up. The servers' connections to the
-// agents count first. Where the servers cannot tell, the peer monitor does.
+// Presence records which members are up. It relies on the servers' connections to the agents, and falls back to the
+// peer monitor when the servers have no information.
 type Presence struct {
-	// Raft has the state of each member of Raft: api.RaftSilent, another one, or "" if not known.
+	// Raft maps each Raft member to its state, such as api.RaftSilent. An unknown state is "".
 	Raft      map[ipam.NodeID]string
 	Following Following
 	Peers     monitor.Snapshot
 }
 
-// Presence asks the leader and the servers, and waits for them up to leaderTimeout.
+// Presence asks the leader and the servers which members are up. It waits at most leaderTimeout.
 func (n *Member) Presence(ctx context.Context) Presence {
 	var p Presence
 	var tasks sync.WaitGroup
@@ -39,7 +40,7 @@ func (n *Member) Presence(ctx context.Context) Presence {
 	return p
 }
 
-// raftStates returns Presence.Raft.
+// raftStates returns the state of each Raft member.
 func (n *Member) raftStates(ctx context.Context) map[ipam.NodeID]string {
 	states := map[ipam.NodeID]string{}
 	for _, other := range n.RaftPeers(ctx) {
@@ -67,8 +68,8 @@ func (p Presence) Status(m ipam.Node) string {
 	return api.NodeReady
 }
 
-// UsableRelays returns a test of whether a member can relay between the hidden members: it passes
-// packets, and its agent, which adds new nodes to the tunnel, is in touch with a server.
+// UsableRelays returns a function that reports whether a member can relay traffic between members behind NATs. A relay
+// must be reachable. Its agent must also be connected to a server, so that it can add new nodes to the tunnel.
 func (n *Member) UsableRelays(ctx context.Context, hidden []ipam.Node) func(ipam.Node) bool {
 	p := Presence{Raft: n.raftStates(ctx), Peers: n.Monitored()}
 	following := sync.OnceValue(func() Following { return n.AskFollowers(ctx) }) // asks the other servers
@@ -80,9 +81,11 @@ func (n *Member) UsableRelays(ctx context.Context, hidden []ipam.Node) func(ipam
 	})
 }
 
-// usableRelays believes the peer monitor, unless UDP is blocked on this node's own line: no hidden
-// member answers by the tunnel, although the agent of one is in touch. Then the members that the
-// monitor does not reach are those on another line.
+// usableRelays returns a function that accepts the ready members that the peer monitor does not report as down.
+//
+// The monitor's result is inverted if UDP seems to be blocked at this node's site, because the members that it cannot
+// reach are then at other sites. UDP seems blocked if no member behind a NAT answers through the tunnel, although at
+// least one of them is connected to a server.
 func usableRelays(peers monitor.Snapshot, hidden []ipam.Node, ready func(ipam.Node) bool) func(ipam.Node) bool {
 	blocked := !slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).State == monitor.Alive }) &&
 		slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).Down() && ready(m) })
@@ -94,12 +97,12 @@ func (n *Member) Followers(context.Context) ([]raftstore.FollowerStat, error) {
 	return append(n.Store.FollowedBy(), n.Hooks.Routers()...), nil
 }
 
-// Following is what is known of the nodes that have no part in Raft.
+// Following describes the connection status of the nodes outside Raft.
 type Following struct {
-	raft  map[ipam.NodeID]bool // members of Raft; empty: not known
-	Heard map[ipam.NodeID]bool // followers that a server has a stream to
-	// complete: a server has told its followers. Those of a dead server go to another one.
-	// unanswered: all were asked, and none has.
+	raft  map[ipam.NodeID]bool // the Raft members; empty if unknown
+	Heard map[ipam.NodeID]bool // the followers that are connected to a server
+	// complete is true if at least one server listed its followers. One is enough, because followers leave a dead
+	// server. unanswered is true if all servers were asked and none replied.
 	complete, unanswered bool
 }
 
@@ -108,8 +111,8 @@ func (f Following) Is(m ipam.Node) bool {
 	return len(f.raft) > 0 && !f.raft[m.ID] && m.Role == ipam.RoleNode && !m.Removed
 }
 
-// expects reports whether a member is up only if a server has a stream to it: a router, a follower,
-// and a server that Raft does not list, such as one that a recovery has left behind.
+// expects reports whether m must be connected to a server to count as up. This applies to routers, followers, and
+// servers outside Raft's configuration, such as those left out of a recovery.
 func (f Following) expects(m ipam.Node) bool {
 	return !m.Removed && (m.Role == ipam.RoleRouter || len(f.raft) > 0 && !f.raft[m.ID])
 }
@@ -167,15 +170,14 @@ func (n *Member) AskFollowers(ctx context.Context) Following {
 	return f
 }
 
-// aliveTimeout is how long a member has to answer before it counts as lost, when neither
-// Raft nor a server that it follows hears it.
+// aliveTimeout bounds the direct call with which Alive checks a member.
 const aliveTimeout = time.Second
 
-// alivePoll is how often Alive checks again while Raft has heard the member a moment ago.
+// alivePoll is how often Alive polls Raft's view of a member until the result is clear.
 const alivePoll = 50 * time.Millisecond
 
-// Alive reports whether a member is alive: its certificate answers at its address, or Raft
-// or a server that it follows hears it. This node leads.
+// Alive reports whether a member answers a direct call, responds to Raft, or follows a server. It must be called on the
+// leader.
 func (n *Member) Alive(ctx context.Context, m ipam.Node) (bool, error) {
 	if m.ID == n.id.ID {
 		return true, nil

@@ -25,7 +25,7 @@ func (n *Member) Votes(id ipam.NodeID) bool {
 	return votes
 }
 
-// Follows reports whether this node follows a server and has no part in Raft.
+// Follows reports whether this node follows a server instead of being a Raft member.
 func (n *Member) Follows() bool { return n.Store.Follows() }
 
 // RaftPeer returns a member of Raft, or the zero value.
@@ -38,7 +38,7 @@ func (n *Member) RaftPeer(id ipam.NodeID) raftstore.Peer {
 	return raftstore.Peer{}
 }
 
-// leaderTimeout is how long a listing waits for the leader's view.
+// leaderTimeout bounds a status query to the leader or another server.
 const leaderTimeout = time.Second
 
 // RaftPeers returns the members of Raft as the leader sees them, or as this node does if the leader
@@ -54,7 +54,8 @@ func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
 	}
 	for i := range all {
 		for _, o := range own {
-			if all[i].ID == o.ID && o.CommitIndex > 0 { // each knows its own best
+			// This node knows its own progress better than the leader does.
+			if all[i].ID == o.ID && o.CommitIndex > 0 {
 				all[i].State, all[i].CommitIndex = o.State, o.CommitIndex
 			}
 		}
@@ -70,7 +71,7 @@ func DescribePeer(o raftstore.Peer) api.RaftPeer {
 	}
 }
 
-// handOverTimeout bounds a leadership transfer: the leader may be cut off.
+// handOverTimeout bounds a leadership transfer, because the leader may be unreachable.
 const handOverTimeout = 5 * time.Second
 
 // ChangeRaft changes Raft's configuration, and retries when leaders change. A transfer without a
@@ -92,7 +93,7 @@ func (n *Member) SetRole(ctx context.Context, id ipam.NodeID, role ipam.Role) er
 	})
 }
 
-// HandOver takes the leadership from a node that is to be removed, if it has it.
+// HandOver transfers leadership to another voter if the given node is the leader. Call it before removing that node.
 func (n *Member) HandOver(ctx context.Context, id ipam.NodeID, force bool) error {
 	if s := n.Store.Stats(); s.Leader != id || s.Voters < 2 {
 		return nil
@@ -103,8 +104,8 @@ func (n *Member) HandOver(ctx context.Context, id ipam.NodeID, force bool) error
 	return nil
 }
 
-// CheckQuorumWithout refuses to remove the last voter and, without force, a node after which the
-// reachable voters would be no quorum.
+// CheckQuorumWithout checks that the cluster can work without the given node. It fails if the node is the last voter.
+// Unless force is set, it also fails if the remaining reachable voters would not form a quorum.
 func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force bool) error {
 	voters, answering := 0, 0
 	for _, other := range n.RaftPeers(ctx) {

@@ -14,13 +14,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// RelayTimeout is how long another node may take to answer at all before an
-// operator's request is not passed on to it.
+// RelayTimeout bounds the check that another node is reachable before an operator's request is forwarded to it.
 const RelayTimeout = 3 * time.Second
 
-// Relay returns a client that passes the operator's request of ctx on to another
-// node, which has been seen to answer: who cannot be reached was asked for nothing.
-// A request that came from another node goes no further.
+// Relay returns a client that forwards an operator's request to another node. It first checks that the node answers, so
+// an error from Relay means that the request was not sent. A request that was already forwarded is not forwarded again.
 func (n *Member) Relay(ctx context.Context, id ipam.NodeID, address string) (*client.Client, error) {
 	name := n.NameOf(id)
 	if by, ok := server.Forwarded(ctx); ok {
@@ -46,7 +44,7 @@ func (n *Member) Relay(ctx context.Context, id ipam.NodeID, address string) (*cl
 	return nil, unreachable(name, err)
 }
 
-// RelayTo is Relay without its checks. The node must have a port.
+// RelayTo is like Relay, but performs no checks. n.Port must not be nil.
 func (n *Member) RelayTo(ctx context.Context, id ipam.NodeID, address string) *client.Client {
 	return client.NewRelay(client.Relay{HTTP: n.Port.HTTPClient(id), Base: "https://" + peer.HostPort(address), Name: n.NameOf(id), For: server.Origin(ctx)})
 }
@@ -56,8 +54,8 @@ func unreachable(name string, err error) error {
 		WithHint("`stellar node ls` shows which nodes answer; repeat the command when that node is back")
 }
 
-// AskLeader passes the question of an operator on to the leader, once and briefly. ok is false
-// without an answer, on the leader itself, and for a request that was passed on already.
+// AskLeader forwards an operator's query to the leader, with a short timeout and no retry. ok is false if the query
+// fails, if this node is the leader, or if the request was already forwarded.
 func AskLeader[T any](ctx context.Context, n *Member, ask func(*client.Client, context.Context) (T, error)) (answer T, ok bool) {
 	s := n.Store.QuickStats()
 	if _, forwarded := server.Forwarded(ctx); forwarded || n.Port == nil || s.Leader == "" || s.State == "leader" {
@@ -89,7 +87,7 @@ func (n *Member) ProveLink(ctx context.Context, c peerapi.Caller, nonce peerapi.
 	return heard, nil
 }
 
-// DialLink fails unless the certificate of m answers at exactly this address.
+// DialLink returns an error unless the host at the given address presents m's certificate.
 func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error {
 	address, err := n.addressOnLink(m, at)
 	if err != nil {
@@ -98,8 +96,8 @@ func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error
 	return n.Port.Reaches(ctx, m.ID, address)
 }
 
-// AskLink has another member do its part of a proof. The call may take any route, so an answer
-// does not show that the member has the address.
+// AskLink asks m to take part in a check that both nodes share a link. The call may use any of m's addresses, so a
+// reply alone does not prove that m has the given address.
 func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
 	address, err := n.addressOnLink(m, at)
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// candidatesFile is inside the data directory.
+// candidatesFile is the file in the data directory that stores the other nodes' addresses.
 const candidatesFile = "candidates.json"
 
-// maxRelays is how many servers a control call tries as its relay.
+// maxRelays is the maximum number of servers that are tried as relays for an API call.
 const maxRelays = 3
 
-// route returns what the replicated state says about the ways to another node.
+// route returns the addresses and relays through which another node can be reached, according to the replicated state.
 func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 	if n.Store == nil {
 		return r
@@ -29,7 +29,7 @@ func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 		own, _ := s.Facts(n.id.ID)
 		r.Listed = listedAddresses(m, theirs, own)
 		r.Hidden = theirs.Hidden && theirs.LAN != own.LAN
-		// A private address that its neighbours can dial is as good as hidden from outside.
+		// A node with a private address on another LAN probably needs a relay, even if its neighbours can dial it.
 		outside := theirs.LAN != own.LAN && !HasPublic(m) && (own.Hidden || HasPublic(self))
 		relayed = theirs.Hidden || outside
 	})
@@ -58,8 +58,8 @@ func (n *Member) Servers() (ids []ipam.NodeID) {
 	return ids
 }
 
-// listedAddresses returns a node's candidates in the replicated state: the address that it
-// publishes, and the one on its link. That one is first for a node that seems to be near.
+// listedAddresses returns a node's published address and its link address. The link address comes first if both nodes
+// seem to be in the same private network.
 func listedAddresses(m ipam.Node, theirs, own ipam.Facts) []string {
 	published, err := netip.ParseAddrPort(m.Address)
 	if err != nil {
@@ -82,8 +82,8 @@ func HasPublic(m ipam.Node) bool {
 	return candidates.Public(at.Addr())
 }
 
-// InSubnet reports whether addr is in a subnet that a node has. A network's whole range would be
-// too much: hosts may have addresses in its reserved parts.
+// InSubnet reports whether addr lies in a subnet that is allocated to a node. It does not test the network's whole
+// range, because hosts may have addresses in the reserved parts.
 func InSubnet(s *ipam.State, addr netip.Addr) bool {
 	c, _ := s.Cluster()
 	return slices.ContainsFunc(c.Networks, func(net ipam.Network) bool {
@@ -95,9 +95,8 @@ func InSubnet(s *ipam.State, addr netip.Addr) bool {
 	})
 }
 
-// Endpoints returns the IP addresses at which another node's tunnel may answer, best first. That
-// TCP has worked at one says nothing about UDP, so all are to be tried. It does not block, and
-// must not be called inside View.
+// Endpoints returns the IP addresses at which another node's tunnel may answer, best first. The caller should try all
+// of them, because UDP may be blocked where TCP works. Endpoints does not block, and must not be called inside View.
 func (n *Member) Endpoints(id ipam.NodeID) (ips []netip.Addr) {
 	n.Store.View(func(s *ipam.State) {
 		m, _ := s.Node(id)
@@ -110,8 +109,8 @@ func (n *Member) Endpoints(id ipam.NodeID) (ips []netip.Addr) {
 	return ips
 }
 
-// heardFrom records the address that a node has announced. The leader may be unable to write it
-// down: without that node there may be no quorum.
+// heardFrom locally records the address that a node has announced. The address cannot always be replicated first,
+// because the cluster may need that node for a quorum.
 func (n *Member) heardFrom(id ipam.NodeID, address string) {
 	at, err := netip.ParseAddrPort(address)
 	if err == nil && !slices.Contains(n.Book.List(id, n.route(id).Listed), address) {
@@ -119,7 +118,8 @@ func (n *Member) heardFrom(id ipam.NodeID, address string) {
 	}
 }
 
-// keepCandidates stores the candidates, without those of removed nodes, until ctx ends.
+// keepCandidates saves the other nodes' addresses whenever they change, and forgets removed nodes. It runs until ctx
+// ends.
 func (n *Member) keepCandidates(ctx context.Context) error {
 	n.Book.Run(ctx, n.log, func() {
 		n.Book.Forget(func(id ipam.NodeID) bool { return n.Node(id).Removed })

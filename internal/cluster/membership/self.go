@@ -1,9 +1,11 @@
-// Package membership is the core of a node's part in its cluster: identity, certificates,
-// addresses, the store and the port, the authorization of other nodes, and the fence that keeps a
-// former member from binding new addresses. It knows no containers.
+// Package membership manages a node's identity, certificates and addresses, its replicated store, and its node-to-node
+// port. It authorizes other nodes, and fences a former member so that it allocates no new addresses. It knows nothing
+// about containers.
 //
-// Self is the node as its data directory records it, and Member the node in its cluster. The
-// packages that build on them are called back only through Hooks.
+// Self represents the node as stored in its data directory, and Member represents the node in a running cluster.
+// Higher-level packages are called back only through Hooks.
+//
+// The package runs in the agent. Start reading at self.go.
 package membership
 
 import (
@@ -30,24 +32,25 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// TLSDir is below the data directory.
+// TLSDir is the subdirectory of the data directory that holds certificates and keys.
 const TLSDir = "tls"
 
-// Options is what a Self is made of.
+// Options configures a Self.
 type Options struct {
 	Config  config.Config
 	Version string
 	Logger  *slog.Logger
 	Meters  Meters
-	// Phase is told what the node waits for.
+	// Phase is called with a description of the startup step that the node is waiting for.
 	Phase func(string)
-	// Fenced is told why the node binds no new address from now on.
+	// Fenced is called when the node is fenced and stops allocating addresses.
 	Fenced func(reason error)
-	// Monitored returns the peer monitor's snapshot without blocking; nil: all peers are unknown.
+	// Monitored returns the peer monitor's snapshot without blocking. If it is nil, all peers are unknown.
 	Monitored func() monitor.Snapshot
-	// CandidatesChanged is called when Member.Endpoints may have another result; may be nil.
+	// CandidatesChanged, if not nil, is called when the result of Member.Endpoints may have changed.
 	CandidatesChanged func()
-	// ProveLink does this node's part of another's proof (peerapi.Linked); nil: it cannot.
+	// ProveLink answers another node's check that both nodes share a link; see peerapi.Linked. It is nil if this node
+	// cannot run such checks.
 	ProveLink func(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error)
 	// TuneStore lets a test change the store's timeouts; may be nil.
 	TuneStore func(*raftstore.Config)
@@ -56,27 +59,27 @@ type Options struct {
 // ResetHint is for containers that run with addresses of a former cluster.
 const ResetHint = "disconnect them with `stellar agent reset`: they keep running, and get new addresses in the next cluster"
 
-// Leftover is an interface that bears the mark of a node (ipam.NodeID.Short).
+// Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
 type Leftover struct{ Interface, Node string }
 
-// Refusal is the error for a join or restore that the interface stands in the way of.
+// Refusal returns the error for a join or restore that is blocked by this interface.
 func (l Leftover) Refusal() error {
 	return api.Errorf(api.CodeConflict, "containers still run here with addresses of a former cluster, such as on %s", l.Interface).
 		WithHint(ResetHint)
 }
 
-// Meters count and time what passes between the nodes.
+// Meters records metrics for proposals and node-to-node requests.
 type Meters interface {
 	Proposed(took time.Duration, err error)
 	Requested(node, path string, took time.Duration, status int)
 	Serving(h http.Handler) http.Handler
 }
 
-// Self is this node as its data directory records it, with or without a cluster.
+// Self represents this node as stored in its data directory. The node need not belong to a cluster.
 type Self struct {
 	Book        *candidates.Book // the other nodes' addresses
 	Initialized chan struct{}    // closed when the data directory has a cluster
-	Restart     chan struct{}    // filled when the node must be loaded again
+	Restart     chan struct{}    // signalled when the node must be loaded again
 
 	opts Options
 	log  *slog.Logger
@@ -85,9 +88,9 @@ type Self struct {
 	fence     fenceState
 	contact   *contact
 	certs     atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
-	listening pendingListener           // of a node that has just joined
+	listening pendingListener           // the socket that a join has opened
 	verified  bool                      // the store was found intact when this process began
-	broken    error                     // why the existing store cannot be used; nil: it can, or there is none
+	broken    error                     // non-nil if a store exists but cannot be used
 	router    bool                      // this machine is an infrastructure router
 }
 
@@ -112,8 +115,8 @@ func Load(o Options) (*Self, error) {
 	return n, n.fence.load(dir)
 }
 
-// Inspect sets a damaged store aside, which changes the identity, and closes Initialized if the
-// data directory has a cluster.
+// Inspect checks the store. If the store is damaged, Inspect moves it aside and gives the node a new ID. It closes
+// Initialized if the node belongs to a cluster.
 func (n *Self) Inspect() error {
 	if err := n.checkStore(); err != nil || n.broken != nil {
 		return err
@@ -129,16 +132,16 @@ func (n *Self) Inspect() error {
 	return err
 }
 
-// Look reads the data directory for a process beside the agent, and changes nothing. Without an
-// identity there, the id is empty.
+// Look loads the node read-only, for processes other than the agent. If the data directory has no identity, the node's
+// ID is empty.
 func Look(c config.Config) (*Self, error) {
 	id, _, err := readIdentity(c.DataDir)
 	n := &Self{opts: Options{Config: c}, log: slog.New(slog.DiscardHandler), id: id}
-	_ = n.fence.load(c.DataDir) // what cannot be read does not fence
+	_ = n.fence.load(c.DataDir) // An unreadable file counts as not fenced.
 	return n, err
 }
 
-// Identity is who this node is.
+// Identity returns this node's identity.
 func (n *Self) Identity() Identity { return n.id }
 
 // Config is the agent's configuration. It must not be changed.
@@ -150,19 +153,18 @@ func (n *Self) Logger() *slog.Logger { return n.log }
 // Path returns the path of a file in the data directory.
 func (n *Self) Path(name string) string { return filepath.Join(n.opts.Config.DataDir, name) }
 
-// Fenced says why this node is no member any more, as the others have told it; nil: they
-// have not.
+// Fenced returns the reason why other nodes no longer accept this node as a member, or nil if the node is not fenced.
 func (n *Self) Fenced() error {
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()
 	return n.fence.err
 }
 
-// Silence is the time since this node last knew that it was led, through restarts and
-// reboots; false when that cannot be told.
+// Silence returns the time since this node last heard from a leader, measured across restarts and reboots. It returns
+// false if that time is unknown.
 func (n *Self) Silence() (time.Duration, bool) { return n.contact.silence() }
 
-// Certificates are this node's, nil before it belongs to a cluster.
+// Certificates returns this node's certificate store, or nil if the node has not joined a cluster.
 func (n *Self) Certificates() *pki.Store { return n.certs.Load() }
 
 // StartAnew asks the process to stop this node and to load it again.
@@ -173,12 +175,12 @@ func (n *Self) StartAnew() {
 // RaftDir is the directory of the store.
 func (n *Self) RaftDir() string { return n.Path("raft") }
 
-// StoreConfig says where the replicated state is and who this node is in it.
+// StoreConfig returns the basic configuration of this node's Raft store.
 func (n *Self) StoreConfig() raftstore.Config {
 	c := raftstore.DefaultConfig()
 	c.Dir, c.NodeID, c.Logger = n.RaftDir(), n.id.ID, n.log
-	c.ScratchDir = n.opts.Config.RunDir // in memory: the disk may be full
-	if failpoint.Enabled {              // the suite is to see snapshots
+	c.ScratchDir = n.opts.Config.RunDir // RunDir is in memory, so it works when the disk is full.
+	if failpoint.Enabled {              // Take snapshots often, so that the fault tests cover them.
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 16, time.Second, 16
 	}
 	if n.opts.Meters != nil {
@@ -202,7 +204,7 @@ func (n *Self) Registration() ipam.RegisterNode {
 	}
 }
 
-// ErrRestart is returned by Run when the node is to be started anew.
+// ErrRestart is returned when the node has stopped and must be loaded again.
 var ErrRestart = errors.New("the node must restart")
 
 // Monitored returns what the peer monitor knows about the other nodes. It never blocks.
@@ -213,15 +215,15 @@ func (n *Self) Monitored() monitor.Snapshot {
 	return n.opts.Monitored()
 }
 
-// routerFile is inside the data directory of an infrastructure router that has joined, and has
-// what it was last told.
+// routerFile is the file in a router's data directory that stores the last subnet list from a server. It exists once
+// the router has joined.
 const routerFile = "router.json"
 
 // RouterPath is the file in which a router keeps the subnets.
 func (n *Self) RouterPath() string { return n.Path(routerFile) }
 
-// loadRouter finds out whether this machine is an infrastructure router, as configured or by
-// its data directory, and whether it has joined. member: the directory has a node's store.
+// loadRouter determines from the configuration and the data directory whether this machine is an infrastructure router,
+// and reports whether it has joined as one. member is true if the data directory contains a regular node's store.
 func (n *Self) loadRouter(member bool) (joined bool, err error) {
 	var known peerapi.Subnets
 	err = atomicfile.ReadJSON(n.RouterPath(), &known)

@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Standbys returns the servers that wait beside a single voter, sorted by name. Two voters would
-// only double the risk, so a standby has no vote. It has the log and the CA's key, and can take over.
+// Standbys returns the non-voting servers of a cluster that has a single voter, sorted by name. A standby has the log
+// and the CA key, so it can take over. It does not vote, because a cluster with two voters stops when either of them
+// fails.
 func (n *Member) Standbys() (standbys []ipam.Node) {
 	voters := 0
 	for _, other := range n.Store.Peers() {
@@ -31,16 +32,18 @@ func (n *Member) Standbys() (standbys []ipam.Node) {
 	return standbys
 }
 
-// standbyFile is inside the data directory. It has a standbyRecord, for the time when the store is damaged.
+// standbyFile is the file in the data directory that stores a standbyRecord, so that the standby is known even if the
+// store is damaged.
 const standbyFile = "standby.json"
 
-// standbyRecord names the server that can take over from this node; zero: this node is not the only voter, or has no standby.
+// standbyRecord identifies the server that can take over from this node. It is zero unless this node is the only voter
+// and has a standby.
 type standbyRecord struct {
 	Name    string `json:"name,omitempty"`
 	Address string `json:"address,omitempty"`
 }
 
-// rememberStandby saves this node's standby, if that is new.
+// rememberStandby updates standbyFile if this node's standby has changed.
 func (n *Member) rememberStandby() {
 	var now standbyRecord
 	if standbys := n.Standbys(); len(standbys) > 0 && n.Votes(n.id.ID) {
@@ -75,8 +78,8 @@ func (n *Member) Alone() bool {
 	return alone
 }
 
-// TakeoverHint says what to do if the missing voters never return; "" if this node cannot tell. A
-// recovery splits a cluster whose voters are only cut off, so the hint begins with its condition.
+// TakeoverHint tells the operator how to recover if the missing voters never return. It returns "" if this node has no
+// advice. The hint starts with "only if", because a recovery would split a cluster whose voters are merely unreachable.
 func (n *Member) TakeoverHint() string {
 	voters, votes := n.Voters(), n.Votes(n.id.ID)
 	switch standbys := n.Standbys(); {
@@ -90,7 +93,7 @@ func (n *Member) TakeoverHint() string {
 	return "only if " + voters[0] + " is lost for good, on a new machine with its backup: `stellar cluster restore FILE`"
 }
 
-// outcome is Outcome with the hints that depend on this node's cluster.
+// outcome is like Outcome, but adds a recovery hint if the cluster has no leader.
 func (n *Member) outcome(err error) error {
 	if errors.Is(err, raftstore.ErrNoLeader) && !errors.Is(err, raftstore.ErrUnknownOutcome) {
 		return api.Errorf(api.CodeNoLeader, "%w", err).WithHint(n.noLeaderHint())

@@ -1,17 +1,16 @@
-// Package monitor finds out which of the other nodes' machines are alive. DNS answers, tunnels, the
-// choice of the relay, `node ls` and `check` all read its Snapshot.
+// Package monitor detects which of the other nodes' machines are alive. DNS answers, tunnels, the choice of the relay,
+// `node ls` and `check` all read its Snapshot. Start reading at monitor.go.
 //
-// A node has one Monitor. It runs in the DNS process, so it outlives the agent; while there is no
-// such process, the agent runs it. The agent says whom to probe (Target) and from whom the tunnel
-// has received packets; the DNS server says whose containers matter.
+// Each node has one Monitor. It runs in the DNS server's process, so that it outlives the agent, or in the agent if
+// there is no such process. The agent supplies the peers to probe and reports received tunnel packets. The DNS server
+// reports which peers its answers depend on.
 //
-// A probe is a TCP connect, which needs no privilege and no agent at the other end: a refusal is
-// an answer. The problems that shape the rest:
-//   - A firewall may drop all probes. So a peer that has never answered one is unknown, not dead.
-//   - Probes cost traffic on a metered line. So they are frequent only while DNS answers depend on
-//     them, and a received packet replaces a probe.
-//   - A relay that dies silences the peers behind it. So their silence proves their death only once
-//     the relay has answered during it.
+// A probe is a TCP connection attempt. A refused connection counts as an answer, so probes need neither privileges nor
+// a running agent on the peer.
+//
+// A firewall may drop all probes, so a peer that has never answered is unknown rather than dead. Probes cost traffic on
+// metered links, so they are frequent only while DNS answers depend on them, and a received packet replaces a probe. A
+// dead relay makes the peers behind it unreachable, so those peers count as down only if the relay still answers.
 //
 // All times are monotonic.
 package monitor

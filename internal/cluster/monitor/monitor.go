@@ -13,15 +13,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Each round of Run visits all peers, so rounds are stepInterval apart. After a quiet time, stepBurst rounds
-// need no pause: a single probe then sets no further timer.
+// Each round of Run visits all peers, so rounds are limited to one per stepInterval. After an idle period, stepBurst
+// rounds may run without a pause, so that a single probe needs no extra timer.
 const stepInterval, stepBurst = 20 * time.Millisecond, 3
 
-// Config is what a Monitor is made of. It is not changed after New.
+// Config configures a Monitor. It must not be changed after New.
 type Config struct {
 	Logger *slog.Logger // nil discards
-	// OnChange is called by Run after a peer has died or returned, and when Save has another
-	// result. It may call the monitor. nil: nobody is told.
+	// OnChange, if not nil, is called by Run when a peer dies or recovers, or when the result of Save changes. It may
+	// call the Monitor's methods.
 	OnChange func()
 }
 
@@ -29,16 +29,16 @@ type Config struct {
 // called concurrently, and only Run blocks.
 type Monitor struct {
 	cfg   Config
-	probe func(context.Context, Target) result // connect, except in tests
+	probe func(context.Context, Target) result // replaced in tests
 	wake  chan struct{}                        // capacity 1
 
 	mu         sync.Mutex // guards what follows, and the records
 	peers      map[ipam.NodeID]*record
 	replicated map[ipam.NodeID]bool
-	retargeted bool // since the last OnChange
+	retargeted bool // the targets have changed since the last OnChange
 }
 
-// New returns a monitor that goes on from saved, which may be zero.
+// New returns a Monitor that resumes from a saved state, which may be the zero value.
 func New(cfg Config, saved Saved) *Monitor {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -60,7 +60,7 @@ func New(cfg Config, saved Saved) *Monitor {
 	return m
 }
 
-// Save returns what the next process needs to go on without an agent.
+// Save returns the state that a later process needs to resume monitoring without the agent.
 func (m *Monitor) Save() (s Saved) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -77,7 +77,7 @@ func (m *Monitor) Save() (s Saved) {
 	return s
 }
 
-// Apply takes an update of the agent.
+// Apply processes an update from the agent.
 func (m *Monitor) Apply(u Update) {
 	if u.Targets == nil && len(u.Heard) == 0 {
 		return
@@ -122,8 +122,8 @@ func (m *Monitor) setTargets(targets []Target, partial bool, now time.Time) {
 	}
 }
 
-// SetReplicated names the peers with a container whose name other nodes' containers share. The
-// monitor keeps the map.
+// SetReplicated sets the peers that run a container whose DNS name is shared with containers on other nodes. The
+// Monitor takes ownership of the map.
 func (m *Monitor) SetReplicated(ids map[ipam.NodeID]bool) {
 	defer chans.Notify(m.wake)
 	m.mu.Lock()
@@ -134,7 +134,7 @@ func (m *Monitor) SetReplicated(ids map[ipam.NodeID]bool) {
 	}
 }
 
-// Use says that clients have just asked for containers of these peers.
+// Use records that DNS clients have just looked up containers on these peers.
 func (m *Monitor) Use(ids []ipam.NodeID) {
 	if len(ids) == 0 {
 		return
@@ -186,14 +186,15 @@ func (m *Monitor) interval(r *record, now time.Time) time.Duration {
 	return r.interval(now, len(m.peers) < MaxMesh)
 }
 
-// behindSilentRelay reports whether the peer misses probes, and its relay has not answered since.
+// behindSilentRelay reports whether both the peer and its relay have stopped answering, so that the relay may be at
+// fault.
 func (m *Monitor) behindSilentRelay(r *record) bool {
 	relay := m.peers[r.Relay]
 	return relay != nil && relay.answered && (r.misses > 0 || r.dead) && relay.lastAnswer.Before(r.relayProof)
 }
 
-// update runs change on a peer. If that finds a relay dead, the peers behind it are probed at once.
-// If it revives one, the peers that it had cut off get the time for their own handshakes with it.
+// update applies change to a peer's record. If the peer is a relay and has just died, the peers behind it are probed
+// immediately. If the relay has just recovered, those peers get a grace period to reconnect to it.
 func (m *Monitor) update(r *record, now time.Time, change func()) {
 	wasDead, lastAnswer := r.dead, r.lastAnswer
 	if change(); r.dead == wasDead {
@@ -214,7 +215,7 @@ func (m *Monitor) update(r *record, now time.Time, change func()) {
 func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	var next time.Time // the next round is not before this time
+	var next time.Time // the earliest start of the next round
 	for {
 		due, wait := m.schedule()
 		for r, t := range due {
@@ -237,7 +238,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// schedule marks the probes that are due as running, and returns them with the time until the next.
+// schedule returns the probes that are due and marks them as running. It also returns the time until the next probe is
+// due.
 func (m *Monitor) schedule() (due map[*record]Target, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

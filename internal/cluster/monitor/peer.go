@@ -11,11 +11,11 @@ import (
 type State string
 
 const (
-	// Unknown: the peer has never answered at its present address, or is not probed.
+	// Unknown means that the peer is not probed, or has never answered at its current address.
 	Unknown State = "unknown"
-	// Alive: the peer's machine answers. Its agent may be stopped.
+	// Alive means that the peer's machine answers. Its agent may be stopped.
 	Alive State = "alive"
-	// Dead: the peer has answered before, and has stopped: its machine is off, or the path is broken.
+	// Dead means that the peer has stopped answering, because its machine is off or the path is broken.
 	Dead State = "dead"
 )
 
@@ -26,30 +26,30 @@ type Peer struct {
 	Path  string         `json:"path"`
 	Addr  netip.AddrPort `json:"addr,omitzero"`
 	State State          `json:"state"`
-	// RTT is the round trip of the last answered probe; zero: none was answered.
+	// RTT is the round-trip time of the last answered probe, or zero if no probe was answered.
 	RTT time.Duration `json:"rtt,omitempty"`
-	// Silence is the time since the last answer, by the monotonic clock; negative: there was none.
+	// Silence is the monotonic time since the last answer. It is negative if the peer has never answered.
 	Silence time.Duration `json:"silence"`
-	// Unanswered counts the probes since the last answer, also of a peer that is Unknown.
+	// Unanswered counts the probes since the last answer, even if State is Unknown.
 	Unanswered int `json:"unanswered,omitempty"`
-	// Relay is the name of the node that the path "relay" passes. RelayDown: that node does not
-	// answer either, so State says nothing about the peer's own machine.
+	// Relay is the name of the node that relays traffic to the peer, if any. RelayDown is true if the relay does not
+	// answer either, in which case the peer's own machine may be up.
 	Relay     string `json:"relay,omitempty"`
 	RelayDown bool   `json:"relayDown,omitempty"`
-	// Missing: the peer answered an earlier process, as before a reboot, and does not answer this
-	// one. It is Unknown, for this node's own network may not be up yet.
+	// Missing is true if the peer answered before this process started, but has not answered since. State stays
+	// Unknown, because this node's own network may still be starting after a reboot.
 	Missing bool `json:"missing,omitempty"`
-	// Stalled: an answer is overdue, so a tunnel to the peer needs a new handshake.
+	// Stalled is true if an answer is overdue, so a tunnel to the peer needs a new handshake.
 	Stalled bool `json:"stalled,omitempty"`
 }
 
-// Down reports whether the peer is dead, and a dead relay does not explain that.
+// Down reports whether the peer is dead for a reason other than a dead relay.
 func (p Peer) Down() bool { return p.State == Dead && !p.RelayDown }
 
-// Snapshot has all peers at one moment. It is not changed after it was made, and may be nil.
+// Snapshot holds the state of all peers at one moment. It is immutable and may be nil.
 type Snapshot map[ipam.NodeID]Peer
 
-// Of returns a peer, which is Unknown if the snapshot lacks it.
+// Of returns the peer with the given ID. A peer that is not in the snapshot has the state Unknown.
 func (s Snapshot) Of(id ipam.NodeID) Peer {
 	if p, ok := s[id]; ok {
 		return p
@@ -57,7 +57,7 @@ func (s Snapshot) Of(id ipam.NodeID) Peer {
 	return Peer{State: Unknown, Silence: -1}
 }
 
-// ByName is Of for a node's name.
+// ByName is like Of, but looks the peer up by name.
 func (s Snapshot) ByName(name string) Peer {
 	for _, p := range s {
 		if p.Name == name {

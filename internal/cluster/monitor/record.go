@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	// deadAfter is how many probes in a row a peer may leave unanswered.
+	// deadAfter is the number of consecutive unanswered probes after which a peer is dead.
 	deadAfter = 3
-	// returnWindow is for how long a dead peer is probed without a pause: most are rebooting.
+	// returnWindow is how long a dead peer is probed continuously, because most dead peers are just rebooting.
 	returnWindow = time.Minute
-	// refreshInterval is the longest time for which received packets replace probes.
+	// refreshInterval is the maximum time between probes of a peer whose packets keep arriving.
 	refreshInterval = time.Minute
-	// After a DNS query for one of its containers, a peer is probed often for fastUse, and at all
-	// for slowUse.
+	// After a DNS query for one of its containers, a peer is probed frequently until fastUse has passed, and then at a
+	// low rate until slowUse has passed.
 	fastUse, slowUse = 30 * time.Second, 10 * time.Minute
 	// handshakeGrace is how long a tunnel may stay silent although both machines are up. WireGuard
 	// acknowledges a packet within 10 s, and a node behind a NAT notices a reboot within 12 s.
@@ -28,24 +28,24 @@ type record struct {
 
 	running  bool      // a probe is under way
 	urgent   bool      // the next probe is due at once
-	started  time.Time // of the last probe
+	started  time.Time // when the last probe started
 	attempts int       // probes at Addr, until the first answer
-	answered bool      // a probe of this process was answered at Addr
-	restored bool      // a probe of an earlier process was
+	answered bool      // the peer has answered this process at Addr
+	restored bool      // the peer answered an earlier process at Addr
 
 	rtt        time.Duration
-	lastAnswer time.Time // to a probe, or any packet
-	misses     int       // since lastAnswer
-	firstMiss  time.Time // when the first of them was sent
+	lastAnswer time.Time // when a probe reply or any other packet last arrived
+	misses     int       // unanswered probes since lastAnswer
+	firstMiss  time.Time // when the first unanswered probe was sent
 	dead       bool
 	deadSince  time.Time
-	// relayProof: an answer of the relay after this time shows that it is not the cause of the misses.
+	// relayProof is the time after which the relay must answer to be ruled out as the cause of the missed probes.
 	relayProof time.Time
 
 	reported verdict
 }
 
-// verdict is what OnChange is called for.
+// verdict holds the properties of a peer whose changes trigger OnChange.
 type verdict struct{ dead, relayDown, missing, answered bool }
 
 // retarget changes how the peer is probed. A dead peer stays dead until it answers.
@@ -60,8 +60,8 @@ func (r *record) retarget(t Target, now time.Time) {
 	r.Target = t
 }
 
-// interval returns the time between the probes of a peer that answers; zero: it is not probed.
-// mesh: the cluster has at most MaxMesh nodes.
+// interval returns the time between probes of a responsive peer, or zero if the peer is not probed. mesh is true if the
+// cluster has at most MaxMesh nodes.
 func (r *record) interval(now time.Time, mesh bool) time.Duration {
 	switch {
 	case !r.Addr.IsValid():
@@ -78,8 +78,8 @@ func (r *record) usedWithin(d time.Duration, now time.Time) bool {
 	return !r.used.IsZero() && now.Sub(r.used) < d
 }
 
-// due returns the time of the next probe. No probe follows another within probeTimeout, although
-// one may fail at once, as at an unreachable route.
+// due returns the time of the next probe. Probes are at least probeTimeout apart, even if they fail immediately, for
+// example on an unreachable route.
 func (r *record) due(now time.Time, interval time.Duration) time.Time {
 	earliest := r.started.Add(probeTimeout)
 	switch {
@@ -111,7 +111,7 @@ func (r *record) noteAnswer(at time.Time) {
 		return
 	}
 	if !r.answered && (r.lastAnswer.IsZero() || r.stalled(at)) {
-		r.attempts = 0 // its tunnel has come up
+		r.attempts = 0 // The peer's tunnel has come up.
 	}
 	r.lastAnswer, r.misses, r.dead = at, 0, false
 }
@@ -120,7 +120,7 @@ func (r *record) noteAnswer(at time.Time) {
 func (r *record) noteResult(res result, now time.Time) {
 	switch res {
 	case answered:
-		// A repeated SYN measures the kernel's timer, not the path.
+		// If the SYN was retransmitted, the duration reflects the kernel's timer rather than the round-trip time.
 		if took := now.Sub(r.started); took < synRetry || r.rtt == 0 || r.rtt >= synRetry {
 			r.rtt = took
 		}
@@ -143,8 +143,8 @@ func (r *record) noteResult(res result, now time.Time) {
 	}
 }
 
-// stalled reports whether an answer is overdue. A peer whose firewall drops probes gets the time
-// that WireGuard takes to acknowledge them.
+// stalled reports whether an answer is overdue. A peer that has never answered may have a firewall that drops probes,
+// so it gets extra time for WireGuard's acknowledgement to arrive.
 func (r *record) stalled(now time.Time) bool {
 	return r.misses > 0 && (r.answered || r.restored || now.Sub(r.firstMiss) >= handshakeGrace)
 }

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// Refresh sends a silent peer refreshProbes probes, refreshGap apart.
+// Refresh sends up to refreshProbes probes to each peer, at intervals of refreshGap.
 const refreshProbes, refreshGap = 4, 500 * time.Millisecond
 
-// Refresh probes the peers that want selects, and their relays, and returns a snapshot with the
-// results. It is for an operator who asks now: s may be a whole probe interval behind. It takes
-// one round trip if all answer, and three seconds otherwise.
+// Refresh probes the peers selected by want, and their relays, and returns an updated snapshot. Operator commands use
+// it because s may be a whole probe interval old. It takes one round trip if all peers answer, and three seconds
+// otherwise.
 func (s Snapshot) Refresh(ctx context.Context, want func(Peer) bool) Snapshot {
 	relays := map[string]bool{}
 	for _, p := range s {
@@ -46,13 +46,13 @@ func (s Snapshot) Refresh(ctx context.Context, want func(Peer) bool) Snapshot {
 	return out
 }
 
-// after returns p with the result of probeNow.
+// after returns p updated with the result of probeNow.
 func (p Peer) after(res result) Peer {
 	switch res {
 	case answered:
 		p.State, p.Silence, p.Unanswered = Alive, 0, 0
 	case unanswered:
-		// Without a round trip no probe was ever answered, and a firewall may drop them all.
+		// Mark the peer as dead only if it has answered before, because a firewall may drop all probes.
 		if p.Unanswered += refreshProbes; p.RTT > 0 || p.Missing {
 			p.State = Dead
 		}

@@ -12,12 +12,13 @@ const (
 	// nftables rule, or else its kernel, resets the connection.
 	ProbePort = 9
 
-	// FastInterval finds a dead peer within 8.5 s: deadAfter probes of probeTimeout follow it.
+	// FastInterval is the probe interval that detects a dead peer within 8.5 s, which is one interval plus deadAfter
+	// probe timeouts.
 	FastInterval = 4 * time.Second
-	// TunnelInterval is for the tunnels of a node behind a NAT. After a peer's reboot only this node
-	// can start the handshake, and it has 15 s for that.
+	// TunnelInterval is the probe interval for the tunnels of a node behind a NAT. After a peer reboots, only the node
+	// behind the NAT can start a new handshake, and it must do so within 15 s.
 	TunnelInterval = 8 * time.Second
-	// SlowInterval is for peers on which nothing depends at present.
+	// SlowInterval is the probe interval for peers that nothing currently depends on.
 	SlowInterval = 30 * time.Second
 
 	// MaxMesh is the largest cluster in which every node probes every other one.
@@ -29,19 +30,21 @@ type Target struct {
 	ID   ipam.NodeID `json:"id"`
 	Name string      `json:"name"`
 	Path string      `json:"path"`
-	// Addr is zero if no path leads to the peer. Source is zero if the route chooses it.
+	// Addr is the probe's destination, or zero if there is no path to the peer. Source is the probe's source address,
+	// or zero to let the kernel choose.
 	Addr   netip.AddrPort `json:"addr,omitzero"`
 	Source netip.Addr     `json:"source,omitzero"`
-	// Relay is the node that the path passes; "": none.
+	// Relay is the node that relays traffic to the peer, or "" for a direct path.
 	Relay ipam.NodeID `json:"relay,omitempty"`
-	// Interval is the longest time between probes; zero: none unless DNS answers depend on the peer.
+	// Interval is the maximum time between probes. If it is zero, the peer is probed only while DNS answers depend on
+	// it.
 	Interval time.Duration `json:"interval,omitempty"`
 }
 
 // Update is what the agent tells the monitor.
 type Update struct {
-	// Targets are all peers; nil: as before. If they are Partial, they come from a state that may be
-	// outdated, and only add peers.
+	// Targets lists all peers, or is nil if they are unchanged. If Partial is true, the list may be outdated and is
+	// used only to add peers.
 	Targets []Target `json:"targets"`
 	Partial bool     `json:"partial,omitempty"`
 	// Heard are the peers whose packets have arrived within the last HeardWithin.
@@ -49,7 +52,7 @@ type Update struct {
 	HeardWithin time.Duration `json:"heardWithin,omitempty"`
 }
 
-// Saved is what a monitor passes on to that of the next process.
+// Saved is the state of a Monitor that survives a process restart.
 type Saved struct {
 	Targets []Target `json:"targets,omitempty"`
 	// Answered are the peers that have answered a probe at their present address.

@@ -10,25 +10,24 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Route is what the replicated state says about the ways to a node.
+// Route describes how to reach a node, according to the replicated state.
 type Route struct {
 	// Listed are the node's addresses, best first.
 	Listed []string
-	// Relays are servers that may have a connection to the node; none for a node that can be dialled.
+	// Relays are the servers that may have a connection to the node. It is empty if the node can be dialled directly.
 	Relays []ipam.NodeID
-	// Hidden: the node is behind the NAT of another site, so its addresses are the last resort.
+	// Hidden is true if the node is behind another site's NAT, so its addresses are tried last.
 	Hidden bool
 }
 
-// addresses is what an accepted greeting says about the addresses of both sides. It travels as a
-// URL query in the greeting's reason, which earlier versions ignore.
+// addresses is the address information that both sides exchange in their greetings. It is encoded as a URL query in the
+// greeting's reason field, which earlier releases ignore.
 type addresses struct {
 	own  []string // the sender's candidates
-	port uint16   // on which the sender may be reached
-	// peer is the other side as the sender sees it: the address that a client has dialled, or
-	// the one that a server's connection comes from.
+	port uint16   // the port at which the sender can be reached
+	// peer is the remote address of the connection, as the sender sees it.
 	peer   netip.AddrPort
-	target ipam.NodeID // of a connection for Relay; "": the server itself
+	target ipam.NodeID // the destination of a Relay connection, or "" for the server itself
 }
 
 func (a addresses) encode() string {
@@ -40,12 +39,13 @@ func (a addresses) encode() string {
 		v.Set("peer", a.peer.String())
 	}
 	if a.target != "" {
-		v.Set("node", string(a.target)) // sorts first: a greeting that is too long loses its end
+		// This key sorts first, so it survives if a long greeting is truncated.
+		v.Set("node", string(a.target))
 	}
 	return v.Encode()
 }
 
-// parseAddresses leaves out what it cannot read.
+// parseAddresses decodes the addresses in a greeting, and ignores invalid values.
 func parseAddresses(text string) addresses {
 	v, _ := url.ParseQuery(text)
 	a := addresses{own: v["own"], target: ipam.NodeID(v.Get("node"))}
@@ -56,7 +56,7 @@ func parseAddresses(text string) addresses {
 	return a
 }
 
-// ownAddresses returns what this node says in its greeting on raw.
+// ownAddresses returns the addresses that this node sends in its greeting on the connection.
 func (p *Port) ownAddresses(raw net.Conn) addresses {
 	a := addresses{own: p.cfg.Own(), peer: remoteAddr(raw)}
 	for _, c := range a.own {
@@ -67,7 +67,7 @@ func (p *Port) ownAddresses(raw net.Conn) addresses {
 	return a
 }
 
-// learn records what the greeting of an admitted peer has said.
+// learn records the addresses from an admitted peer's greeting.
 func (p *Port) learn(c *conn, said addresses) {
 	id := c.peer.Node
 	if p.cfg.Candidates == nil || p.isSelf(id) {
@@ -92,7 +92,7 @@ func (p *Port) isSelf(id ipam.NodeID) bool {
 	return own.Node == id
 }
 
-// remoteAddr returns the other end of a TCP connection; zero for a relayed one.
+// remoteAddr returns the remote address of a TCP connection, or the zero value for a relayed connection.
 func remoteAddr(raw net.Conn) netip.AddrPort {
 	t, ok := raw.RemoteAddr().(*net.TCPAddr)
 	if _, relayed := raw.(stream); !ok || relayed {

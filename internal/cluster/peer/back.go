@@ -11,15 +11,16 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A node behind a NAT cannot be called. So it calls the others and keeps some connections
-// open to each, over which they ask it as if they had called (Offer). A connection that is
-// in use carries any number of requests; the next one waits beside it. Raft and
-// relayed callers begin with a TLS handshake instead, as on a new TCP connection.
+// A node behind a NAT cannot be dialled, so it keeps a few idle connections open to each other node (see Offer). The
+// other node uses such a connection as if it had dialled it, and a new idle connection replaces it.
+//
+// API callers send any number of requests directly over the connection. Raft and relayed callers first perform a TLS
+// handshake, as on a new TCP connection.
 
 const (
-	// spares is how many unused connections a node keeps to each other one.
+	// spares is the number of idle connections that a node behind a NAT keeps to each other node.
 	spares = 2
-	// offerPause is between two attempts to connect, after the first ones.
+	// offerPause is the delay after a failed attempt to offer a connection.
 	offerPause = time.Second
 	// refillTimeout is how long a node may take to replace a connection that was put to use.
 	refillTimeout = 2 * time.Second
@@ -28,11 +29,11 @@ const (
 	tlsHandshake = 0x16
 )
 
-// back holds the unused connections of nodes that cannot be called.
+// back holds the idle connections that nodes behind NATs have offered to this node.
 type back struct {
 	mu    sync.Mutex // guards what follows
 	conns map[ipam.NodeID][]*conn
-	due   map[ipam.NodeID]time.Time // since when a new connection is expected
+	due   map[ipam.NodeID]time.Time // when the wait for a node's next connection began
 }
 
 // expect makes callers wait for a connection that a node is about to offer.
@@ -50,8 +51,8 @@ func (b *back) init() {
 	}
 }
 
-// put keeps c until somebody has a request for its node. The oldest go: a node that has come
-// back from elsewhere may have left some behind.
+// put stores c until a request to its node needs it. Above the limit it closes the oldest connections, which may date
+// from before the node changed its address.
 func (b *back) put(c *conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,7 +65,7 @@ func (b *back) put(c *conn) {
 	b.conns[c.peer.Node] = list
 }
 
-// take returns the newest that is still open, nil: there is none.
+// take removes and returns the node's newest open connection, or nil if there is none.
 func (b *back) take(id ipam.NodeID) *conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,7 +92,7 @@ func (b *back) offers(id ipam.NodeID) bool {
 	return len(b.conns[id]) > 0 || time.Since(b.due[id]) < refillTimeout
 }
 
-// await is take that waits for a replacement; nil: none has come.
+// await is like take, but waits if the node is about to offer a connection. It returns nil if no connection arrives.
 func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 	for b.offers(id) {
 		if c := b.take(id); c != nil {
@@ -104,13 +105,12 @@ func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 	return nil
 }
 
-// Offer has another node ask this one by connections that this one makes, until ctx ends or
-// the port closes.
+// Offer keeps idle connections open to another node, so that the other node can send requests to this node. It runs
+// until ctx ends or the port closes.
 //
-// When a server has rebooted or moved, the offered connections are dead, and it takes seconds to
-// find that out and to replace them. So after each new follower stream, Offer dials extra connections
-// that last until the dead ones have been replaced.
-// The older ones stay, because they may be alive and about to be used.
+// When a server has rebooted or moved, the offered connections are dead, and detecting that takes seconds. After each
+// new follower stream, Offer therefore dials extra connections that last until the dead ones have been replaced. It
+// keeps the older connections, because they may be alive and about to be used.
 func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -131,14 +131,14 @@ func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string)
 			turns.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout+staleTimeout+2*offerPause)
 				defer cancel()
-				_ = p.offer(ctx, id, address(), &turns) // the lasting offers log failures and retry
+				_ = p.offer(ctx, id, address(), &turns) // The permanent goroutines above log failures and retry.
 			})
 		}
 	}
 	turns.Wait()
 }
 
-// reconnectedTo returns the channel that is filled when this node has made a new follower stream to a server.
+// reconnectedTo returns the channel that is signalled when this node opens a new follower stream to a server.
 func (p *Port) reconnectedTo(id ipam.NodeID) chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,8 +163,8 @@ func (p *Port) renewOffers(fresh *conn) {
 	}
 }
 
-// offer makes one connection and returns when somebody asks over it, or it has ended. Only
-// then the server of the API has it, which gives up those that say nothing.
+// offer opens one connection, and returns when the other node starts using it or the connection ends. The API server
+// receives the connection only after its first byte, because that server closes silent connections.
 func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string, handshakes *sync.WaitGroup) error {
 	made, err := p.dial(ctx, address, Back, id)
 	if err != nil {

@@ -16,18 +16,19 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// target is whom a dial is for.
+// target describes the node and the protocol to dial.
 type target struct {
 	proto Protocol
-	// node must answer; empty: any server, and for Raft any node that may speak it.
+	// node is the node that must answer. If it is empty, any server is accepted, or for Raft any node with a Raft
+	// certificate.
 	node      ipam.NodeID
-	anyMember bool        // with an empty node: it need not be a server
-	onward    ipam.NodeID // for Relay: the node to which the connection is to lead
+	anyMember bool        // if node is empty, accept members that are not servers
+	onward    ipam.NodeID // the final destination of a Relay connection
 }
 
-// dial connects to a node for a protocol: over a connection that the node has offered, at address
-// and all its other candidates, or through a server. Without a node, and for this node's own id,
-// only address is tried.
+// dial connects to the node expect. It tries the connections that the node has offered, the given address, the node's
+// other candidates, and relays through servers. If expect is empty or is this node's own ID, it tries only the given
+// address.
 func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect ipam.NodeID) (net.Conn, error) {
 	t := target{proto: proto, node: expect}
 	if expect == "" || p.isSelf(expect) {
@@ -52,12 +53,12 @@ func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect 
 	return p.race(ctx, slices.Concat(offered, direct, relayed))
 }
 
-// dialExactly tries no other way than address.
+// dialExactly dials only the given address.
 func (p *Port) dialExactly(ctx context.Context, address string, t target) (net.Conn, error) {
 	return p.race(ctx, []candidates.Attempt{p.attempt(t, address, nil, nil)})
 }
 
-// race runs attempts within the handshake's timeout, and until the port closes.
+// race runs the attempts until one succeeds, the handshake timeout expires, or the port closes.
 func (p *Port) race(ctx context.Context, attempts []candidates.Attempt) (net.Conn, error) {
 	if chans.Closed(p.done) {
 		return nil, fmt.Errorf("dial: %w", net.ErrClosed)
@@ -71,10 +72,10 @@ func (p *Port) race(ctx context.Context, attempts []candidates.Attempt) (net.Con
 	return candidates.Race(ctx, attempts, answered)
 }
 
-// answered reports whether err comes from the node that was dialled: no other address would help.
+// answered reports whether err shows that the right node was reached, so trying other addresses would not help.
 func answered(err error) bool { return errors.Is(err, ErrRefused) || errors.Is(err, errNotAdmitted) }
 
-// direct returns an attempt for each candidate of a node. hint is one more, or "".
+// direct returns an attempt for each candidate address of a node, and for hint if it is not empty.
 func (p *Port) direct(t target, hint string, listed []string) (attempts []candidates.Attempt) {
 	list := listed
 	if p.cfg.Candidates != nil {
@@ -89,8 +90,8 @@ func (p *Port) direct(t target, hint string, listed []string) (attempts []candid
 	return attempts
 }
 
-// attempt dials address, which is one of all the node's candidates, and records where the node
-// answers; without all it records nothing. A name is resolved each time.
+// attempt returns an Attempt that dials address, resolving a DNS name each time. The parameter all lists the node's
+// candidates. If it is not nil, the attempt records its result in the address book.
 func (p *Port) attempt(t target, address string, all, listed []string) candidates.Attempt {
 	record := p.cfg.Candidates != nil && all != nil
 	at := func(address string) candidates.Attempt {
@@ -137,7 +138,7 @@ func (p *Port) attempt(t target, address string, all, listed []string) candidate
 	}
 }
 
-// handshake does the client's side on raw, which it closes if that fails.
+// handshake performs the client side of the handshake on raw, and closes raw if it fails.
 func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, error) {
 	peer := Peer{Protocol: to.proto}
 	cfg := clientTLS(to.proto, func(cs tls.ConnectionState) (err error) {
@@ -158,7 +159,8 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 		_ = raw.Close()
 		return nil, err
 	}
-	if err := p.cfg.Admit(peer); err != nil { // entered first, asked second: see DropNode
+	// Register the connection before calling Admit, so that a concurrent DropNode cannot miss it.
+	if err := p.cfg.Admit(peer); err != nil {
 		c.kill()
 		return nil, fmt.Errorf("node %s is %w: %w", peer.Identity, errNotAdmitted, err)
 	}
@@ -168,7 +170,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 	return c, nil
 }
 
-// Reaches reports whether a node answers at exactly this address.
+// Reaches returns nil if the node answers at exactly this address.
 func (p *Port) Reaches(ctx context.Context, id ipam.NodeID, address string) error {
 	c, err := p.dialExactly(ctx, address, target{proto: API, node: id})
 	if err != nil {
@@ -177,7 +179,7 @@ func (p *Port) Reaches(ctx context.Context, id ipam.NodeID, address string) erro
 	return c.Close()
 }
 
-// ReachesAny reports whether a node answers at one of its candidates.
+// ReachesAny returns nil if the node answers at one of its candidate addresses.
 func (p *Port) ReachesAny(ctx context.Context, id ipam.NodeID) error {
 	c, err := p.race(ctx, p.direct(target{proto: API, node: id}, "", p.cfg.Route(id).Listed))
 	if err != nil {
@@ -213,7 +215,7 @@ func (p *Port) cancelWhenDone(cancel func()) (stop func()) {
 	return func() { close(stopped) }
 }
 
-// fits says whether the node that answers is one that we called.
+// fits returns an error if the node that answered is not the expected node, or may not serve the protocol.
 func fits(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
 	switch {
 	case expect != "" && id.Node != expect:
@@ -226,13 +228,13 @@ func fits(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
 	return nil
 }
 
-// clientTLS returns a configuration that leaves the judgement of the server to
-// verify, which crypto/tls calls before anything of ours is sent.
+// clientTLS returns a client configuration that authenticates the server with verify. crypto/tls calls verify before
+// the client sends its certificate or any data.
 func clientTLS(proto Protocol, verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{string(proto)},
-		InsecureSkipVerify: true, // names and system roots mean nothing here: verify does it
+		InsecureSkipVerify: true, // verify replaces the checks of the host name and system roots
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if cs.NegotiatedProtocol != string(proto) {
 				return ErrProtocol
@@ -246,7 +248,7 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{KeepAliveConfig: keepAlive, Control: smallSegments}).DialContext(ctx, "tcp", address)
 }
 
-// connect is connectOn on a new TCP connection, which it returns too.
+// connect dials address and calls connectOn. It also returns the underlying TCP connection.
 func connect(ctx context.Context, address string, cfg *tls.Config, hello greeting, peer *Peer) (*tls.Conn, net.Conn, error) {
 	raw, err := dialTCP(ctx, address)
 	if err != nil {
@@ -256,8 +258,8 @@ func connect(ctx context.Context, address string, cfg *tls.Config, hello greetin
 	return t, raw, err
 }
 
-// connectOn does the client's side up to the server's verdict, and closes raw if that fails. ctx
-// bounds all of it. peer holds the server's identity when cfg's verification is over.
+// connectOn performs the client's TLS handshake and exchanges greetings, until ctx ends. It closes raw on failure. The
+// verification callback in cfg must store the server's identity in peer.
 func connectOn(ctx context.Context, raw net.Conn, cfg *tls.Config, hello greeting, peer *Peer) (_ *tls.Conn, answer greeting, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer stop()

@@ -11,9 +11,9 @@ import (
 // while data is in flight, and the kernel would retransmit to a dead follower for 15 minutes.
 const followTimeout = 5 * time.Second
 
-// keepAliveFor returns the TCP keepalive of a connection. Back connections wait unused for days on
-// a home's line, so they get longer ones. The node behind the NAT probes more often, because it is
-// the one that can replace them. See also probeStale.
+// keepAliveFor returns the TCP keepalive settings for a connection. Connections offered from behind a NAT can be idle
+// for days, so they use longer intervals to save traffic. The node behind the NAT probes more often, because only that
+// node can reconnect. See also probeStale.
 func keepAliveFor(p Peer) net.KeepAliveConfig {
 	k := keepAlive
 	switch {
@@ -38,6 +38,6 @@ func setTimeouts(raw net.Conn, p Peer) {
 		return
 	}
 	if c, err := tcp.SyscallConn(); err == nil {
-		_ = setOption(c, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(followTimeout.Milliseconds())) // see above
+		_ = setOption(c, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(followTimeout.Milliseconds())) // best effort
 	}
 }

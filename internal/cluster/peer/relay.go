@@ -12,27 +12,27 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A node that cannot be dialled is reached through a server. The caller opens a connection for
-// Relay and names the target; the server joins it to a connection of its own to the target. Inside,
-// caller and target do their usual handshake: the server can neither read nor forge a request, and
-// the target judges the caller by the caller's certificate.
+// A node that cannot be dialled is reached through a server. The caller opens a Relay connection and names the target,
+// and the server splices it to its own connection to the target. Caller and target then perform their usual TLS
+// handshake end to end, so the server can neither read nor forge requests, and the target sees the caller's
+// certificate.
 
 var (
 	errNotConnected = errors.New("the node is behind a NAT and has no connection to this server")
 	errNoRelay      = errors.New("only servers relay")
 )
 
-// stream is a connection that carries another one.
+// stream is a connection that tunnels another TLS connection.
 type stream struct{ *conn }
 
-// Close does not wait: the inner connection has said good-bye, if it wanted to.
+// Close closes the outer connection immediately, because the inner connection handles the graceful shutdown.
 func (s stream) Close() error {
 	s.kill()
 	return nil
 }
 
-// dialThrough connects to a target through a server. Its errors never wrap a refusal by the
-// server, which says nothing about the target.
+// dialThrough connects to a target through a server. It does not wrap the server's errors, so that a refusal by the
+// server is not mistaken for a refusal by the target.
 func (p *Port) dialThrough(ctx context.Context, server ipam.NodeID, t target, connected func()) (net.Conn, error) {
 	outer, err := p.openRelay(ctx, server, t.node)
 	if err != nil {
@@ -46,7 +46,7 @@ func (p *Port) dialThrough(ctx context.Context, server ipam.NodeID, t target, co
 	return c, nil
 }
 
-// openRelay returns a connection to server that leads on to node.
+// openRelay returns a connection that server relays to node.
 func (p *Port) openRelay(ctx context.Context, server, node ipam.NodeID) (*conn, error) {
 	made, err := p.race(ctx, p.direct(target{node: server, proto: Relay, onward: node}, "", p.cfg.Route(server).Listed))
 	if err != nil {
@@ -80,7 +80,8 @@ func (p *Port) relay(c *conn) {
 	defer p.cancelWhenDone(func() { cancel(); c.kill() })()
 	onward, err := p.streamTo(ctx, c.onward)
 	if err != nil {
-		_, _ = c.Write(greeting{verdict: codeOther, reason: err.Error()}.encode()) // the close says the same
+		// If this write fails, the caller still sees the connection close.
+		_, _ = c.Write(greeting{verdict: codeOther, reason: err.Error()}.encode())
 		return
 	}
 	defer onward.kill()
@@ -90,7 +91,7 @@ func (p *Port) relay(c *conn) {
 	var copying sync.WaitGroup
 	for _, ends := range [][2]*conn{{c, onward}, {onward, c}} {
 		copying.Go(func() {
-			_, _ = io.Copy(ends[0], ends[1]) // either end learns of a failure by the close
+			_, _ = io.Copy(ends[0], ends[1]) // After an error, both ends see their connection close.
 			c.kill()
 			onward.kill()
 		})
@@ -98,8 +99,8 @@ func (p *Port) relay(c *conn) {
 	copying.Wait()
 }
 
-// streamTo returns a connection to a member on which that member awaits a handshake. The member
-// has shown its certificate, so a relay leads to no other host or port.
+// streamTo returns a connection to a member that is ready for the relayed caller's handshake. The member's certificate
+// is verified first, so the relay cannot be used to reach arbitrary hosts or ports.
 func (p *Port) streamTo(ctx context.Context, id ipam.NodeID) (*conn, error) {
 	if own, _ := p.cfg.TLS.Identity(); own.Role != pki.RoleServer || own.Node == id {
 		return nil, errNoRelay

@@ -7,25 +7,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A reboot or a NAT's new address ends TCP connections without a word, and idle ones would take
-// minutes to notice. The follower stream notices within seconds. So when it is made anew, or a
-// hidden node offers a new connection, the kernel probes the older connections. The peer's kernel
-// answers for those that are alive, however busy its agent is.
+// A reboot or a change of a NAT's address silently breaks TCP connections. Idle connections would take minutes to
+// detect that, but the follower stream detects it within seconds. So when that stream reconnects, or a node behind a
+// NAT offers a new connection, the older connections are checked with TCP keepalives. The peer's kernel answers them
+// even if its agent is busy.
 
 const (
 	// staleTimeout is how long a probed connection may stay silent.
 	staleTimeout = 4 * time.Second
-	// staleMinAge spares connections that were made a moment ago.
+	// staleMinAge is the age below which a connection is not probed.
 	staleMinAge = 2 * time.Second
 )
 
-// probeStale has the kernel probe the connections that may have died before fresh was made.
+// probeStale is called for each new connection, and sends keepalives on older connections that may be dead.
 func (p *Port) probeStale(fresh *conn) {
 	proto, inbound := fresh.peer.Protocol, fresh.peer.Inbound
 	if proto != Follow && (proto != Back || !inbound) {
 		return
 	}
-	// A follower that dials may have a new public address, which ends its connections to all.
+	// A follower that reconnects may have a new public address, so it probes its connections to all nodes.
 	for _, c := range p.registry.list(func(c *conn) bool {
 		return (!inbound || c.peer.Node == fresh.peer.Node) && time.Since(c.since) > staleMinAge
 	}) {
@@ -46,8 +46,8 @@ func (c *conn) probe() {
 	})
 }
 
-// open reports whether the kernel still has the connection. Nobody reads an unused one, so nobody
-// else notices its end.
+// open asks the kernel whether the connection is still established. No goroutine reads from an idle connection, so its
+// end would otherwise go unnoticed.
 func (c *conn) open() bool {
 	t, ok := c.raw.(*net.TCPConn)
 	if !ok {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// aptGet fails at once on a lock, so that runUnlocked can report the wait. Ubuntu's needrestart
-	// would restart services, Docker's containerd among them.
+	// aptGet runs apt-get without waiting for locks, so that runUnlocked can report the wait. It suspends Ubuntu's
+	// needrestart, which would restart services such as Docker's containerd.
 	aptGet     = `DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=0`
 	aptInstall = aptGet + ` install -y --no-install-recommends --no-remove -o Dpkg::Options::=--force-confold -o Dpkg::Use-Pty=0`
 
@@ -25,9 +25,9 @@ const (
 // aptLockError captures the lock's file and its holder. The session's locale is C.
 var aptLockError = regexp.MustCompile(`(?m)^E: Could not get lock (.*)$`)
 
-// runUnlocked runs a script, and repeats it while it fails on one of apt's locks. It calls waiting
-// with apt's description whenever the lock or its holder changes. apt's own timeout would cover
-// neither the lock of the package lists nor that of the downloads.
+// runUnlocked runs a script, and retries while it fails because apt is locked. It calls waiting with apt's message
+// whenever the lock or its holder changes. apt's own lock timeout is not enough, because it does not cover the locks on
+// package lists and downloads.
 func (m Machine) runUnlocked(ctx context.Context, waiting func(lock string), script string, args ...string) error {
 	deadline, reported := time.Now().Add(aptLockTimeout), ""
 	for {

@@ -25,8 +25,8 @@ func (f Facts) MissingPackages() (names []string) {
 	return names
 }
 
-// InstallPackages installs packages from the machine's own sources, and starts containerd. It leaves
-// the service nftables alone, which would load a ruleset. It calls waiting when it waits for a lock of apt.
+// InstallPackages installs packages from the machine's own repositories, and starts containerd. It does not start the
+// nftables service, because that would load a ruleset. It calls the waiting callback while apt is locked.
 func (m Machine) InstallPackages(ctx context.Context, f Facts, names []string, waiting func(lock string)) error {
 	if err := m.installPackages(ctx, f, names, waiting); err != nil {
 		return fmt.Errorf("install %s on %s: %w", strings.Join(names, " and "), f.Host, err)

@@ -25,20 +25,20 @@ type Facts struct {
 	OS         string
 	Arch       string // as GOARCH
 	Kernel     string
-	Containerd string // its version; "": not installed
+	Containerd string // containerd's version, or "" if not installed
 	Systemd    bool
 	programs   map[string]bool
 
-	Version string // of the installed Stellar; "": none
-	Release string // its package version; "": unknown
-	Archive bool   // its setup script has installed it, perhaps in part
-	Newer   bool   // it is newer than the release given to Inspect
-	Running bool   // its agent answers
+	Version string // Stellar's version, or "" if not installed
+	Release string // Stellar's package version, or "" if unknown
+	Archive bool   // Stellar was installed by the setup script, perhaps incompletely
+	Newer   bool   // the installed release is newer than the one passed to Inspect
+	Running bool   // the agent answers
 
-	Name    string // the node's name, or the one that it would take
-	NodeID  string // "": unknown
-	Cluster string // "": none
-	Fenced  bool   // the agent reports that its membership has ended or is in doubt
+	Name    string // the node's current name, or its default name
+	NodeID  string // empty if unknown
+	Cluster string // empty if the machine is not a member
+	Fenced  bool   // the agent's membership check reports an error
 }
 
 // Inspect collects the facts. release is the package version to compare the installed one with.
@@ -70,7 +70,7 @@ func parseFacts(text string) Facts {
 		values[key] = value
 	}
 	var identity membership.Identity
-	_ = json.Unmarshal([]byte(values["identity"]), &identity) // stays zero without one
+	_ = json.Unmarshal([]byte(values["identity"]), &identity) // stays zero if the machine has no identity
 	f := Facts{
 		OS: values["os"], Arch: goArch(values["machine"]), Kernel: values["kernel"], Containerd: values["containerd"], Systemd: values["systemd"] != "",
 		Version: values["stellar"], Release: values["release"], Archive: values["archive"] != "", Newer: values["newer"] != "",
@@ -88,7 +88,7 @@ func parseFacts(text string) Facts {
 	return f
 }
 
-// goArch translates an architecture of uname, dpkg or rpm.
+// goArch converts an architecture name from uname, dpkg or rpm to its GOARCH value.
 func goArch(name string) string {
 	switch name {
 	case "x86_64":
@@ -105,8 +105,9 @@ func goArch(name string) string {
 	return name
 }
 
-// CheckRequirements returns an error that names all that the machine lacks for a node, apart from
-// MissingPackages. systemd is needed only to install or start the agent, and a running agent may use a containerd that we cannot see.
+// CheckRequirements returns an error that lists the machine's unmet requirements, except for MissingPackages. If the
+// agent is already running, systemd and containerd are not checked: systemd is needed only to install and start the
+// agent, and the agent may use a containerd that Inspect did not find.
 func (f Facts) CheckRequirements() error {
 	if f.OS != "Linux" {
 		return api.Errorf(api.CodeConflict, "%s runs %s, not Linux", f.Host, f.OS)
@@ -132,15 +133,15 @@ func (f Facts) CheckRequirements() error {
 	return api.Errorf(api.CodeConflict, "%s does not meet the requirements: %s", f.Host, strings.Join(problems, "; ")).WithHint(strings.Join(hints, "; "))
 }
 
-// olderThan compares the first two numbers of a version. One without numbers is not older.
+// olderThan reports whether version is older than major.minor. It returns false if version cannot be parsed.
 func olderThan(version string, major, minor int) bool {
 	var a, b int
 	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &a, &b)
 	return err == nil && slices.Compare([]int{a, b}, []int{major, minor}) < 0
 }
 
-// CheckCluster refuses a member of a cluster other than the given one. A fenced one passes: it may
-// have left, and `cluster join` decides.
+// CheckCluster returns an error if the machine belongs to a different cluster. A fenced machine is accepted, because it
+// may have left that cluster; `cluster join` makes the final decision.
 func (f Facts) CheckCluster(cluster string) error {
 	if f.Cluster == "" || f.Cluster == cluster || f.Fenced {
 		return nil
@@ -152,8 +153,8 @@ func (f Facts) CheckCluster(cluster string) error {
 	return api.Errorf(api.CodeConflict, "%s is a member of another cluster, %s", f.Host, f.Cluster).WithHint(hint)
 }
 
-// CheckName refuses a name that another member has, and a new name for a member. name "" keeps
-// the machine's name; replace is the member whose place it is to take.
+// CheckName returns an error if another member has the name, or if the name would rename an existing member. An empty
+// name keeps the machine's current name. replace names the member that the machine will replace, if any.
 func (f Facts) CheckName(name, replace, cluster string, nodes []api.Node) error {
 	name = cmp.Or(name, f.Name)
 	for _, n := range nodes {
@@ -163,7 +164,7 @@ func (f Facts) CheckName(name, replace, cluster string, nodes []api.Node) error 
 		case same && n.Name != name:
 			return api.Errorf(api.CodeConflict, "%s is already the member %s, and a member cannot be renamed", f.Host, n.Name).WithHint("leave out --name")
 		case same, n.Name != name, n.Name == replace:
-		case f.NodeID == "" && f.Running: // it may be that member, with its data elsewhere
+		case f.NodeID == "" && f.Running: // The machine may be that member, using a different data directory.
 		default:
 			return api.Errorf(api.CodeConflict, "the cluster already has a node named %s", name).
 				WithHint("if this machine takes its place: " + api.HintRepeat("--replace "+name) + "; otherwise: " + api.HintRepeat("--name NAME"))

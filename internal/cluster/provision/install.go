@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/base/config"
 )
 
-// NeedsInstall decides whether a machine gets the local installation. It replaces only an older or
-// incomplete installation by the setup script, and none on a member: upgrading a cluster is the
-// operator's decision.
+// NeedsInstall reports whether the local installation should be copied to the machine. An existing installation is
+// replaced only if it came from the setup script and is older or incomplete. Cluster members are never upgraded,
+// because that is the operator's decision.
 func (f Facts) NeedsInstall(local Installation) (bool, error) {
 	if f.Version != "" {
 		upToDate := f.Newer || f.Release == local.Release && f.Running
@@ -62,8 +62,8 @@ func (m Machine) Upload(ctx context.Context, f Facts, p *Package, progress func(
 	return f.checkArch(p.Name, goArch(words[1]))
 }
 
-// Install installs the package of Upload, which starts or restarts the agent. It calls waiting when
-// it waits for a lock of apt.
+// Install installs the package that Upload has copied, which starts or restarts the agent. It calls the waiting
+// callback while apt is locked.
 func (m Machine) Install(ctx context.Context, p *Package, waiting func(lock string)) error {
 	if err := m.runUnlocked(ctx, waiting, p.script("exec >&2\nexport STELLAR_NO_HINT=1\n"+p.format.install)); err != nil {
 		return fmt.Errorf("install %s on %s: %w", p.Name, m.Destination(), err)
@@ -89,7 +89,7 @@ func (c *counter) Write(p []byte) (int, error) {
 // agentLog prints why the agent has failed.
 const agentLog = `journalctl -u stellar -n 20 -o cat | grep '^stellar: ' | tail -n 1 >&2`
 
-// StartAgent starts the agent unless it answers.
+// StartAgent starts the agent if it is not already running.
 func (m Machine) StartAgent(ctx context.Context) error {
 	_, err := m.Run(ctx, `stellar agent log-level >/dev/null 2>&1 || systemctl start stellar || { `+agentLog+`; exit 1; }`)
 	if err != nil {
@@ -98,8 +98,8 @@ func (m Machine) StartAgent(ctx context.Context) error {
 	return nil
 }
 
-// reconfigure installs $1 as the configuration, and goes back if the agent does not start with it.
-// The key of a join that has failed would tie the node to its old name; $2 says to delete it.
+// reconfigure is a script that installs $1 as the configuration, and rolls back if the agent fails to start. If $2 is
+// not empty, it also deletes any key left by a failed join, because that key would tie the node to its old name.
 const reconfigure = `file=/` + configFile + ` data=/var/lib/stellar
 systemctl stop stellar
 [ ! -e $file ] || cp -p $file "$tmp/config"
@@ -112,8 +112,8 @@ if [ -e "$tmp/config" ]; then cp -p "$tmp/config" $file; else rm $file; fi
 systemctl restart stellar
 exit 1`
 
-// Configure sets node-name and advertise in the machine's configuration, where they are not "",
-// and restarts the agent if that changes the file. Call Facts.CheckName first.
+// Configure sets node-name and advertise in the machine's configuration, skipping empty values. It restarts the agent
+// if the file changed. Call Facts.CheckName first.
 func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string) error {
 	old, err := m.Run(ctx, `[ ! -e "$1" ] || cat "$1"`, "/"+configFile)
 	if err != nil {

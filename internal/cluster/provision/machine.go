@@ -1,5 +1,7 @@
-// Package provision inspects another machine over ssh, installs Stellar there and calls its
-// command line. Every operation can be repeated.
+// Package provision inspects another machine over ssh, installs Stellar there, and runs Stellar's commands on it. Every
+// operation can be repeated safely.
+//
+// The package runs in the CLI. Start reading at machine.go.
 package provision
 
 import (
@@ -15,14 +17,14 @@ import (
 	"stellar.io/stellar/internal/cluster/ssh"
 )
 
-// TokenTTL bounds the life of a token that could not be revoked.
+// TokenTTL is the lifetime of a join token. It is short in case the token cannot be revoked.
 const TokenTTL = 5 * time.Minute
 
 // Machine is the remote end of an ssh session.
 type Machine struct{ *ssh.Session }
 
-// Call runs `stellar args…` and decodes its JSON output into result, which may be nil. An error of
-// the command keeps its code and hint; result is filled then too, if there was output.
+// Call runs `stellar args…` and decodes its JSON output into result, which may be nil. If the command fails, the error
+// keeps the remote code and hint, and any output is still decoded.
 func (m Machine) Call(ctx context.Context, result any, args ...string) error {
 	out, err := m.Run(ctx, `stellar -o json "$@"`, args...)
 	return m.decode(out, err, result)
@@ -43,14 +45,14 @@ func (m Machine) Join(ctx context.Context, spec api.JoinSpec) (joined api.Joined
 	return joined, err
 }
 
-// createToken arranges the revocation before the token leaves the machine.
+// createToken is a script that creates a join token. It schedules the token's revocation before it prints the token.
 const createToken = `token=$(stellar -o json cluster token create --role "$1" --ttl "$2")
 id=$(printf '%s\n' "$token" | sed -n 's/^ *"id": *"\([[:alnum:]._-]*\)".*/\1/p')
 printf 'stellar cluster token revoke -- %s\n' "${id:?}" >"$tmp/atexit"
 printf '%s\n' "$token"`
 
-// CreateToken makes a join token on a server. The server revokes it when the session ends, also if
-// this process is killed. warning is the server's, about its firewall.
+// CreateToken creates a join token on a server. The server revokes the token when the session ends, even if this
+// process is killed. CreateToken also returns the server's firewall warning, if any.
 func (m Machine) CreateToken(ctx context.Context, role string) (_ api.NewToken, warning string, _ error) {
 	var token struct {
 		api.Token
@@ -62,7 +64,7 @@ func (m Machine) CreateToken(ctx context.Context, role string) (_ api.NewToken, 
 	return api.NewToken{Token: token.Token, Secret: api.Secret(token.Secret)}, token.Warning, err
 }
 
-// RevokeToken revokes the token of CreateToken now.
+// RevokeToken immediately revokes a token that CreateToken returned.
 func (m Machine) RevokeToken(ctx context.Context, id string) error {
 	out, err := m.Run(ctx, `stellar -o json cluster token revoke -- "$1"; rm "$tmp/atexit"`, id)
 	return m.decode(out, err, nil)

@@ -18,7 +18,7 @@ import (
 
 // Files of an installation, relative to its root. packaging/stage.sh writes the first two.
 const (
-	manifestFile = "usr/share/stellar/files"   // all files, one a line
+	manifestFile = "usr/share/stellar/files"   // lists all files, one per line
 	releaseFile  = "usr/share/stellar/release" // "VERSION GOARCH"
 	programFile  = "usr/bin/stellar"
 	configFile   = "etc/stellar/config.toml"
@@ -28,8 +28,9 @@ const (
 type format struct {
 	suffix string
 	magic  string
-	needs  []string // programs
-	// identify prints "NAME ARCH" for the package $file without installing it, and install installs it.
+	needs  []string // the programs required to install the package
+	// identify is a script that prints "NAME ARCH" for the package $file. install is a script that installs the
+	// package.
 	identify, install string
 }
 
@@ -42,7 +43,7 @@ var (
 	rpmFormat = format{
 		suffix: ".rpm", magic: "\xed\xab\xee\xdb", needs: []string{"rpm"},
 		identify: `rpm -qp --queryformat '%{NAME} %{ARCH}' "$file"`,
-		// The operator has chosen the file. Since version 6, rpm refuses an unsigned one by default.
+		// Since version 6, rpm refuses unsigned packages by default. The file is trusted because the operator chose it.
 		install: `rpm -U --replacepkgs --nosignature "$file"`,
 	}
 	tarFormat = format{
@@ -60,16 +61,16 @@ type Package struct {
 	data   []byte
 }
 
-// maxPackage is several times the size of a package, in bytes.
+// maxPackage is the maximum package size in bytes. Real packages are several times smaller.
 const maxPackage = 256 << 20
 
-// ReadPackage reads a .deb, an .rpm or a .tar.gz of `make dist`. The content decides, not the name.
+// ReadPackage reads a .deb, .rpm or .tar.gz file built by `make dist`. It detects the format from the file's content.
 func ReadPackage(path string) (*Package, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "package: %w", err)
 	}
-	defer func() { _ = file.Close() }() // only read
+	defer func() { _ = file.Close() }() // The file was only read.
 	data, err := io.ReadAll(io.LimitReader(file, maxPackage+1))
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "package: %w", err)
@@ -82,7 +83,7 @@ func ReadPackage(path string) (*Package, error) {
 	return nil, api.Errorf(api.CodeInvalid, "%s is not a .deb, .rpm or .tar.gz package of Stellar", path).WithHint("`make dist` builds them")
 }
 
-// Installation is Stellar as a package or `make install` has installed it on this machine.
+// Installation describes the copy of Stellar that a package or `make install` put on this machine.
 type Installation struct {
 	Root    string
 	Release string // the package version
@@ -103,8 +104,8 @@ func FindInstallation(program string) Installation {
 	return Installation{Root: root + "/", Release: words[0], Arch: words[1]}
 }
 
-// Pack makes an archive like that of `make dist` from the installed files. It has the default
-// configuration, never this machine's.
+// Pack builds an archive from the installed files, in the format of `make dist`. The archive contains the default
+// configuration instead of this machine's configuration.
 func (in Installation) Pack() (*Package, error) {
 	manifest, err := os.ReadFile(in.Root + manifestFile)
 	if err != nil {

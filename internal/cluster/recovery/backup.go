@@ -21,7 +21,7 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// backupSyncTimeout bounds the wait for a leader. Without one the backup has this node's copy.
+// backupSyncTimeout is how long a backup waits for a leader. After that, it uses this node's possibly stale replica.
 const backupSyncTimeout = 3 * time.Second
 
 // SaveBackup implements server.Backups.
@@ -65,7 +65,7 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// backupRecordFile is inside the data directory, and has the time of the last backup that this node has made.
+// backupRecordFile is the file in the data directory that stores the time of this node's last backup.
 const backupRecordFile = "last-backup.json"
 
 // CheckBackup adds api.CheckBackup to `stellar status`.
@@ -78,7 +78,8 @@ func CheckBackup(n *membership.Member, add membership.AddCheck) {
 	}
 }
 
-// Advice names the precautions against the loss of the only voter that are missing. status is this node's.
+// Advice returns the precautions that a single-voter cluster still needs in order to survive the loss of that voter.
+// status is this node's status report.
 func Advice(ctx context.Context, n *membership.Member, status api.StatusReport) (advice []string) {
 	voters := n.Voters()
 	if len(voters) != 1 || n.CutOff() != nil {
@@ -99,17 +100,17 @@ func Advice(ctx context.Context, n *membership.Member, status api.StatusReport) 
 // TunnelKeyFile is the node's private WireGuard key, inside the data directory.
 const TunnelKeyFile = "wireguard.key"
 
-// Backup is a backup file whose parts were checked and belong together.
+// Backup is a parsed backup file whose keys and snapshot were checked for consistency.
 type Backup struct {
 	*backup.File
 	Info   raftstore.SnapshotInfo
-	Server ipam.Node // that made it
+	Server ipam.Node // the server that made the backup
 
 	state *ipam.State
 	ca    *pki.CA
 }
 
-// ReadBackup reads and checks a backup file. Whatever is wrong with its content is api.CodeInvalid.
+// ReadBackup reads and validates a backup file. Errors about the content have the code api.CodeInvalid.
 func ReadBackup(r io.Reader) (*Backup, error) {
 	b, err := parseBackup(r)
 	if _, unreadable := errors.AsType[*fs.PathError](err); err == nil || unreadable {

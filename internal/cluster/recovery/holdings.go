@@ -16,19 +16,20 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Before a recovered state replaces its own, a node saves what that state may lack
-// (ipam.Holdings), and proposes it during the reclaim.
+// A recovered state may lack recent changes. Before a node accepts such a state, it saves its own networks, subnets and
+// revocations (ipam.Holdings), and proposes them again during the reclaim.
 
-// holdingsFile is inside the data directory from a recovery until the end of its reclaim.
+// holdingsFile is the file in the data directory that stores the node's holdings until the reclaim ends.
 const holdingsFile = "holdings.json"
 
-// maxReclaimBatch bounds the commands of one entry.
+// maxReclaimBatch is the maximum number of reclaim commands in one Raft entry.
 const maxReclaimBatch = 128
 
-// savedHoldings is the file.
+// savedHoldings is the content of holdingsFile.
 type savedHoldings struct {
 	ipam.Holdings
-	Done bool `json:"done,omitempty"` // all is back: later changes are not undone
+	// Done is set once everything is reclaimed, so that later changes are not undone.
+	Done bool `json:"done,omitempty"`
 }
 
 // holdings guards the content of holdingsFile.
@@ -41,8 +42,8 @@ type holdings struct {
 	local  func() []ipam.HeldNetwork // may be nil
 }
 
-// update calls fn with the saved holdings, and saves them if it returns true. If the disk
-// fails they still serve this process.
+// update calls fn with the saved holdings, and writes them to disk if fn returns true. If the write fails, the holdings
+// remain available in memory.
 func (h *holdings) update(fn func(*savedHoldings) (changed bool)) {
 	path, log := h.self.Path(holdingsFile), h.self.Logger()
 	h.mu.Lock()
@@ -71,8 +72,8 @@ func (h *holdings) update(fn func(*savedHoldings) (changed bool)) {
 	}
 }
 
-// SaveHoldings is called with the state that one of a later generation is about to replace. What
-// an earlier recovery has not got back yet is kept too.
+// SaveHoldings saves this node's holdings from a state that is about to be replaced by a later generation. It keeps any
+// holdings that were not yet reclaimed after an earlier recovery.
 func (l *Local) SaveHoldings(former *ipam.State) {
 	next := former.Holdings(l.self.Identity().ID)
 	l.holdings.update(func(h *savedHoldings) bool {
@@ -84,8 +85,8 @@ func (l *Local) SaveHoldings(former *ipam.State) {
 	})
 }
 
-// saveHoldingsOfStore is SaveHoldings for the closed store of a member of Raft that a recovery has
-// left behind. It reads the whole log: without a leader the running store had applied none of it.
+// saveHoldingsOfStore calls SaveHoldings on the closed store of a Raft member that was left out of a recovery. It
+// replays the whole log, because the running store could not apply the log without a leader.
 func (l *Local) saveHoldingsOfStore() {
 	if _, left := l.self.LeftBehind(); !left {
 		return
@@ -98,8 +99,8 @@ func (l *Local) saveHoldingsOfStore() {
 	l.SaveHoldings(former)
 }
 
-// ReclaimAlso adds the networks that fn returns to those which the node reclaims. The node may be
-// serving networks that its saved state was too old to have.
+// ReclaimAlso registers a function that returns additional networks to reclaim. The node may be serving networks that
+// are newer than its saved state.
 func (rc *Reclaimer) ReclaimAlso(fn func() []ipam.HeldNetwork) {
 	rc.holdings.mu.Lock()
 	defer rc.holdings.mu.Unlock()
@@ -116,8 +117,8 @@ func addNetworks(to, more []ipam.HeldNetwork) []ipam.HeldNetwork {
 	return to
 }
 
-// missing returns the commands that bring back what the state lacks of this node's holdings, and
-// the names of the members and clients that it has never heard of.
+// missing compares this node's holdings with the replicated state. It returns the commands that restore the missing
+// holdings, and the names of the members and clients that the state lacks.
 func (rc *Reclaimer) missing() (commands []ipam.Command, members, clients []string) {
 	var saved savedHoldings
 	var local func() []ipam.HeldNetwork
@@ -138,8 +139,8 @@ func (rc *Reclaimer) missing() (commands []ipam.Command, members, clients []stri
 	return commands, members, clients
 }
 
-// proposeHoldings proposes the commands, and returns the first failure. Each kind has entries of its
-// own, so that a member which is too old for one kind does not hold back the others.
+// proposeHoldings proposes the commands and returns the first failure. Each command type goes in separate Raft entries,
+// so that a type which an older member does not support cannot block the other types.
 func (rc *Reclaimer) proposeHoldings(ctx context.Context, commands []ipam.Command) (first error) {
 	for len(commands) > 0 && ctx.Err() == nil {
 		size := 1
@@ -167,7 +168,7 @@ func (rc *Reclaimer) proposeHoldings(ctx context.Context, commands []ipam.Comman
 	return errors.Join(first, ctx.Err())
 }
 
-// reclaimRefusal is a command of a reclaim that the cluster has refused.
+// reclaimRefusal is the error for a reclaim command that the cluster refused.
 type reclaimRefusal struct {
 	command ipam.Command
 	err     error

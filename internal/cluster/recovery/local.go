@@ -1,6 +1,8 @@
-// Package recovery handles a cluster's new incarnation after a restore or a forced recovery. Local
-// works on the data directory, Watcher fences and rejoins a running node, Reclaimer brings back what
-// the nodes hold, and Admin makes backups and restores snapshots.
+// Package recovery brings a cluster back after a restore from a backup or a forced recovery. Both start a new
+// incarnation of the cluster, followed by a reclaim phase in which the nodes report their subnets and networks.
+//
+// Local works on the data directory, Watcher fences and rejoins a running node, Reclaimer runs the reclaim, and Admin
+// makes backups and restores snapshots. The package runs in the agent. Start reading at local.go.
 package recovery
 
 import (
@@ -20,10 +22,10 @@ type Host interface {
 	Leftovers(ctx context.Context) ([]membership.Leftover, error)
 }
 
-// Local is the part of recovery that works on the data directory, also without a cluster. Calls
-// of RestoreServer must not overlap with each other or with a join.
+// Local performs the recovery steps that work on the data directory and need no running cluster. Calls of RestoreServer
+// must not overlap with each other or with a join.
 type Local struct {
-	// SurveyTimeout lets a test wait longer for survivors; zero: askTimeout.
+	// SurveyTimeout lets a test wait longer for surviving members to answer. Zero means askTimeout.
 	SurveyTimeout time.Duration
 
 	self     *membership.Self
@@ -34,8 +36,8 @@ type Local struct {
 	resetting atomic.Bool
 }
 
-// Load loads and inspects the node of a locked data directory, and finishes what an earlier
-// process began: a restore, an undone promotion, or a rejoin.
+// Load loads and inspects the node in a data directory that the caller has locked. It completes any restore, promotion
+// rollback or rejoin that an earlier process began.
 func Load(o membership.Options, host Host) (*Local, error) {
 	if err := installRestored(o.Config.DataDir); err != nil {
 		return nil, fmt.Errorf("install the restored server: %w", err)
@@ -60,12 +62,12 @@ func Load(o membership.Options, host Host) (*Local, error) {
 // Node returns the loaded node.
 func (l *Local) Node() *membership.Self { return l.self }
 
-// ResetFile is inside the data directory from the decision to reset a removed node until nothing
-// of its cluster is left on the host. Whoever loads the node completes the reset first.
+// ResetFile is a marker in the data directory that exists while a reset is in progress. A process that finds it must
+// complete the reset before loading the node.
 const ResetFile = "reset"
 
-// Reset has a removed node restart without anything of its cluster, and returns false for any
-// other node. m is nil before the node holds a subnet.
+// Reset restarts a removed node and deletes all its cluster data. It returns false if the node was not removed. m is
+// nil if the node does not hold a subnet yet.
 func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	if !errors.Is(l.self.Fenced(), membership.ErrRemoved) && (m == nil || m.Removed() == nil) {
 		return false, nil
@@ -81,8 +83,8 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	return true, l.ForceReset(nil)
 }
 
-// ForceReset is Reset for any node, whatever runs on it. It refuses only a member that can leave
-// its cluster in order.
+// ForceReset is like Reset, but also works if the node was not removed or still runs containers. It refuses only a
+// member of a working cluster, which should leave normally.
 func (l *Local) ForceReset(m *membership.Member) error {
 	if m != nil && m.CutOff() == nil && m.Store.Stats().Leader != "" && !m.Alone() {
 		return api.Errorf(api.CodeConflict, "this node is a member of a working cluster").WithHint("leave it first: `stellar cluster leave`")

@@ -16,18 +16,18 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A promoted follower waits with an empty store for the leader to dial it. If the leader cannot,
-// the node steps back: it asks for a follower's certificate, for which the leader takes it out of
-// Raft, and restarts. That certificate beside the rejoin marker makes Load finish the step.
+// A promoted follower waits with an empty store for the leader to dial it. If the leader cannot, the node undoes the
+// promotion. It requests a follower certificate, which makes the leader remove it from Raft, and then restarts. Load
+// completes the rollback when it finds both that certificate and the rejoin marker.
 
 const (
-	// promotedPrefix begins the name under which a promoted follower sets its store aside.
+	// promotedPrefix is the name prefix of the directory to which a promoted follower moves its old store.
 	promotedPrefix = "raft.followed-"
-	// stepBackProbes is how many of the leader's dials must fail in a row.
+	// stepBackProbes is the number of consecutive failed dials by the leader after which a promotion is undone.
 	stepBackProbes = 5
 	// stepBackTimeout bounds the request for a follower's certificate.
 	stepBackTimeout = 10 * time.Second
-	// restartDelay lets the answer to a promotion leave before the node restarts.
+	// restartDelay gives a promoted node time to send its reply before it restarts.
 	restartDelay = 250 * time.Millisecond
 )
 
@@ -67,8 +67,8 @@ func (w *Watcher) stepBack(ctx context.Context, leader *peerapi.Client) error {
 	return nil
 }
 
-// finishStepBack gives a node that has stepped back a follower's store. It may be killed and
-// called again.
+// finishStepBack creates a follower's store for a node whose promotion was undone. It is safe to call again after a
+// crash.
 func (l *Local) finishStepBack() error {
 	r, err := readMarker(l.self.Path(rejoinFile))
 	if r == nil || err != nil || !strings.HasPrefix(r.Aside, promotedPrefix) {
@@ -94,8 +94,8 @@ func (l *Local) finishStepBack() error {
 	return os.Remove(l.self.Path(rejoinFile))
 }
 
-// EnterRaft gets a promoted follower a certificate for Raft, and restarts it like a rejoining node:
-// Raft sends it the whole state. It returns before the restart.
+// EnterRaft obtains a Raft certificate for a promoted follower and schedules a restart. The node restarts with an empty
+// store and receives the whole state through Raft. EnterRaft returns before the restart.
 func (w *Watcher) EnterRaft(ctx context.Context) error {
 	s := w.member.Store.QuickStats()
 	if s.Leader == "" {

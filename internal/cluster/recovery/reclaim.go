@@ -16,22 +16,22 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// After a restore or a recovery each node sends the leader a claim, which registers it with its subnet
-// of the default network. It then proposes the rest of its holdings that the state lacks, and reports
-// that it is done. The leader keeps refusals for `stellar status`.
+// After a restore or a recovery, each node sends the leader a claim, which registers the node and its subnet in the
+// default network. The node then proposes any other holdings that the state lacks, and reports that it is done. The
+// leader remembers refused claims for `stellar status`.
 
-// Reclaimer reports this node's holdings during a reclaim, and on the leader takes the claims of
-// all nodes.
+// Reclaimer reports this node's subnets and networks to the leader after a recovery. On the leader, it also processes
+// the claims of all nodes.
 type Reclaimer struct {
 	member   *membership.Member
 	id       membership.Identity
 	log      *slog.Logger
 	holdings *holdings
 	claims   claims
-	accepted acceptedClaim // this node's last one; used by Watch's goroutine only
+	accepted acceptedClaim // this node's last accepted claim; used only by Watch's goroutine
 }
 
-// claimMemory is how long a refused claim is shown unless it is repeated.
+// claimMemory is how long a refused claim stays in the status report after the node last sent it.
 const claimMemory = 30 * time.Second
 
 // lateClaimHint is for a node that joined after a backup and returns after the reclaim.
@@ -41,8 +41,8 @@ const lateClaimHint = "to readmit the node with its subnets, start another recla
 // claimNote is a node's claim and its result.
 type claimNote struct {
 	peerapi.Claim
-	name string // by the node's certificate
-	err  error  // nil: the claim was accepted
+	name string // from the node's certificate
+	err  error  // nil if the claim was accepted
 	at   time.Time
 }
 
@@ -57,7 +57,7 @@ type claims struct {
 type acceptedClaim struct {
 	at     membership.Incarnation
 	leader ipam.NodeID
-	term   uint64 // a leader that has restarted has forgotten it
+	term   uint64 // included because a restarted leader forgets all claims
 	claim  peerapi.Claim
 }
 
@@ -116,8 +116,8 @@ func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return out, nil
 }
 
-// enter registers the node and its subnet. A node that joined after the restored state is unknown, and
-// is accepted by its certificate during the reclaim only.
+// enter registers a claiming node and its subnet. A node that joined after the backup is missing from the state. Its
+// certificate is accepted as proof of membership, but only during the reclaim.
 func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) error {
 	key := ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: claim.Subnet}
 	known, held, reclaim := false, false, false
@@ -152,9 +152,8 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return rc.member.Ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
 }
 
-// removePredecessor removes the member that has the name in an unknown node's certificate: that member
-// was replaced or removed after the backup. A member that has claimed in this incarnation is alive,
-// and keeps its name.
+// removePredecessor removes a member that has the same name as the unknown caller, because that member must have been
+// replaced after the backup. If the member has sent a claim in this incarnation, it is alive and is not removed.
 func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
 	var former ipam.Node
 	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
@@ -225,8 +224,8 @@ func truncate(text string, size int) string {
 	return text[:max(0, strings.LastIndexByte(text[:size+1], ' '))]
 }
 
-// sendClaim sends a claim to the leader, unless that has accepted the same one already. It reports
-// whether the claim is accepted.
+// sendClaim sends a claim to the leader and reports whether it was accepted. It skips the call if the leader has
+// already accepted an identical claim.
 func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 	now, stats := rc.member.Incarnation(), rc.member.Store.QuickStats()
 	sent := acceptedClaim{now, stats.Leader, stats.Term, claim}
@@ -239,7 +238,7 @@ func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 	var err error
 	if stats.State == "leader" {
 		own := peerapi.Caller{Node: rc.id.ID, Name: rc.id.Name, Role: api.RoleServer}
-		a, err = rc.Claim(ctx, own, claim) // who leads is a server
+		a, err = rc.Claim(ctx, own, claim)
 	} else if rc.member.Port != nil {
 		a, err = rc.member.Client(stats.Leader, stats.LeaderAddress).Claim(ctx, claim)
 	}

@@ -13,19 +13,20 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ReclaimProgress says how far a reclaim is. All lists are sorted.
+// ReclaimProgress describes the progress of a reclaim. All lists are sorted.
 type ReclaimProgress struct {
 	Active  bool
-	Members int      // without routers
-	Waiting []string // members that have not brought back all that they hold
-	Unknown []string // members that a node knew and the state still lacks
-	Refused []string // what cannot come back, and why
+	Members int      // the number of members, excluding routers
+	Waiting []string // members that have not finished reclaiming
+	Unknown []string // members that some node remembers but the state lacks
+	Refused []string // refused claims, with their reasons
 }
 
-// Complete reports whether ending the reclaim loses nothing that any node has told of.
+// Complete reports whether the reclaim can end without losing anything that a node has reported.
 func (p ReclaimProgress) Complete() bool { return len(p.Waiting)+len(p.Unknown)+len(p.Refused) == 0 }
 
-// ReclaimProgress is known to the leader only: on another node all members are waiting.
+// ReclaimProgress returns the progress of the reclaim. Only the leader receives claims, so other nodes report all
+// members as waiting.
 func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 	heard := rc.claims.heard(rc.member.Incarnation())
 	rc.member.Store.View(func(s *ipam.State) {
@@ -61,11 +62,11 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 	return p
 }
 
-// lostClientsShown is how long after a node's claim status names the clients that were lost.
+// lostClientsShown is how long `stellar status` lists lost clients after a node has reported them.
 const lostClientsShown = time.Hour
 
-// lostClients returns the sorted names of the clients that a node knew and the state lacks: they
-// were added after the backup. Only the leader knows them.
+// lostClients returns the sorted names of the clients that were added after the backup and are therefore missing from
+// the state. Only the leader knows them.
 func (rc *Reclaimer) lostClients() (names []string) {
 	heard := rc.claims.heard(rc.member.Incarnation())
 	rc.member.Store.View(func(s *ipam.State) {
@@ -83,7 +84,8 @@ func (rc *Reclaimer) lostClients() (names []string) {
 // reclaimCheck names the status check of the reclaim.
 const reclaimCheck = "reclaim"
 
-// checkReclaim says how far the re-claim is. The leader knows; another node asks it.
+// checkReclaim adds a status check with the progress of the reclaim. Nodes other than the leader fetch it from the
+// leader.
 func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) {
 	if !rc.member.Leads() {
 		if !rc.member.Reclaiming() {

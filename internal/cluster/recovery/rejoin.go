@@ -18,34 +18,35 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A node that a recovery has left behind rejoins by itself once the new leader accepts its claim. Its
-// Raft log belongs to an ended incarnation, so the store is set aside; journal, identity, certificates
-// and containers stay. The order survives a crash at any point: the claim is accepted, the marker is
-// written, the node restarts, Load replaces the store by an empty one, Raft adds the node, the marker
-// is removed.
+// A node that was left out of a recovery rejoins automatically once the new leader accepts its claim. Its Raft log is
+// obsolete, so the store is moved aside. The journal, identity, certificates and containers are kept.
+//
+// The steps are ordered so that a crash at any point is safe. After the claim is accepted, the node writes a marker
+// file and restarts. Load then creates an empty store, the leader adds the node to Raft, and the node removes the
+// marker.
 
-// rejoinFile is the marker, inside the data directory.
+// rejoinFile is a marker in the data directory that exists while a rejoin is in progress.
 const rejoinFile = "return.json"
 
-// rejoinInterval is between two requests for a place in Raft.
+// rejoinInterval is the time between requests to be added to Raft.
 const rejoinInterval = time.Second
 
 // rejoinMarker is the content of rejoinFile.
 type rejoinMarker struct {
-	// Aside is the name of the directory that the store of before is moved to.
+	// Aside is the name of the directory to which the old store is moved.
 	Aside string `json:"aside"`
-	// Ask are the nodes that may know who leads.
+	// Ask holds the addresses of nodes that may know the leader.
 	Ask map[ipam.NodeID]string `json:"ask"`
 }
 
-// rejoin sends this node's claim to a node of the new incarnation. If that has the same generation, it
-// is another survivor's: the operator chooses between the two by recovering one again.
+// rejoin sends this node's claim to a node of the recovered cluster. It does nothing if both have the same generation,
+// which means that two nodes were recovered separately. The operator must then choose one of them and recover it again.
 func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membership.Incarnation) {
 	if w.lastIncarnation().Generation >= since.Generation {
 		return
 	}
 	if _, err := os.Stat(w.member.Path(rejoinFile)); err == nil {
-		return // it is on its way
+		return // A rejoin is already in progress.
 	}
 	a, err := w.claimFrom(ctx, c, false)
 	switch {
@@ -54,11 +55,11 @@ func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membershi
 		w.log.Warn("the cluster refused this node's rejoin", "generation", since, "err", err)
 		return
 	case !a.Accepted:
-		return // another one leads
+		return // The contacted node is not the leader.
 	}
 	w.member.SetRejoinRefusal(nil)
 	if w.member.Follows() {
-		return // a server of the new life sends its state
+		return // A follower receives the new state from a server.
 	}
 	aside, err := w.beginRejoin("raft.left-behind-", a.Leader, a.LeaderAddress)
 	if err != nil {
@@ -104,8 +105,8 @@ func readMarker(path string) (*rejoinMarker, error) {
 	return &r, nil
 }
 
-// emptyForRejoin sets the store of a rejoining node aside and creates an empty one. It may be killed
-// and called again.
+// emptyForRejoin moves the store of a rejoining node aside and creates an empty store. It is safe to call again after a
+// crash.
 func (l *Local) emptyForRejoin() error {
 	r, err := readMarker(l.self.Path(rejoinFile))
 	if r == nil || err != nil {
@@ -132,7 +133,7 @@ func (l *Local) emptyForRejoin() error {
 	return raftstore.InitJoin(context.Background(), cfg)
 }
 
-// awaitRejoin asks for this node's place in Raft until it has it.
+// awaitRejoin repeatedly asks the leader to add this node to Raft, until the node has received the state.
 func (w *Watcher) awaitRejoin(ctx context.Context) error {
 	r, err := readMarker(w.member.Path(rejoinFile))
 	if r == nil || err != nil || w.member.Port == nil {
@@ -140,7 +141,7 @@ func (w *Watcher) awaitRejoin(ctx context.Context) error {
 	}
 	tick := time.NewTicker(rejoinInterval)
 	defer tick.Stop()
-	failedDials := 0 // of the leader to this node, in a row
+	failedDials := 0 // consecutive failures of the leader to dial this node
 	for w.member.Incarnation() == (membership.Incarnation{}) {
 		for id, address := range r.Ask {
 			if id == w.id.ID || address == "" {
@@ -153,7 +154,7 @@ func (w *Watcher) awaitRejoin(ctx context.Context) error {
 				w.log.Debug("not in raft yet", "asked", id.Short(), "err", err)
 				continue
 			}
-			if a.Leader != id { // its listed address is not needed where it was asked itself
+			if a.Leader != id { // If the leader itself answered, keep the address that worked.
 				address = a.LeaderAddress
 			}
 			leader := w.member.Client(a.Leader, address)

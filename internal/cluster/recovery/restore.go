@@ -21,16 +21,16 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A restore builds the server's files in stagingDir and commits them by renaming it to stagedDir.
-// Before that nothing else has changed; after it, Load moves the files into place.
+// A restore builds the server's files in stagingDir, and commits them by renaming that directory to stagedDir. Nothing
+// else changes before the rename. The next Load moves the files into place.
 const (
 	stagingDir = "restore.tmp"
 	stagedDir  = "restore.ready"
 )
 
-// RestoreServer stages the server of a backup in this node's data directory, as the only voter of
-// a new generation. The next Load is that server. After an error, and if the result names a
-// leader, the directory is as before.
+// RestoreServer prepares the data directory so that the next Load starts this node as the server in the backup. That
+// server becomes the only voter of a new generation. The directory is unchanged if RestoreServer fails, or if its
+// result reports that the cluster still has a leader.
 func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.RestoredServer, error) {
 	if err := l.checkRestorable(ctx, b); err != nil {
 		return api.RestoredServer{}, err
@@ -65,8 +65,7 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 
 func stagingError(err error) error { return fmt.Errorf("nothing was restored: %w", err) }
 
-// checkRestorable accepts a node without a cluster, and the backup's own server with a damaged
-// store.
+// checkRestorable returns an error unless this node has no cluster, or is the backup's own server with a damaged store.
 func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	same := l.self.Identity().ID == b.Node || slices.Contains(l.self.Identity().Former, b.Node)
 	_, noJournal := os.Stat(l.self.Path("journal"))
@@ -105,8 +104,8 @@ func (l *Local) clusterSuffix() string {
 	return " of cluster " + l.self.ClusterID()
 }
 
-// stageKeys writes the backup's keys into a new dir, with a new certificate: the backup may be
-// older than a certificate lives.
+// stageKeys creates dir and writes the backup's keys into it. It signs a new certificate, because the original
+// certificate may have expired.
 func (b *Backup) stageKeys(dir string) (*pki.Store, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, err
@@ -140,8 +139,8 @@ func (l *Local) stageServer(ctx context.Context, dir string, b *Backup, found su
 	return generation, atomicfile.WriteJSON(filepath.Join(dir, restoredFile), restoreRecord{Time: time.Now(), Reclaiming: true, Former: found.addresses})
 }
 
-// generationAbove recovers the live state, or without one the restored state, into a generation
-// above floor, which it stores in generation.
+// generationAbove returns a Merge that raises the state's generation above floor, and stores the new value in
+// *generation. It uses the live state if there is one, and the restored state otherwise.
 func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 	return func(st, live *ipam.State) (_ *ipam.State, err error) {
 		if live != nil {
@@ -182,8 +181,8 @@ func (l *Local) restoreWarnings(b *Backup) (out []string) {
 	return out
 }
 
-// installRestored moves the files of a committed restore into place, and discards those of an
-// interrupted one. It may be killed and called again.
+// installRestored moves the files of a committed restore into place, and discards the files of an interrupted restore.
+// It is safe to call again after a crash.
 func installRestored(dir string) error {
 	if err := atomicfile.Tidy(filepath.Join(dir, stagingDir)); err != nil {
 		return err
@@ -196,7 +195,8 @@ func installRestored(dir string) error {
 	if err != nil {
 		return err
 	}
-	// The journal and the requests stay: on its own machine the server's containers still run.
+	// Keep the journal and the requests, because containers may still be running if this is the server's original
+	// machine.
 	for _, name := range []string{membership.FenceFile, rejoinFile, membership.SubnetFile, membership.ContactFile} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// restoredFile is inside the data directory of a server that was restored from a backup.
+	// restoredFile is the file in the data directory that records that this server was restored from a backup.
 	restoredFile = "restored.json"
-	// RestoreCheck names the status check that is present until a restored server has ended reclaim.
+	// RestoreCheck is the name of the status check that a restored server shows until the reclaim ends.
 	RestoreCheck = "restore"
 	// restorePollInterval is how often a restored server checks whether all members have claimed.
 	restorePollInterval = 200 * time.Millisecond
@@ -33,18 +33,17 @@ const (
 // restoreRecord is the content of restoredFile.
 type restoreRecord struct {
 	Time time.Time `json:"time"`
-	// Reclaiming: the reclaim that the restore began has not ended yet.
+	// Reclaiming is true until the reclaim that follows the restore has ended.
 	Reclaiming bool `json:"reclaiming"`
 	// Former are the addresses that the server had on its earlier machines.
 	Former []string `json:"former,omitempty"`
 }
 
-// restoreState is a restoreRecord at run time. The zero value is that of a node that was never
-// restored.
+// restoreState holds the restoreRecord in memory. The zero value means that the node was never restored.
 type restoreState struct {
 	mu     sync.Mutex // guards what follows
 	record restoreRecord
-	rival  uint64 // highest generation of another recovery that a survivor has shown
+	rival  uint64 // the highest generation seen from a competing recovery
 }
 
 func (r *restoreState) load(dir string) error {
@@ -60,8 +59,8 @@ func (r *restoreState) get() (restoreRecord, uint64) {
 	return r.record, r.rival
 }
 
-// noteRival reports whether this server is finishing a restore. If so, and theirs is of a recovery
-// that the backup did not know, finishRestore will move to a higher generation.
+// noteRival reports whether this server is still finishing a restore. If so, and the peer's incarnation comes from a
+// recovery after the backup, noteRival records it so that finishRestore moves to a higher generation.
 func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 	if record, _ := w.restored.get(); !record.Reclaiming {
 		return false
@@ -75,12 +74,13 @@ func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 	return true
 }
 
-// minReclaim lets nodes that joined after the backup dial in, of which no member of the backup may
-// know. It exceeds a follower's longest pause between two dials plus its dial timeout.
+// minReclaim is the minimum duration of the reclaim after a restore. It gives nodes that joined after the backup time
+// to connect, since no other member may know of them. It exceeds a follower's longest retry delay plus its dial
+// timeout.
 const minReclaim = 15 * time.Second
 
-// finishRestore tells the members where the restored server is, and ends reclaim when all of them
-// have claimed what they hold. It returns when reclaim has ended, also by command.
+// finishRestore announces the restored server's address to the members, and ends the reclaim when all of them have
+// reported their holdings. It also returns if an operator ends the reclaim.
 func (w *Watcher) finishRestore(ctx context.Context) error {
 	start := time.Now()
 	if record, _ := w.restored.get(); !record.Reclaiming || !replica.AwaitCatchUp(ctx, w.member) {
@@ -111,7 +111,8 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 	return nil
 }
 
-// advanceRestore overtakes a rival generation, or, if mayEnd, ends a complete reclaim.
+// advanceRestore raises the generation if a surviving node has a competing one. Otherwise it ends the reclaim, provided
+// that the reclaim is complete and mayEnd is true.
 func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
 	if !w.member.Leads() {
 		return nil
@@ -164,7 +165,7 @@ func (w *Watcher) unclaimed() map[ipam.NodeID]string {
 	return out
 }
 
-// checkRestore says whom a restored server waits for, and what to type.
+// checkRestore adds a status check that lists the nodes a restored server is waiting for, and the commands that help.
 func (w *Watcher) checkRestore(add membership.AddCheck) {
 	if record, _ := w.restored.get(); !record.Reclaiming {
 		return

@@ -14,13 +14,13 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Admin answers an operator's requests for backups, snapshots and restores. Ready is called at
-// each request, and says what is missing before the node is up.
+// Admin answers an operator's requests for backups, snapshots and restores. Each request calls Ready, which returns an
+// error until the node has started.
 type Admin struct {
 	Ready func() (*membership.Member, error)
 }
 
-// maxDifferences bounds the objects that one restore lists.
+// maxDifferences is the maximum number of differences in a restore report.
 const maxDifferences = 10_000
 
 var (
@@ -34,10 +34,9 @@ func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, 
 	return out.Restored, err
 }
 
-// RestoreSnapshotWith implements server.SnapshotRestorer. The cluster goes on in a new
-// generation with what a backup cannot undo kept (ipam.State.ForRestore), and hands
-// out no subnet until the operator has ended the re-claim. Only the leader restores,
-// any other node passes the snapshot on to it as it comes.
+// RestoreSnapshotWith implements server.SnapshotRestorer. The cluster continues in a new generation, and keeps the
+// changes that a restore must not undo (see ipam.State.ForRestore). It allocates no subnets until the operator ends the
+// reclaim. A node that is not the leader streams the snapshot to the leader.
 func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	n, err := a.Ready()
 	if err != nil {
@@ -70,7 +69,8 @@ func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.Resto
 	return out, nil
 }
 
-// mergeAndReport merges as out's options say, and fills in the generation and the differences.
+// mergeAndReport returns a Merge that follows the options in out, and records the new generation and the differences in
+// out.
 func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
 	return func(restored, live *ipam.State) (*ipam.State, error) {
 		merge := restored.ForRestore
@@ -91,10 +91,11 @@ func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
 	}
 }
 
-// newLife returns a random Life, which tells two incarnations of one generation apart; never 0.
+// newLife returns a random non-zero value for Incarnation.Life, which distinguishes incarnations with the same
+// generation.
 func newLife() uint32 { return max(1, rand.Uint32()) }
 
-// restoreError translates an error of the store for the API. Those of ipam and api pass unchanged.
+// restoreError converts a store error to an API error. Errors from ipam and api are returned unchanged.
 func restoreError(n *membership.Member, err error) error {
 	switch {
 	case errors.Is(err, raftstore.ErrUnknownOutcome):

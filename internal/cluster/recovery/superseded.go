@@ -11,15 +11,16 @@ import (
 	"stellar.io/stellar/internal/cluster/peer"
 )
 
-// A restored server has the node id of its original, which may still run or be switched on again.
-// Only the generation tells them apart. The restored server dials its former addresses, so that
-// the original sees its own id with a higher generation and fences itself. Until then, members
-// refuse the original's Raft connections.
+// A restored server has the same node ID as the original server, which may still be running or be switched on again.
+// Only the generation distinguishes them. The restored server dials its former addresses, so that the original sees its
+// own ID with a higher generation and fences itself. Until then, members refuse the original's Raft connections with
+// errStaleLeader.
 
 var errStaleLeader = errors.New("the leader has a later generation than this caller with its id")
 
-// The former addresses are dialled every fenceInterval for fenceEagerly after a start, then every
-// fenceSlowInterval, and not after fenceFor since the restore: they may be a stranger's by then.
+// A restored server dials its former addresses every fenceInterval, and slows down to fenceSlowInterval once it has run
+// for fenceEagerly. It stops when the restore is older than fenceFor, because the addresses may have been reassigned by
+// then.
 const (
 	fenceInterval, fenceSlowInterval = 3 * time.Second, time.Minute
 	fenceEagerly, fenceFor           = 10 * time.Minute, 30 * 24 * time.Hour
@@ -35,7 +36,7 @@ func (w *Watcher) fenceOriginal(ctx context.Context) error {
 	for interval := restorePollInterval; time.Since(record.Time) < fenceFor && chans.Sleep(ctx, interval); {
 		for _, address := range record.Former {
 			dialling, cancel := context.WithTimeout(ctx, askTimeout)
-			_ = w.member.Port.Reaches(dialling, w.id.ID, address) // the greeting is the message
+			_ = w.member.Port.Reaches(dialling, w.id.ID, address) // The handshake alone tells the original the new generation.
 			cancel()
 		}
 		if interval = fenceInterval; time.Since(start) > fenceEagerly {
@@ -45,7 +46,7 @@ func (w *Watcher) fenceOriginal(ctx context.Context) error {
 	return nil
 }
 
-// Admit may refuse a connection, and notes the incarnation that its greeting shows.
+// Admit refuses connections that involve a superseded server, and records the incarnation of accepted peers.
 func (w *Watcher) Admit(other peer.Peer) error {
 	err := w.admitGeneration(other)
 	if err == nil && !w.member.Node(other.Node).Removed {
@@ -54,8 +55,9 @@ func (w *Watcher) Admit(other peer.Peer) error {
 	return err
 }
 
-// admitGeneration refuses every connection of a superseded server, and on other members its Raft
-// connections: its log would overwrite theirs. A real leader is never behind its followers.
+// admitGeneration handles a server that was superseded by a restore on another machine. On that server, it refuses all
+// connections. On other members, it refuses that server's Raft connections, which would overwrite their logs. They
+// recognize it because a real leader never has an older incarnation than its followers.
 func (w *Watcher) admitGeneration(other peer.Peer) error {
 	if other.Node == w.id.ID && other.Inbound && other.Protocol == peer.API {
 		if own := w.member.Incarnation(); own.Generation > 0 && membership.IncarnationOf(other.Generation).Generation > own.Generation {
@@ -63,7 +65,8 @@ func (w *Watcher) admitGeneration(other peer.Peer) error {
 		}
 	}
 	if w.superseded.Load() || errors.Is(w.member.Fenced(), membership.ErrSuperseded) {
-		return errors.New(membership.ErrSuperseded.Error()) // not a removal of the caller
+		// Do not wrap the error, or the peer would conclude that it was removed itself.
+		return errors.New(membership.ErrSuperseded.Error())
 	}
 	if !other.Inbound || other.Protocol != peer.Raft {
 		return nil
@@ -77,8 +80,8 @@ func (w *Watcher) admitGeneration(other peer.Peer) error {
 	return nil
 }
 
-// supersededBy reports whether a member's answer shows that another machine leads with this
-// node's id: nobody else raises the generation of a cluster whose only voter stays a member.
+// supersededBy reports whether a member's answer shows that this server was restored on another machine. If this node
+// is the only voter and is still a member, only such a restore can have raised the generation.
 func (w *Watcher) supersededBy(s peerapi.Standing) bool {
 	stats := w.member.Store.QuickStats()
 	own := w.lastIncarnation()

@@ -16,19 +16,20 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxGenerationLead bounds how far ahead of a backup a survivor's generation is believed to be.
+// maxGenerationLead is the largest plausible gap between a backup's generation and a surviving node's generation.
+// Higher generations are ignored.
 const maxGenerationLead = 1000
 
-// survivors is what the members of a backup say before it is restored.
+// survivors summarizes the answers of the members that are still running before a backup is restored.
 type survivors struct {
-	generation uint64   // the highest
-	leader     string   // a server that leads, or the backup's own server if it runs; "": none
-	removedBy  string   // a member that has the tombstone of the backup's server
-	addresses  []string // at which the backup's server is or was listed
+	generation uint64   // the highest reported generation
+	leader     string   // a running leader, or the backup's own server if it runs, or ""
+	removedBy  string   // a member that reports the backup's server as removed
+	addresses  []string // the known addresses of the backup's server
 }
 
-// findSurvivors asks the members of a backup that can be dialled, with the certificate in tls.
-// It changes nothing on them. It also proves that the node-to-node port is free.
+// findSurvivors sends read-only queries to the reachable members listed in a backup, using the certificate in tls. It
+// also verifies that this machine's node-to-node port is free.
 func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (survivors, error) {
 	cfg := peer.Config{Listen: l.self.ListenAddress(), TLS: tls}
 	if cfg.Listen.Addr().IsUnspecified() {
@@ -84,7 +85,7 @@ func (s *survey) askMember(ctx context.Context, m ipam.Node) {
 	if stats, err := c.RaftStats(ctx); err == nil && stats.State == "leader" {
 		s.setLeader(m.Name, m.Address)
 	}
-	peers, _ := c.RaftPeers(ctx) // a member that is starting does not tell
+	peers, _ := c.RaftPeers(ctx) // fails while the member is starting
 	for _, p := range peers {
 		if p.ID == string(s.backup.Node) {
 			s.askOriginal(ctx, peer.HostPort(p.Address))

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// askInterval is how often a node that hears no leader asks the others why.
+	// askInterval is how often a node without a leader asks the other nodes whether it is still a member.
 	askInterval = 2 * time.Second
-	// askTimeout bounds one round of asking.
+	// askTimeout bounds one round of queries to other nodes.
 	askTimeout = 2 * time.Second
 )
 
@@ -30,10 +30,10 @@ type Watcher struct {
 	*Reclaimer
 	restored   *restoreState
 	superseded atomic.Bool   // another machine runs as this server, in a later generation
-	replaced   chan struct{} // filled when the whole state was replaced
+	replaced   chan struct{} // signalled when the whole state was replaced
 }
 
-// NewWatcher returns the watcher of m, which is the member of l's node and need not be open yet.
+// NewWatcher returns a Watcher for m, which must represent the same node as l. It may be called before m is open.
 func (l *Local) NewWatcher(m *membership.Member) *Watcher {
 	return &Watcher{
 		Reclaimer: &Reclaimer{member: m, id: m.Identity(), log: m.Logger(), holdings: &l.holdings},
@@ -41,14 +41,15 @@ func (l *Local) NewWatcher(m *membership.Member) *Watcher {
 	}
 }
 
-// Serve finishes a rejoin or a restore in g. Unlike Watch it must run before the node is up.
+// Serve starts the tasks in g that finish a rejoin or a restore. Unlike Watch, it must be called while the node is
+// still starting.
 func (w *Watcher) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return w.awaitRejoin(ctx) })
 	g.Go(func() error { return w.finishRestore(ctx) })
 	g.Go(func() error { return w.fenceOriginal(ctx) })
 }
 
-// Applied is called for each entry, and without deltas when the whole state was replaced.
+// Applied must be called after each log entry. An empty list of deltas means that the whole state was replaced.
 func (w *Watcher) Applied(deltas []ipam.Delta) {
 	if len(deltas) == 0 {
 		chans.Notify(w.replaced)
@@ -64,13 +65,12 @@ func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
 // Verify asks all other nodes whether this one is still a member.
 func (w *Watcher) Verify(ctx context.Context) { w.ask(ctx, w.member.Others()) }
 
-// Watch checks this node's membership until ctx ends. Without a leader it asks all nodes: only so does
-// a node learn of a removal that happened while it was away. A leader asks the nodes that neither
-// answer Raft nor follow a server, because nodes that a recovery left behind may be enough to elect
-// it.
+// Watch checks this node's membership until ctx ends. A node without a leader asks all other nodes, because it may have
+// been removed while it was offline. A leader asks the nodes that are out of contact, because it may have been elected
+// only by nodes that were left out of a recovery.
 func (w *Watcher) Watch(ctx context.Context) error {
 	select {
-	case <-w.replaced: // that is reviewed now
+	case <-w.replaced: // The first round covers a pending signal.
 	default:
 	}
 	for {
@@ -80,7 +80,7 @@ func (w *Watcher) Watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick:
-		case <-w.replaced: // after a restore what this node holds is claimed at once
+		case <-w.replaced: // Send the claim immediately after a restore.
 		}
 	}
 }
@@ -112,11 +112,12 @@ func (w *Watcher) review(ctx context.Context) {
 			delete(others, id)
 		}
 	}
-	w.ask(ctx, others) // that nobody speaks against it takes no fence away: they may be off
+	// This never clears a fence, because the nodes that would object may be offline.
+	w.ask(ctx, others)
 }
 
-// ask asks other nodes at once whether this one is a member, and fences it if one denies
-// that. Silence proves nothing.
+// ask concurrently asks other nodes whether this node is still a member, and fences this node if any of them says no.
+// Nodes that do not answer are ignored.
 func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 	if w.member.Port == nil || len(others) == 0 {
 		return
@@ -133,7 +134,9 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 				w.superseded.Store(true)
 				return
 			}
-			if err == nil && s.Membership != peerapi.Removed { // without a leader it may know nobody yet
+			// Announce even if the peer does not know this node, because a peer without a leader may have an empty
+			// state.
+			if err == nil && s.Membership != peerapi.Removed {
 				w.announce(ctx, c)
 			}
 			since, verdict := evaluateAnswer(s, err, own)
@@ -151,8 +154,8 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 	tasks.Wait()
 }
 
-// evaluateAnswer returns the fence that an answer to WhoAmI implies, or nil. since is the incarnation
-// that lacks this node.
+// evaluateAnswer returns the reason to fence this node according to a WhoAmI answer, or nil. For ErrLeftBehind, it also
+// returns the incarnation that excludes this node.
 func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (since membership.Incarnation, verdict error) {
 	theirs := membership.Incarnation{Generation: s.Generation, Life: s.Life}
 	refused, _ := errors.AsType[*peer.RefusedError](err)
@@ -171,9 +174,9 @@ func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (
 	return membership.Incarnation{}, nil
 }
 
-// announce sends this node's address to another node. Only the leader can store it; any other node
-// uses it to dial this one, which an election may need. It is sent even if unchanged here: the others
-// may have learned an address that this node had meanwhile.
+// announce sends this node's address to another node. The leader replicates the address, and other nodes use it to dial
+// this node during an election. The address is sent even if it seems unchanged, because peers may have learned a
+// temporary address in the meantime.
 func (w *Watcher) announce(ctx context.Context, to *peerapi.Client) {
 	m := w.member.Registration()
 	if m.Address == "" {

@@ -1,5 +1,7 @@
-// Package replica shows a node's copy of the replicated state together with its freshness. After a
-// start the copy may be empty, or older than the files in which the node has saved what it applied.
+// Package replica gives access to a node's copy of the replicated state, and reports whether that copy is current.
+// After a start, the copy may be empty or older than other files that the node has saved.
+//
+// The package runs in the agent. All code is in replica.go.
 package replica
 
 import (
@@ -11,35 +13,35 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// View is the state for the duration of one Read.
+// View is the replicated state as passed to a Read callback. It is valid only during that call.
 type View struct {
 	*ipam.State
-	// CaughtUp: the state has all that the cluster had committed when this process started.
+	// CaughtUp is true if the state includes everything that was committed before this process started.
 	CaughtUp bool
 }
 
-// Reader calls fn with a view. fn must not block or keep the state.
+// Reader provides access to the replicated state. The callback of Read must not block or retain the state.
 type Reader interface{ Read(fn func(View)) }
 
-// Complete reports whether what the state lacks does not exist. A restored state lacks the nodes that
-// joined after the backup, until the reclaim has ended.
+// Complete reports whether callers may assume that an object missing from the state does not exist. That is not the
+// case during a reclaim, because a restored state lacks the nodes that joined after the backup.
 func (v View) Complete() bool {
 	_, reclaim := v.Generation()
 	return v.CaughtUp && !reclaim
 }
 
-// Overrules reports whether the state takes the place of a copy that was saved at a position: it has
+// Overrules reports whether the state should replace data that was saved at the given position. It should if it has
 // caught up, belongs to another cluster, or is at least as new.
 func (v View) Overrules(saved Position) bool {
 	now := PositionOf(v.State)
-	if saved.Life == 0 { // not every file records it
+	if saved.Life == 0 { // Some files do not record Life.
 		now.Life = 0
 	}
 	otherCluster := now.Cluster != "" && saved.Cluster != "" && now.Cluster != saved.Cluster
 	return v.CaughtUp || otherCluster || cmp.Or(now.CompareIncarnation(saved), cmp.Compare(now.Index, saved.Index)) >= 0
 }
 
-// Position identifies a replicated state. It is zero for an empty one.
+// Position identifies a version of the replicated state. An empty state has the zero Position.
 type Position struct {
 	Cluster    string `json:"cluster"`
 	Generation uint64 `json:"generation"`
@@ -56,14 +58,14 @@ func PositionOf(s *ipam.State) Position {
 	return Position{Cluster: c.ID, Generation: c.Generation, Life: c.Life, Index: s.Index()}
 }
 
-// CompareIncarnation orders two positions by the cluster's restores and recoveries.
+// CompareIncarnation compares two positions by Generation and then by Life, ignoring the log index.
 func (p Position) CompareIncarnation(q Position) int {
 	return cmp.Or(cmp.Compare(p.Generation, q.Generation), cmp.Compare(p.Life, q.Life))
 }
 
 const catchUpPoll = 20 * time.Millisecond
 
-// AwaitCatchUp returns true when all later views have caught up, and false when ctx has ended.
+// AwaitCatchUp blocks until the replica has caught up, and returns true. It returns false if ctx ends first.
 func AwaitCatchUp(ctx context.Context, r Reader) (caughtUp bool) {
 	for {
 		if r.Read(func(v View) { caughtUp = v.CaughtUp }); caughtUp || !chans.Sleep(ctx, catchUpPoll) {

@@ -23,14 +23,14 @@ type Replica interface {
 	Current() bool
 }
 
-// Feed is the server's side: it streams the subnets to routers.
+// Feed runs on a server and streams the list of subnets to routers.
 type Feed struct {
 	Server  string // this node's name
 	Replica Replica
 
 	mu      sync.Mutex // guards what follows
 	streams map[ipam.NodeID]int
-	changed chan struct{} // closed at the next change; nil: nobody waits
+	changed chan struct{} // closed at the next change; nil if no stream is waiting
 }
 
 // next returns a channel that is closed when the subnets may have changed.
@@ -43,7 +43,7 @@ func (f *Feed) next() <-chan struct{} {
 	return f.changed
 }
 
-// Applied is called for each entry.
+// Applied must be called after each log entry. It wakes the streams if the subnets may have changed.
 func (f *Feed) Applied(deltas []ipam.Delta) {
 	if len(deltas) > 0 && !slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
 		switch d.(type) {
@@ -73,7 +73,7 @@ func (f *Feed) count(id ipam.NodeID, by int) {
 	}
 }
 
-// Routers returns the routers that have a stream.
+// Routers returns the routers that are currently connected.
 func (f *Feed) Routers() (out []raftstore.FollowerStat) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +117,7 @@ func same(a, b peerapi.Subnets) bool {
 	return a.Network == b.Network && slices.Equal(a.Others, b.Others) && slices.Equal(a.Subnets, b.Subnets) && slices.Equal(a.Servers, b.Servers)
 }
 
-// subnetsOf is what a router is told: the subnets of all networks. It is pure.
+// subnetsOf builds the message for routers, which lists the subnets of all networks and the servers.
 func subnetsOf(s *ipam.State) (out peerapi.Subnets) {
 	if ranges := s.Ranges(); len(ranges) > 0 {
 		out.Network, out.Others = ranges[0], ranges[1:]

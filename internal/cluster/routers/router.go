@@ -1,5 +1,7 @@
-// Package routers tells infrastructure routers where the nodes' subnets are. A router is a member
-// without the replicated state: Router is its side of the stream, and Feed that of any server.
+// Package routers tells infrastructure routers which node holds each subnet. A router is a member that has no copy of
+// the replicated state. Feed sends the subnets from a server, and Router receives them.
+//
+// The package runs in the agent. Start reading at router.go.
 package routers
 
 import (
@@ -24,11 +26,10 @@ import (
 	"stellar.io/stellar/internal/cluster/pki"
 )
 
-// Pauses between two rounds over all servers while none of them tells the subnets.
+// watchMin and watchMax bound the backoff delay after all servers have been tried.
 const watchMin, watchMax = 50 * time.Millisecond, 5 * time.Second
 
-// Router is this machine as an infrastructure router of its cluster. It calls servers and is
-// called by nobody.
+// Router receives the cluster's subnets on an infrastructure router. It dials the servers and accepts no connections.
 type Router struct {
 	self    *membership.Self
 	log     *slog.Logger
@@ -38,13 +39,13 @@ type Router struct {
 
 	mu     sync.Mutex // guards what follows
 	known  peerapi.Subnets
-	server string // that tells the subnets; "": none does
-	told   bool   // since the start
-	err    error  // why none does
+	server string // the connected server, or ""
+	told   bool   // subnets were received since the start
+	err    error  // why no server is connected
 }
 
-// Open returns the router of a machine that has joined as one. changed is called when the
-// subnets have changed; it must not block.
+// Open returns the Router for a machine that has joined as a router. The changed callback runs whenever the subnets
+// change, and must not block.
 func Open(self *membership.Self, changed func()) (r *Router, err error) {
 	r = &Router{self: self, log: self.Logger(), changed: changed}
 	if err := atomicfile.ReadJSON(self.RouterPath(), &r.known); err != nil {
@@ -62,13 +63,13 @@ func (r *Router) Run(ctx context.Context) error {
 	defer r.port.Close()
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
-	renewing.Go(func() { _ = r.tls.RunRenewal(ctx, r.renew) }) // it ends with ctx
+	renewing.Go(func() { _ = r.tls.RunRenewal(ctx, r.renew) }) // returns when ctx ends
 	renewing.Go(func() { r.self.Book.Run(ctx, r.log, func() {}) })
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		for _, s := range r.shuffledServers() {
 			began := time.Now()
 			r.watch(ctx, s)
-			if time.Since(began) > watchMax { // it has told for a while
+			if time.Since(began) > watchMax { // The stream worked for a while, so reset the backoff.
 				attempt = 0
 			}
 		}
@@ -108,14 +109,15 @@ func (r *Router) heard(server string, now peerapi.Subnets) {
 	}
 }
 
-// Subnets returns what is known. It is current unless no server has told it since the start.
+// Subnets returns the last subnets received from a server. Until Told returns true, they come from disk and may be
+// stale.
 func (r *Router) Subnets() peerapi.Subnets {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.known
 }
 
-// Told reports whether a server has told the subnets since the start.
+// Told reports whether a server has sent the subnets since this process started.
 func (r *Router) Told() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,7 +152,7 @@ func (r *Router) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	return nil, err
 }
 
-// Report says how well this machine knows the cluster, for `stellar status`.
+// Report adds the checks of the server connection and the certificate to `stellar status`.
 func (r *Router) Report(add membership.AddCheck) {
 	r.mu.Lock()
 	server, known, err := r.server, len(r.known.Subnets), r.err
@@ -166,5 +168,5 @@ func (r *Router) Report(add membership.AddCheck) {
 	r.self.CheckCertificate(add)
 }
 
-// ClusterID is that of the certificate.
+// ClusterID returns the cluster ID in the router's certificate.
 func (r *Router) ClusterID() string { return r.self.ClusterID() }

@@ -7,8 +7,8 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// The parts of a destination. They exclude what a shell would interpret, because ssh substitutes
-// them into ProxyCommand and Match exec, and a leading dash, which those programs take for an option.
+// These patterns match the parts of a destination. They exclude shell metacharacters, because ssh substitutes the parts
+// into ProxyCommand and Match exec commands. They also exclude a leading dash, which would be parsed as an option.
 const (
 	userPattern = `(?:\w[\w.+@-]*@)?`
 	hostPattern = `\w[\w.+-]*`
@@ -49,7 +49,7 @@ func (c Config) arguments() []string {
 	return append(args, "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15", "--", c.Destination)
 }
 
-// quote returns s as one word of sh.
+// quote quotes s as a single shell word.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // oneLine encodes a script for `printf %b`.

@@ -13,10 +13,10 @@ import (
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
-// invoker is the user who typed the command under sudo. The zero value is this process's own user.
+// invoker is the user who ran the command with sudo. The zero value is this process's own user.
 //
-// ssh runs as that user, because it finds ~/.ssh by its uid, and because root must neither run a
-// user's ProxyCommand nor become the owner of their known_hosts.
+// ssh must run as that user to find the user's ~/.ssh. Root also must not run the user's ProxyCommand or become the
+// owner of the user's known_hosts.
 type invoker struct {
 	name       string
 	credential *syscall.Credential
@@ -38,9 +38,9 @@ func findInvoker() (invoker, error) {
 	}
 	u := invoker{name: os.Getenv("SUDO_USER"), credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 	u.env = append(os.Environ(), "USER="+u.name, "LOGNAME="+u.name)
-	if account, err := user.LookupId(id); err == nil { // not for users of a directory service
+	if account, err := user.LookupId(id); err == nil { // fails for users from a directory service
 		u.env = append(u.env, "HOME="+account.HomeDir)
-		groups, _ := account.GroupIds() // without them ssh has the primary group
+		groups, _ := account.GroupIds() // After an error, ssh runs with only the primary group.
 		for _, group := range groups {
 			if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
 				u.credential.Groups = append(u.credential.Groups, uint32(gid))
@@ -55,8 +55,8 @@ func findInvoker() (invoker, error) {
 	return u, nil
 }
 
-// sudoEnviron returns the environment in which the nearest sudo among this process's ancestors was
-// started, or nil. It has what sudo removes, such as SSH_AUTH_SOCK.
+// sudoEnviron returns the original environment of the nearest sudo ancestor process, or nil. That environment includes
+// the variables that sudo removes, such as SSH_AUTH_SOCK.
 func sudoEnviron() []string {
 	for pid := os.Getppid(); pid > 1; {
 		dir := "/proc/" + strconv.Itoa(pid)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxLine is the length at which a line for people is broken or cut, in bytes.
+// maxLine is the length in bytes at which displayed lines are split or truncated.
 const maxLine = 1 << 10
 
 // lineWriter calls emit, which may be nil, for each line that is not blank.

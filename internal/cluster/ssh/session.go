@@ -5,6 +5,8 @@
 // command, and no process list shows them. Replies are framed by a random word, which separates them
 // from the output of rc files. Everything that a Session returns is the remote's text: escape it
 // before it reaches a terminal.
+//
+// The package runs in the CLI. Start reading at session.go.
 package ssh
 
 import (
@@ -29,7 +31,8 @@ import (
 //go:embed serve.sh
 var serve string
 
-// boot runs the first line of its input. In single quotes it means the same to sh, csh and fish.
+// boot is a script that runs the first line of its input. When single-quoted, it is parsed the same way by sh, csh and
+// fish.
 const boot = `read -r s && eval "$(printf %b "$s")"`
 
 const (
@@ -112,7 +115,7 @@ func (s *Session) start() error {
 	if errors.Is(cmd.Err, exec.ErrNotFound) {
 		return api.Errorf(api.CodeNotFound, "ssh is not installed").WithHint("on Debian: apt install openssh-client")
 	}
-	// Not StdoutPipe, which Wait would close before the last reply is read.
+	// Avoid StdoutPipe, because Wait would close that pipe before the last reply is read.
 	stdout, w, err := os.Pipe()
 	if err != nil {
 		return err
@@ -136,7 +139,7 @@ func (s *Session) start() error {
 	return nil
 }
 
-// handshake sends the remote end of the protocol to a shell that runs boot.
+// handshake sends serve.sh to the remote shell, and waits until the script reports that it is ready.
 func (s *Session) handshake() error {
 	s.send(strings.NewReader(oneLine("mark="+s.mark+" boot="+quote(boot)+"\n"+serve) + "\n"))
 	_, words, err := s.receive()
@@ -148,8 +151,8 @@ func (s *Session) handshake() error {
 	}
 	s.root = words[1] == "0"
 	if len(words) == 6 && !s.Client.IsValid() { // sudo drops SSH_CONNECTION
-		s.Client, _ = netip.ParseAddr(words[2]) // zero if it is no address
-		s.Server, _ = netip.ParseAddr(words[4]) // likewise
+		s.Client, _ = netip.ParseAddr(words[2]) // zero if invalid
+		s.Server, _ = netip.ParseAddr(words[4]) // zero if invalid
 	}
 	return nil
 }
@@ -233,7 +236,8 @@ func (s *Session) RunInput(ctx context.Context, input io.Reader, size int64, scr
 	return stdout, nil
 }
 
-// exchange runs blocking I/O until ctx ends. Close unblocks what is still running then.
+// exchange runs a function that does blocking I/O, and returns early if ctx ends. In that case the function keeps
+// running until Close unblocks it.
 func (s *Session) exchange(ctx context.Context, do func() error) error {
 	if s.broken != nil {
 		return s.broken
@@ -255,7 +259,8 @@ func (s *Session) send(r io.Reader) bool {
 	return err == nil
 }
 
-// receive returns the text up to the next line that begins with the mark, and that line's other words.
+// receive reads up to the next line that starts with the session's marker. It returns the text before that line and the
+// words after the marker.
 func (s *Session) receive() (text string, words []string, err error) {
 	var lines []string
 	for size := 0; s.lines.Scan(); {
@@ -273,7 +278,7 @@ func (s *Session) receive() (text string, words []string, err error) {
 	}
 	<-s.exited
 	reason := s.stderr.last
-	if reason == "" { // nologin, or a forced command
+	if reason == "" { // The account may use nologin or a forced command.
 		reason = lastLines("connection closed\n"+strings.Join(lines, "\n"), 1)
 	}
 	return "", nil, api.Errorf(api.CodeInternal, "ssh to %s failed: %s", s.cfg.Destination, reason)

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Announce broadcasts a gratuitous ARP request on each interface, which says that addr is at mac.
-// Receivers update the entry that they have, and create none. Interfaces that are gone or down are
-// skipped. It needs CAP_NET_RAW, and closing its socket takes some milliseconds.
+// Announce broadcasts a gratuitous ARP request for addr and mac on each interface. Receivers update an existing
+// neighbour entry, but do not create one. Interfaces that are gone or down are skipped. Announce needs CAP_NET_RAW, and
+// takes a few milliseconds to close its socket.
 func Announce(addr netip.Addr, mac net.HardwareAddr, indexes []int) error {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {

@@ -1,5 +1,7 @@
-// Package arp asks on an Ethernet link who has an IPv4 address. Unlike the kernel's
-// neighbour table, the answers are current and show duplicate addresses. It also announces addresses.
+// Package arp sends ARP requests and announcements on Ethernet links. Unlike the kernel's neighbour table, its results
+// are current and reveal duplicate addresses.
+//
+// The package runs in the agent and in `stellar check`. Start reading at arp.go.
 package arp
 
 import (
@@ -19,19 +21,19 @@ import (
 
 const (
 	packetSize = 28
-	// The fixed start of a packet for IPv4 on Ethernet, up to the operation.
+	// These are the ARP headers for IPv4 over Ethernet, up to and including the operation field.
 	requestHeader = "\x00\x01\x08\x00\x06\x04\x00\x01"
 	replyHeader   = "\x00\x01\x08\x00\x06\x04\x00\x02"
 )
 
 // Query is a set of ARP requests on one interface.
 type Query struct {
-	Index   int // of the interface
+	Index   int // the interface index
 	Targets []netip.Addr
 	// From is the sender's address. If it is unset or is the target, the request is an
 	// RFC 5227 probe, which changes no neighbour table.
 	From netip.Addr
-	// To is the only hardware address that is asked and heard. Nil means broadcast.
+	// To restricts requests and replies to one hardware address. If it is nil, requests are broadcast.
 	To net.HardwareAddr
 	// Waits has the timeout of each attempt. Only silent targets are asked again.
 	Waits []time.Duration

@@ -1,4 +1,6 @@
 // Package egress finds the interface by which a packet leaves a container or the host. It changes nothing.
+//
+// The package runs in the agent. Start reading at container_linux.go.
 package egress
 
 import (

@@ -20,8 +20,8 @@ type Datapath struct {
 	subnets                   mirror[programSubnetKey, programSubnet]
 }
 
-// Load loads the programs, with the maps of the filters that an earlier process has left in the
-// namespace of c. Those filters go on working until they are replaced. The caller closes the result.
+// Load loads the BPF programs. It reuses the maps of any filters that an earlier process left in c's namespace, and
+// those filters keep working until they are replaced. The caller must close the Datapath.
 func Load(c *nlx.Conn) (*Datapath, error) {
 	spec, err := loadProgram()
 	if err != nil {
@@ -52,12 +52,12 @@ func Load(c *nlx.Conn) (*Datapath, error) {
 	return d, nil
 }
 
-// raiseMemlock lifts the limit against which kernels before 5.11 count maps and programs.
+// raiseMemlock removes RLIMIT_MEMLOCK, which limits BPF maps and programs on kernels before 5.11.
 func raiseMemlock() bool {
 	return unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) == nil
 }
 
-// adoptMaps opens those maps of the attached programs that fit spec. The others are made anew.
+// adoptMaps opens the maps of the attached programs and returns those that are compatible with spec.
 func adoptMaps(spec *ebpf.CollectionSpec, attached map[int]ProgramID) map[string]*ebpf.Map {
 	found, seen := map[string]*ebpf.Map{}, map[ProgramID]bool{}
 	for _, id := range attached {
@@ -70,20 +70,20 @@ func adoptMaps(spec *ebpf.CollectionSpec, attached map[int]ProgramID) map[string
 			if err == nil && found[info.Name] == nil && spec.Maps[info.Name] != nil && spec.Maps[info.Name].Compatible(m) == nil {
 				found[info.Name] = m
 			} else {
-				_ = m.Close() // only opened
+				_ = m.Close() // only releases the descriptor
 			}
 		}
 	}
 	return found
 }
 
-// mapsOf opens the maps of a program; none if it has gone meanwhile.
+// mapsOf opens the maps of a program. It returns nil if the program no longer exists.
 func mapsOf(id ProgramID) (maps []*ebpf.Map) {
 	program, err := ebpf.NewProgramFromID(ebpf.ProgramID(id))
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = program.Close() }() // only opened
+	defer func() { _ = program.Close() }() // only releases the descriptor
 	info, err := program.Info()
 	if err != nil {
 		return nil
@@ -97,18 +97,19 @@ func mapsOf(id ProgramID) (maps []*ebpf.Map) {
 	return maps
 }
 
-// Close releases the descriptors. What is attached keeps working.
+// Close releases the file descriptors. Attached programs keep working.
 func (d *Datapath) Close() error { return d.objects.Close() }
 
-// Reread has the next changes undo what others have done to the maps.
+// Reread reloads the cached map contents from the kernel, so that the next update repairs changes made by other
+// programs.
 func (d *Datapath) Reread() error {
 	return errors.Join(d.endpoints.read(), d.dockerPorts.read(), d.subnets.read())
 }
 
-// PutEndpoint adds or replaces an endpoint. Its link must have the filter of AttachEndpoint.
+// PutEndpoint adds or replaces an endpoint. Call AttachEndpoint on its link first.
 func (d *Datapath) PutEndpoint(e Endpoint) error { return d.endpoints.put(word(e.Addr), e.entry()) }
 
-// DeleteEndpoint removes an endpoint; one that is not there is no error.
+// DeleteEndpoint removes an endpoint. It returns nil if the endpoint does not exist.
 func (d *Datapath) DeleteEndpoint(addr netip.Addr) error { return d.endpoints.delete(word(addr)) }
 
 // SetEndpoints replaces all endpoints.
@@ -121,7 +122,7 @@ func (d *Datapath) SetEndpoints(all []Endpoint) error {
 	return err
 }
 
-// SetDockerPorts replaces all ports of Docker's bridges. Their links must have the filter of AttachDockerPort.
+// SetDockerPorts replaces all ports of Docker's bridges. Call AttachDockerPort on their links first.
 func (d *Datapath) SetDockerPorts(all []DockerPort) error {
 	want := make(map[uint32]programDockerPort, 2*len(all))
 	for _, p := range all {
@@ -137,8 +138,8 @@ func (d *Datapath) HasEndpoint(a netip.Addr) bool {
 	return has
 }
 
-// SetSubnets replaces all subnets, and reports whether any has left. Their uplinks must have the
-// filter of AttachUplink.
+// SetSubnets replaces all subnets, and reports whether any subnet was removed. Call AttachUplink on their uplinks
+// first.
 func (d *Datapath) SetSubnets(all []Subnet) (removed bool, err error) {
 	want := make(map[programSubnetKey]programSubnet, len(all))
 	for _, s := range all {
@@ -158,7 +159,8 @@ func (d *Datapath) Subnets() (all []Subnet) {
 	return all
 }
 
-// Connects reports whether the maps connect an endpoint with another one, or with an address of a subnet.
+// Connects reports whether the fast path carries traffic from a local endpoint to remote, which may be on this node or
+// in another node's subnet.
 func (d *Datapath) Connects(local, remote netip.Addr, ipv6 bool) bool {
 	if port, ok := d.dockerPorts.entries[word(local)]; ok {
 		return !ipv6 && d.connectsDockerPort(port, local, remote)
@@ -170,8 +172,8 @@ func (d *Datapath) Connects(local, remote netip.Addr, ipv6 bool) bool {
 	return !ipv6 && d.inPlainSubnet(remote, from.Network)
 }
 
-// connectsDockerPort is Connects for a port of Docker's bridge. Within the bridge the programs cover
-// Docker's addresses, and between nodes the lease.
+// connectsDockerPort implements Connects for a container on a Docker bridge. Traffic within the bridge uses Docker's
+// addresses, and traffic between nodes uses the leased address.
 func (d *Datapath) connectsDockerPort(from programDockerPort, local, remote netip.Addr) bool {
 	if to, isLocal := d.dockerPorts.entries[word(remote)]; isLocal {
 		return to.Addr == word(remote) && to.Bridge == from.Bridge && to.Ifindex != from.Ifindex
@@ -179,7 +181,7 @@ func (d *Datapath) connectsDockerPort(from programDockerPort, local, remote neti
 	return from.Lease == word(local) && d.inPlainSubnet(remote, from.Network)
 }
 
-// inPlainSubnet reports whether an address is in a subnet of the map that belongs to the network.
+// inPlainSubnet reports whether an address lies in a directly routed subnet of the given network.
 func (d *Datapath) inPlainSubnet(a netip.Addr, network uint32) bool {
 	for _, s := range d.Subnets() {
 		if s.Prefix.Contains(a) {
@@ -192,11 +194,11 @@ func (d *Datapath) inPlainSubnet(a netip.Addr, network uint32) bool {
 // Stats describes the maps.
 type Stats struct {
 	Endpoints, Subnets int
-	// Packets were forwarded since the maps were made. One with segmentation offload counts once.
+	// Packets counts the packets forwarded since the maps were created. A packet with segmentation offload counts once.
 	Packets uint64
 }
 
-// Stats reads the counter.
+// Stats returns the sizes of the maps and the packet count.
 func (d *Datapath) Stats() (Stats, error) {
 	s := Stats{Endpoints: len(d.endpoints.entries) + len(d.dockerPorts.entries)/2, Subnets: len(d.subnets.entries)}
 	var perCPU []uint64

@@ -1,13 +1,12 @@
-// Package fastpath forwards TCP and UDP between containers of one network in tc BPF programs
-// (program.c), past the host's bridge, IP stack and netfilter.
+// Package fastpath forwards TCP and UDP between containers of one network with tc BPF programs (program.c), bypassing
+// the host's bridge, IP stack and netfilter. The agent loads the programs. Start reading at datapath_linux.go.
 //
-// The programs only shorten the way of a packet between two entries of their maps, and leave all
-// others to the host. So whatever is missing or removed here is still delivered, or refused, as
-// without them. The caller enters only what its rules accept. On Docker's bridges the programs also
-// translate addresses, and flow.h says how such a connection returns to the host.
+// The programs handle a packet only if its source and destination are both in their maps. The host delivers or refuses
+// all other packets as usual. The caller must add only entries whose traffic its firewall rules accept. On Docker's
+// bridges the programs also translate addresses; flow.h explains how such a connection is handed back to the host.
 //
-// The tc filters hold the programs, and those the maps, so both outlive the process without a pin.
-// Load adopts the maps of the filters that it finds.
+// The tc filters keep the programs and maps alive after the process exits, so nothing is pinned. Load reuses the maps
+// of existing filters.
 package fastpath
 
 import (
@@ -23,37 +22,38 @@ import (
 // Endpoint is a container's interface on this node.
 type Endpoint struct {
 	Addr netip.Addr // IPv4
-	IPv6 ula.Prefix // in which it has an address; zero: none
+	IPv6 ula.Prefix // the prefix of the endpoint's IPv6 address, if any
 	// Network is an IPv4 address that identifies the network.
 	Network netip.Addr
-	Index   int // of the host's end
-	// RouteIndex is the interface by which the host routes its packets: the bridge, or Index.
+	Index   int // the interface index of the veth's host end
+	// RouteIndex is the interface through which the host routes to the endpoint. It is the bridge's index, or equal to
+	// Index.
 	RouteIndex      int
 	MTU             int
 	MAC, GatewayMAC net.HardwareAddr
-	// Published are the container's ports to which connections are translated. Their packets are left out.
+	// Published lists the container's ports that are DNAT targets. Their packets do not take the fast path.
 	Published []uint16
 }
 
 // DockerPort is a container's link to a bridge of Docker on this node.
 type DockerPort struct {
-	Addr, Lease     netip.Addr // Addr is Docker's
+	Addr, Lease     netip.Addr // the addresses assigned by Docker and by Stellar
 	Network         netip.Addr // as in Endpoint
-	Index, Bridge   int        // of the host's end, and of its bridge
+	Index, Bridge   int        // the interface indexes of the veth's host end and of the bridge
 	MTU             int
 	MAC, GatewayMAC net.HardwareAddr
 }
 
-// Subnet is another node's part of a network, to which a plain route leads.
+// Subnet is another node's subnet that is reached by a direct route, without a tunnel.
 type Subnet struct {
 	Prefix  netip.Prefix
 	Via     netip.Addr // the route's next hop
 	Network netip.Addr // as in Endpoint
-	Index   int        // of the uplink
+	Index   int        // the uplink's interface index
 	MTU     int
 }
 
-// word is an IPv4 address as the programs read it from a packet.
+// word converts an IPv4 address to a uint32 in network byte order, as the BPF programs read it.
 func word(a netip.Addr) uint32 { return binary.NativeEndian.Uint32(a.AsSlice()) }
 
 func addrOf(w uint32) netip.Addr {
@@ -83,11 +83,11 @@ func (p DockerPort) entry() programDockerPort {
 	return out
 }
 
-// portRanges covers ports with at most limit ranges, and with as few other ports as possible. Those
-// others only lose the fast path.
+// portRanges merges ports into at most limit ranges, including as few extra ports as possible. Extra ports still work,
+// but do not use the fast path.
 func portRanges(ports []uint16, limit int) (ranges [][2]uint16) {
 	ports = slices.Compact(slices.Sorted(slices.Values(ports)))
-	var starts []int // of the ranges after the first
+	var starts []int // the index in ports at which each range after the first starts
 	for i := 1; i < len(ports); i++ {
 		if ports[i] > ports[i-1]+1 {
 			starts = append(starts, i)

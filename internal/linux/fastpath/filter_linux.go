@@ -15,7 +15,7 @@ import (
 // ProgramID is the kernel's id of a loaded program.
 type ProgramID uint32
 
-// filter is a program as tc runs it.
+// filter is a loaded BPF program that can be attached as a tc filter.
 type filter struct {
 	fd int
 	id ProgramID
@@ -35,8 +35,8 @@ func filterAttrs(index int) netlink.FilterAttrs {
 	return netlink.FilterAttrs{LinkIndex: index, Handle: 1, Parent: netlink.HANDLE_MIN_INGRESS, Priority: tcfilter.FastPathPriority, Protocol: unix.ETH_P_ALL}
 }
 
-// attach adds the filter to a link, or replaces an earlier program without a gap. has is the link's
-// present program; 0: none.
+// attach adds the filter to a link, or atomically replaces an earlier program. The parameter has is the ID of the
+// link's current program, or 0.
 func (f filter) attach(c *nlx.Conn, index int, has ProgramID) error {
 	if has == f.id {
 		return nil
@@ -45,12 +45,12 @@ func (f filter) attach(c *nlx.Conn, index int, has ProgramID) error {
 	if has != 0 {
 		return nlx.Sequence(nlx.Request{Op: "replace tc filter", Send: func() error { return c.FilterReplace(bpf) }})
 	}
-	// Without replacing: a filter at that place is another program's.
+	// Add instead of replacing, because an existing filter with this priority belongs to other software.
 	return nlx.Sequence(c.AddClsact(index), nlx.Request{Op: "add tc filter", Send: func() error { return c.FilterAdd(bpf) }})
 }
 
-// AttachEndpoint runs the program for containers on a host end. has is its entry in Attached. It is
-// quicker before the link is up.
+// AttachEndpoint attaches the container program to the host end of a veth. The parameter has is the link's current
+// program, as returned by Attached. Attaching is faster while the link is down.
 func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, has ProgramID) error {
 	return d.container.attach(c, index, has)
 }
@@ -64,8 +64,8 @@ func (d *Datapath) AttachDockerPort(c *nlx.Conn, index int) error {
 	return d.docker.attach(c, index, has)
 }
 
-// AttachUplink runs the program for uplinks on an Ethernet interface, by tcx or else as a tc filter. It
-// reports whether the interface had neither.
+// AttachUplink attaches the uplink program to an Ethernet interface, using tcx if available and a tc filter otherwise.
+// It reports whether the interface had no fast path program before.
 func (d *Datapath) AttachUplink(c *nlx.Conn, index int) (added bool, err error) {
 	has, err := programAt(c, index)
 	if err != nil {
@@ -84,7 +84,7 @@ func (d *Datapath) AttachUplink(c *nlx.Conn, index int) (added bool, err error) 
 	return has == 0 && hook.own == 0, err
 }
 
-// programAt returns the program of a link's filter; 0: it has none.
+// programAt returns the program ID of a link's fast path filter, or 0 if there is none.
 func programAt(c *nlx.Conn, index int) (ProgramID, error) {
 	filters, err := c.Filters(index, netlink.HANDLE_MIN_INGRESS)
 	if err != nil {

@@ -13,13 +13,14 @@ import (
 	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
-// classifyingQdiscs may sort packets by what netfilter has found: a mark, a class, a translated address.
+// classifyingQdiscs lists the qdiscs that may classify packets by netfilter's results, such as a mark, a class or a
+// translated address.
 var classifyingQdiscs = []string{"cake", "cbq", "drr", "ets", "hfsc", "htb", "prio", "qfq"}
 
-// Qdiscs holds the qdiscs that programs have added, by link.
+// Qdiscs maps link indexes to their qdiscs, excluding the kernel's default qdiscs.
 type Qdiscs map[int][]nlx.Qdisc
 
-// ListQdiscs reads those of all links.
+// ListQdiscs returns the qdiscs of all links.
 func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
 	all, err := c.Qdiscs()
 	if err != nil {
@@ -34,8 +35,9 @@ func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
 	return byLink, nil
 }
 
-// Foreign names a qdisc, a filter or a tcx program of another program that needs a link's packets on the ordinary path; "" if
-// there is none. Forwarded packets still pass the root qdisc of an uplink, but not that of a host end or a bridge.
+// Foreign describes a third-party qdisc, filter or tcx program on a link that the fast path would bypass or break. It
+// returns "" if there is none. Fast path packets still pass an uplink's root qdisc, but they skip the root qdisc of a
+// veth or a bridge.
 func (all Qdiscs) Foreign(c *nlx.Conn, index int, uplink bool) (string, error) {
 	for _, q := range all[index] {
 		if q.Kind != "clsact" && (!uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)) {
@@ -73,7 +75,8 @@ func clsactFilters(c *nlx.Conn, index int) ([]nlx.Filter, error) {
 	return append(in, out...), nil
 }
 
-// RemoveEmptyClsact deletes a link's clsact qdisc if it has no filter. It would keep others from adding an ingress qdisc.
+// RemoveEmptyClsact deletes a link's clsact qdisc if it has no filters, because it would prevent other programs from
+// adding an ingress qdisc.
 func RemoveEmptyClsact(c *nlx.Conn, index int) error {
 	all, err := ListQdiscs(c)
 	if err != nil || !all.hasClsact(index) {

@@ -7,13 +7,13 @@ import (
 	"github.com/cilium/ebpf"
 )
 
-// mirror is a map of the kernel and a copy of it, so that an unchanged entry costs no system call.
+// mirror is a BPF map with an in-memory copy, which avoids system calls for unchanged entries.
 type mirror[K, V comparable] struct {
 	kernel  *ebpf.Map
 	entries map[K]V
 }
 
-// read replaces the copy.
+// read reloads the in-memory copy from the kernel.
 func (m *mirror[K, V]) read() error {
 	entries := map[K]V{}
 	var key K
@@ -29,7 +29,7 @@ func (m *mirror[K, V]) read() error {
 	return nil
 }
 
-// put sets an entry. If that fails, it deletes the outdated one.
+// put sets an entry. If that fails, it deletes the key, so that no stale value remains.
 func (m *mirror[K, V]) put(key K, value V) error {
 	if old, ok := m.entries[key]; ok && old == value {
 		return nil
@@ -52,14 +52,14 @@ func (m *mirror[K, V]) delete(key K) error {
 	return nil
 }
 
-// replace makes want the entries, deletes first, and reports whether it has deleted any.
+// replace sets the map's contents to want, and reports whether it deleted any entries. It deletes before it adds.
 func (m *mirror[K, V]) replace(want map[K]V) (deleted bool, err error) {
 	for key := range m.entries {
 		if _, ok := want[key]; !ok {
 			deleted, err = true, errors.Join(err, m.delete(key))
 		}
 	}
-	var refused error // a full map refuses thousands
+	var refused error // Keep only the last error, because a full map can cause thousands.
 	for key, value := range want {
 		if err := m.put(key, value); err != nil {
 			refused = err

@@ -11,17 +11,17 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// From Linux 6.6 on, an uplink runs its program by tcx. That needs no clsact qdisc, beside which the kernel
-// would refuse a shaper's ingress qdisc. The program is attached without a BPF link, so it outlives the process.
+// On Linux 6.6 and later, the uplink program is attached with tcx. This avoids a clsact qdisc, which would conflict
+// with a traffic shaper's ingress qdisc. The program is attached without a BPF link, so it outlives the process.
 
-// uplinkProgramName is the name by which a process knows the tcx program of an earlier one.
+// uplinkProgramName identifies Stellar's tcx program, even if an earlier process attached it.
 const uplinkProgramName = "from_uplink"
 
 // tcxHook describes the programs of one direction of a link.
 type tcxHook struct {
 	available bool      // the kernel has tcx, and this process may use it
-	own       ProgramID // 0: none
-	foreign   ProgramID // one of another program; 0: none
+	own       ProgramID // Stellar's program, or 0
+	foreign   ProgramID // a third-party program, or 0
 }
 
 func queryTCX(c *nlx.Conn, index int, direction ebpf.AttachType) (hook tcxHook) {
@@ -49,7 +49,7 @@ func programName(id ebpf.ProgramID) string {
 	if err != nil {
 		return ""
 	}
-	defer func() { _ = program.Close() }() // only opened
+	defer func() { _ = program.Close() }() // only releases the descriptor
 	info, err := program.Info()
 	if err != nil {
 		return ""
@@ -57,7 +57,8 @@ func programName(id ebpf.ProgramID) string {
 	return info.Name
 }
 
-// attachTCX adds a program to a link's ingress, or replaces the program has without a gap.
+// attachTCX attaches a program to a link's ingress hook. If the last argument is not 0, the program with that ID is
+// replaced atomically.
 func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, has ProgramID) error {
 	options := link.RawAttachProgramOptions{Target: index, Program: program, Attach: ebpf.AttachTCXIngress}
 	if has != 0 {
@@ -65,7 +66,7 @@ func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, has ProgramID) err
 		if err != nil {
 			return fmt.Errorf("open tcx program %d: %w", has, err)
 		}
-		defer func() { _ = earlier.Close() }() // only opened
+		defer func() { _ = earlier.Close() }() // only releases the descriptor
 		options.Anchor = link.ReplaceProgram(earlier)
 	}
 	if err := c.InNamespace(func() error { return link.RawAttachProgram(options) }); err != nil {
@@ -74,11 +75,11 @@ func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, has ProgramID) err
 	return nil
 }
 
-// detachTCX removes the program from a link's ingress. One that has gone meanwhile is no error.
+// detachTCX removes a program from a link's ingress hook. It returns nil if the program or the link is already gone.
 func detachTCX(c *nlx.Conn, index int, id ProgramID) error {
 	program, err := ebpf.NewProgramFromID(ebpf.ProgramID(id))
 	if err == nil {
-		defer func() { _ = program.Close() }() // only opened
+		defer func() { _ = program.Close() }() // only releases the descriptor
 		err = c.InNamespace(func() error {
 			return link.RawDetachProgram(link.RawDetachProgramOptions{Target: index, Program: program, Attach: ebpf.AttachTCXIngress})
 		})

@@ -1,5 +1,7 @@
 // Package feature lists the kernel features that Stellar uses, and explains how to get one that is
 // missing. Package kernelprobe tries them.
+//
+// The package runs in the agent and in `stellar check`. Start reading at feature.go.
 package feature
 
 import (
@@ -16,7 +18,7 @@ const (
 	Always Need = iota
 	// InBridgeMode means that a node in mode bridge needs the feature. In mode routed, the feature counts as OnDemand.
 	InBridgeMode
-	// Optional means that a node without the feature loses only what Feature.Purpose names.
+	// Optional means that a node works without the feature, except for the function described in Feature.Purpose.
 	Optional
 	// OnDemand means that only some clusters need the feature, such as those with IPv6. In such a cluster, other checks
 	// report the failure.

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// OnHost begins a remedy that cannot be applied inside a container, which shares its host's kernel.
+// OnHost is the prefix of a suggested fix that must be run on the container's host, which owns the kernel.
 const OnHost = "on this container's host: "
 
 // Remedy tells the operator how to get all of the missing features. Pass the result of InContainer.

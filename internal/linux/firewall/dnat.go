@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// remoteHost stands for an address that this host does not have (RFC 2544, RFC 5180), by family.
+// remoteHost holds a sample non-local address for each family, from the benchmarking ranges (RFC 2544, RFC 5180).
 var remoteHost = map[string]netip.Addr{"ip": netip.MustParseAddr("198.18.77.77"), "ip6": netip.MustParseAddr("2001:2::77")}
 
 // Call is a new connection to a port of the host.
 type Call struct {
-	In       string // the interface on which it arrives; "": a program of the host makes it
+	In       string // the incoming interface, or "" for a connection from the host itself
 	Addr     netip.Addr
 	Protocol string // tcp or udp
 	Port     uint16
 }
 
-// Container identifies the rules that another program has written for the same container.
+// Container identifies a container, so that another program's rules for that container can be recognized.
 type Container struct {
 	Addr          netip.Addr
 	Namespace, ID string
@@ -31,10 +31,12 @@ type DNAT struct {
 
 func (d DNAT) String() string { return d.Where + " (" + d.Rule + ")" }
 
-// ForeignDNAT returns another program's DNAT or REDIRECT rule that takes the call, at least for
-// some clients. These rules do not count: Stellar's own; those that lead to the container or name
-// it in a comment; those that intercept the host's outgoing connections to any address; and
-// those that name no port, unless they certainly send everything to another machine.
+// ForeignDNAT returns another program's DNAT or REDIRECT rule that would intercept the connection, at least for some
+// clients.
+//
+// It ignores rules that lead to the given container or name it in a comment, and rules that intercept the host's
+// outgoing connections to any address. A rule without a port counts only if it is certain to forward all traffic to
+// another machine.
 func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 	p := Packet{In: call.In, Dst: call.Addr, Protocol: call.Protocol, Port: call.Port}
 	hook := "prerouting"
@@ -53,8 +55,8 @@ func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 	return found[0], true
 }
 
-// Intercepts returns another program's rule that may change the destination of a connection between two containers,
-// at any port. in is the interface on which it arrives.
+// Intercepts returns another program's rule that may change the destination of a connection between two containers, on
+// any port. The first argument is the incoming interface.
 func (r Ruleset) Intercepts(in string, src, dst netip.Addr) (DNAT, bool) {
 	w := natWalk{walk: walk{rules: r, packet: Packet{In: in, Out: "remote", Src: src, Dst: dst}}, anyPort: true}
 	if found := w.hook("prerouting"); len(found) > 0 {
@@ -63,7 +65,7 @@ func (r Ruleset) Intercepts(in string, src, dst netip.Addr) (DNAT, bool) {
 	return DNAT{}, false
 }
 
-// DNATTargets returns the addresses to which other programs' rules translate connections, each with one such rule.
+// DNATTargets maps each target address of other programs' DNAT rules to one of the rules that use it.
 func (r Ruleset) DNATTargets() map[netip.Addr]DNAT {
 	targets := map[netip.Addr]DNAT{}
 	for _, c := range r.Chains {
@@ -97,7 +99,7 @@ func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
 	return w.hook(hook)
 }
 
-// hook visits other programs' NAT chains at a hook, and returns the rules that it has found.
+// hook walks other programs' NAT chains at the named hook, and returns the matching DNAT rules.
 func (w *natWalk) hook(name string) []DNAT {
 	for _, c := range w.rules.at(Hook{Family: "ip", Name: name}, w.packet) {
 		if c.Type == "nat" && !OwnTable(c.Table) {
@@ -111,25 +113,25 @@ func (w *natWalk) hook(name string) []DNAT {
 type natWalk struct {
 	walk
 	own     Container
-	anyPort bool // the packet stands for those of all protocols and ports
+	anyPort bool // match rules for any protocol and port
 	dnats   []DNAT
 }
 
-// natPath describes the rules that have led to a point.
+// natPath summarizes the rules that a packet has matched so far.
 type natPath struct {
-	certain bool // all packets of the kind pass them
-	port    bool // one has selected the port
-	own     bool // one names the container
+	certain bool // every rule was certain to match
+	port    bool // some rule matched on the port
+	own     bool // some rule names the container
 }
 
-// visit walks a chain and reports whether the packet certainly gets its verdict there.
+// visit walks a chain, and reports whether the packet is certain to get a final verdict in it.
 func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 	w.depth++
 	defer func() { w.depth-- }()
-	if w.depth > 16 { // the kernel allows no more
+	if w.depth > 16 { // the kernel's limit for nested jumps
 		return false
 	}
-	sure := true // no earlier rule may have returned
+	sure := true // false once a "return" rule may have matched
 	for i := range c.Rules {
 		if w.steps++; w.steps > maxSteps {
 			return false
@@ -165,8 +167,8 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 	return false
 }
 
-// evaluate returns what a rule does with the packet, how sure that is, and whether the rule
-// selects the packet by its port.
+// evaluate returns a rule's verdict for the packet and the certainty of the match. It also reports whether the rule
+// matches on the port.
 func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool) {
 	how = yes
 	for _, m := range r.matches {
@@ -194,11 +196,11 @@ func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool
 	return verdict{}, no, false
 }
 
-// test is walk.one for NAT rules.
+// test evaluates one condition of a NAT rule. It adds special cases to walk.one.
 func (w *natWalk) test(c *Chain, m match) outcome {
 	switch {
 	case m.key == keyDestinationSet && !m.negate:
-		return no // its members are not listed, and usually other hosts or services
+		return no // The set's members are unknown, and are usually other hosts or services.
 	case !w.anyPort && strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport":
 		return no
 	case m.parts != nil:
@@ -211,8 +213,8 @@ func (m match) selectsPort() bool {
 	return !m.negate && (strings.HasSuffix(m.key, " dport") || slices.ContainsFunc(m.parts, match.selectsPort))
 }
 
-// namedIn reports whether a rule's comment has the container's ID as CNI plugins write it:
-// NAMESPACE-ID, or an ID that is too long to be a word.
+// namedIn reports whether a rule's comment contains the container's ID, as CNI plugins write it. It accepts
+// NAMESPACE-ID, or a bare ID that is long enough not to match by accident.
 func (c Container) namedIn(rule string) bool {
 	const minBareID = 32
 	if c.ID == "" || !strings.Contains(rule, c.ID) {

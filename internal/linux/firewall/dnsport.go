@@ -15,7 +15,7 @@ func (r *nftRule) translatedDNSPort() uint16 {
 	return statements[len(statements)-1].DNAT.Port
 }
 
-// afterDNSTranslation returns a packet as the chains of a hook see it.
+// afterDNSTranslation returns the packet as it appears at the given hook, after any translation of the DNS port.
 func (r Ruleset) afterDNSTranslation(h Hook, p Packet) Packet {
 	if p.DNS && r.dnsPort != 0 && h == (Hook{Family: "ip", Name: "input"}) {
 		p.Port, p.Published = r.dnsPort, true

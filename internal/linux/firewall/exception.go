@@ -27,14 +27,15 @@ func (e exception) ipv6() bool {
 	return slices.ContainsFunc(slices.Concat(e.src, e.dst), func(p netip.Prefix) bool { return p.Addr().Is6() })
 }
 
-// link is an interface. The names of the containers' host ends change, so one stands for all.
+// link is an interface in a rule. The names of containers' veths change, so a rule for one container's veth must match
+// all of them.
 type link struct {
 	name       string
 	containers bool
 }
 
-// exceptions returns the narrowest rules that let p pass a hook, together with the packets that
-// differ from it only by being another container's.
+// exceptions returns the narrowest rules that let p pass a hook. The rules also accept the equivalent packets of other
+// containers.
 func exceptions(h Hook, p Packet) []exception {
 	e := exception{
 		in: p.link(p.In), out: p.link(p.Out), src: p.scope(p.Src), dst: p.scope(p.Dst),
@@ -61,14 +62,15 @@ func exceptions(h Hook, p Packet) []exception {
 		udp.protocol, tcp.protocol = "udp", "tcp"
 		return []exception{udp, tcp}
 	case p.Published:
-		e.src = nil // Stellar's own rules say who reaches the port
+		e.src = nil // Stellar's own rules restrict the port's clients.
 		e.hostPorts = p.HostPorts
-		if p.Label == 0 { // a forwarded port keeps the prefix, because it follows its container to other addresses
+		// A forwarded port has a label and keeps the whole prefix, because its container's address can change.
+		if p.Label == 0 {
 			e.dst = []netip.Prefix{single(p.Dst)}
 		}
 		return []exception{e}
 	case h.Family == "ip" && (h.Name == "input" || h.Name == "output") || p.Port != 0:
-		// The host's own services are not for all containers.
+		// Use exact addresses, so that the host's services are not opened to all containers.
 		e.src, e.dst = []netip.Prefix{single(p.Src)}, []netip.Prefix{single(p.Dst)}
 		for _, a := range p.OtherSources {
 			e.src = append(e.src, single(a))
@@ -77,7 +79,7 @@ func exceptions(h Hook, p Packet) []exception {
 			e.src, e.dst = nil, nil
 		}
 		if p.Port != 0 {
-			e.in = link{} // other nodes may call by any interface
+			e.in = link{} // Other nodes may connect through any interface.
 		}
 		return []exception{e}
 	case inCluster:
@@ -98,7 +100,7 @@ func (p Packet) inCluster(a netip.Addr) bool {
 	return slices.ContainsFunc(p.Cluster, func(c netip.Prefix) bool { return c.Contains(a) })
 }
 
-// scope returns the first prefix of the cluster that contains a, or else a alone.
+// scope returns the first cluster prefix that contains the address, or a single-address prefix if none does.
 func (p Packet) scope(a netip.Addr) []netip.Prefix {
 	if i := slices.IndexFunc(p.Cluster, func(c netip.Prefix) bool { return c.Contains(a) }); i >= 0 {
 		return p.Cluster[i : i+1]
@@ -108,7 +110,7 @@ func (p Packet) scope(a netip.Addr) []netip.Prefix {
 
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// addresses formats prefixes, single addresses without a length.
+// addresses formats prefixes, omitting the prefix length for single addresses.
 func addresses(list []netip.Prefix) (out []string) {
 	for _, p := range list {
 		out = append(out, strings.TrimSuffix(p.String(), fmt.Sprintf("/%d", p.Addr().BitLen())))
@@ -116,7 +118,7 @@ func addresses(list []netip.Prefix) (out []string) {
 	return out
 }
 
-// pattern is the link as iptables and ufw name it.
+// pattern returns the interface name or wildcard to use in iptables and ufw rules.
 func (l link) pattern() string {
 	if l.containers && strings.HasPrefix(l.name, "veth") {
 		return "veth+"
@@ -127,7 +129,7 @@ func (l link) pattern() string {
 // words collects the parts of a command.
 type words []string
 
-// add appends a part if ok.
+// add appends formatted text if ok is true.
 func (w *words) add(ok bool, format string, args ...any) {
 	if ok {
 		*w = append(*w, fmt.Sprintf(format, args...))
@@ -186,7 +188,7 @@ func (e exception) translatedPorts() PortRange {
 	return PortRange{First: e.port, Last: e.port + max(e.hostPorts.Last, e.hostPorts.First) - e.hostPorts.First}
 }
 
-// PortRange is a range of ports; the zero PortRange is none.
+// PortRange is a range of ports. The zero value is empty.
 type PortRange struct{ First, Last uint16 }
 
 func (r PortRange) format(separator string) string {

@@ -7,30 +7,30 @@ import (
 	"strings"
 )
 
-// Programs that write rules for people. What is put into their chains by hand is gone
-// at their next start, so they are to be told.
+// These firewall managers regenerate their chains when they start. A lasting fix must therefore use the manager's own
+// commands.
 const (
 	firewalld = "firewalld"
 	ufw       = "ufw"
 )
 
-// manager names the program whose chain this is, "" for none that is known.
+// manager returns the firewall manager that owns the chain, or "" if none is recognized.
 func (r Ruleset) manager(c *Chain) string {
 	switch {
 	case c.Program == "nft" && c.Table == firewalld:
 		return firewalld
 	case cmp.Or(r.chain(c, "ufw-user-input"), r.chain(c, "ufw6-user-input")) != nil && (strings.HasPrefix(c.Name, "ufw") || c.Policy != ""):
 		return ufw
-	case c.Name == "DOCKER-USER" && len(c.Rules) > 0 && c.Rules[0].Text == "-j ufw-user-forward": // as ufw-docker has it
+	case c.Name == "DOCKER-USER" && len(c.Rules) > 0 && c.Rules[0].Text == "-j ufw-user-forward": // set up by ufw-docker
 		return ufw
-	case c.Program != "nft" && r.chain(c, "FORWARD_direct") != nil: // with iptables behind it
+	case c.Program != "nft" && r.chain(c, "FORWARD_direct") != nil: // firewalld's iptables backend
 		return firewalld
 	}
 	return ""
 }
 
-// open returns the command by which a manager adds the exceptions, "" if it is not known. Both
-// managers accept established connections by themselves.
+// open returns the ufw or firewalld command that adds the exceptions, or "" if there is none. It skips exceptions for
+// established connections, which both managers already accept.
 func open(manager string, h Hook, c *Chain, list []exception) string {
 	if manager == "" || h.Family != "ip" || h.Name != "input" && h.Name != "forward" {
 		return ""
@@ -65,7 +65,7 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 	return text + " && firewall-cmd --reload"
 }
 
-// ufw formats the rule for one source ("": any). c is the chain that drops.
+// ufw formats the exception as a ufw command. An empty src matches any source. c is the chain that drops the packet.
 func (e exception) ufw(h Hook, c *Chain, src string) string {
 	w := words{"ufw"}
 	w.add(h.Name == "forward", "route")
@@ -82,8 +82,8 @@ func (e exception) ufw(h Hook, c *Chain, src string) string {
 	return w.String()
 }
 
-// firewalld formats the rule for one source ("": any). c is the chain that drops. A rich rule
-// cannot name an interface.
+// firewalld formats the exception as a firewall-cmd command. An empty src matches any source. c is the chain that drops
+// the packet. Interfaces are omitted, because rich rules cannot match them.
 func (e exception) firewalld(h Hook, c *Chain, src string) string {
 	w := words{"firewall-cmd --permanent"}
 	w.add(h.Name == "forward", "--policy=stellar")
@@ -100,8 +100,8 @@ func (e exception) firewalld(h Hook, c *Chain, src string) string {
 	return append(w, "accept'").String()
 }
 
-// OpenPort says how to open a port for one source on a host whose rules cannot be read from here.
-// from is an address, or a placeholder for the reader.
+// OpenPort returns instructions for opening a port on a remote host whose firewall is unknown. The argument from is the
+// source address to allow, or a placeholder that the user fills in.
 func OpenPort(from string, port uint16, protocol string) string {
 	return fmt.Sprintf("with ufw: ufw allow from %[1]s to any port %[2]d proto %[3]s; with firewalld: firewall-cmd --permanent "+
 		"--add-rich-rule='rule family=ipv4 source address=%[1]s port port=%[2]d protocol=%[3]s accept' && firewall-cmd --reload", from, port, protocol)

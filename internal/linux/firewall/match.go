@@ -41,7 +41,7 @@ func (w *walk) one(c *Chain, m match) outcome {
 		}
 		return v.equals(got)
 	})
-	// iptables counts a translation among the states.
+	// iptables treats DNAT as a connection state.
 	hit = hit || m.key == "ct state" && w.packet.Published && slices.ContainsFunc(m.values, func(v value) bool { return v.word == "dnat" })
 	if hit != m.negate {
 		return yes
@@ -49,7 +49,7 @@ func (w *walk) one(c *Chain, m match) outcome {
 	return no
 }
 
-// concatenation compares each part of m with test.
+// concatenation evaluates a concatenated match, such as "ip saddr . tcp dport", by calling test for each field.
 func (m match) concatenation(c *Chain, test func(*Chain, match) outcome) outcome {
 	best := no
 	for _, v := range m.values {
@@ -78,13 +78,13 @@ func (m match) concatenation(c *Chain, test func(*Chain, match) outcome) outcome
 	return best
 }
 
-// is reports whether the packet is of a match's protocol.
+// is reports whether the packet belongs to the given protocol. An empty protocol matches all packets.
 func (p Packet) is(protocol string) bool {
 	own, _ := p.field("protocol")
 	return protocol == "" || protocol == own.word || protocol == "inet" && !p.ARP
 }
 
-// field is the packet's own value of a key.
+// field returns the packet's value for a match key, and whether that value is known.
 func (p Packet) field(key string) (value, bool) {
 	word := func(s string) (value, bool) { return value{word: strings.ToLower(s)}, true }
 	switch key {
@@ -150,7 +150,7 @@ func (p Packet) field(key string) (value, bool) {
 		return value{word: p.Protocol}, p.Protocol != ""
 	case "th dport", "tcp dport", "udp dport":
 		if protocol, _, _ := strings.Cut(key, " "); protocol != "th" && protocol != p.Protocol {
-			return value{}, p.Protocol != "" // equals nothing
+			return value{}, p.Protocol != "" // The zero value matches no port.
 		}
 		return value{word: strconv.Itoa(int(p.Port))}, p.Protocol != ""
 	case "ct original dport":
@@ -167,7 +167,7 @@ func (p Packet) field(key string) (value, bool) {
 	return value{}, false
 }
 
-// equals reports whether got, a packet's own value, is among what v stands for.
+// equals reports whether a packet's value matches v, which may be a prefix, a range or a wildcard.
 func (v value) equals(got value) bool {
 	switch {
 	case v.block.IsValid():
@@ -185,7 +185,7 @@ func (v value) equals(got value) bool {
 	return v.word == got.word && !got.lo.IsValid() && got != (value{})
 }
 
-// numbers reads a range of ports.
+// numbers parses a port range of the form FIRST-LAST.
 func numbers(s string) (from, to int, ok bool) {
 	a, b, found := strings.Cut(s, "-")
 	from, err1 := strconv.Atoi(a)
@@ -193,7 +193,8 @@ func numbers(s string) (from, to int, ok bool) {
 	return from, to, found && err1 == nil && err2 == nil
 }
 
-// valueOf reads a word of a rule as an address, a block, a hardware address or itself.
+// valueOf parses a word from a rule as an IP address, a prefix, an address range or a MAC address. Any other word is
+// kept as text.
 func valueOf(s string) value {
 	if a, err := netip.ParseAddr(s); err == nil {
 		return value{lo: a, hi: a}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// where names a chain as people look for it.
+// where describes the chain's location for messages.
 func (c *Chain) where() string {
 	if c.Program == "nft" {
 		return fmt.Sprintf("nftables chain %s %s %s", c.Family, c.Table, c.Name)
@@ -18,23 +18,23 @@ func (c *Chain) where() string {
 	return fmt.Sprintf("%s table %s chain %s", c.Program, c.Table, c.Name)
 }
 
-// policy stands for a chain's policy where the index of a rule is expected.
+// policy is a special rule index that refers to the chain's default policy.
 const policy = -1
 
-// dropRule is a rule, or a policy, with the exceptions that let packets pass it.
+// dropRule is a rule or chain policy that drops packets, together with the exceptions that would allow them.
 type dropRule struct {
 	chain      *Chain
 	rule       int
 	exceptions []exception
 }
 
-// fix returns the command that adds the exceptions, by the chain's manager if it has one.
+// fix returns the command that adds the exceptions. It uses ufw or firewalld if one of them manages the chain.
 func (r Ruleset) fix(h Hook, d dropRule) string {
 	return cmp.Or(open(r.manager(d.chain), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
 }
 
-// Fix returns one command for the first of the packets and all others that the same rule certainly
-// drops at a hook; "" if none drops the first.
+// Fix returns a command that lets the first packet pass the hook, or "" if no rule is certain to drop that packet. The
+// command also covers the other packets that the same rule drops.
 func (r Ruleset) Fix(h Hook, packets []Packet) string {
 	var all dropRule
 	for i, p := range packets {
@@ -57,7 +57,7 @@ func (r Ruleset) Fix(h Hook, packets []Packet) string {
 	return r.fix(h, all)
 }
 
-// firstDrop returns the zero dropRule if the packet may pass.
+// firstDrop returns the first rule that is certain to drop the packet, or the zero value if there is none.
 func (r Ruleset) firstDrop(h Hook, p Packet) dropRule {
 	for _, c := range r.at(h, p) {
 		if w := r.walk(c, h, p); len(w.drops) > 0 {
@@ -74,10 +74,10 @@ func (e exception) format(c *Chain) string {
 	return e.iptables()
 }
 
-// except returns the command that puts exceptions directly before rule i of the chain, or before
-// its policy. So earlier rules keep their effect, and no rule or policy is changed.
+// except returns the command that inserts exceptions just before rule i of the chain, or before its policy. Earlier
+// rules keep their effect, and no existing rule or policy is changed.
 func (c *Chain) except(i int, list []exception) string {
-	if i == policy { // a packet may get there from the middle of the chain
+	if i == policy { // A "return" or "goto" can skip from the middle of the chain to the policy.
 		i = slices.IndexFunc(c.Rules, Rule.leaves)
 	}
 	var commands []string

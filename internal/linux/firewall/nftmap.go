@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// lookup is the map in which a rule finds its verdict, or the destination that it translates to.
+// lookup is an nftables map lookup that yields a rule's verdict or its NAT destination.
 type lookup struct {
 	key     match
-	name    string // of a map of the table; "": entries
+	name    string // the map's name, or "" if the entries are inline
 	entries []entry
 }
 
-// entry is an element of a map. Of a destination, verdict has only the address, as its target.
+// entry is an element of an nftables map. For a NAT destination, only verdict.target is set, and holds the address.
 type entry struct {
 	keys    []value
 	verdict verdict
@@ -67,7 +67,7 @@ func (r *Rule) nat(kind string, body json.RawMessage) {
 		Family     string
 		Addr, Port json.RawMessage
 	}
-	_ = json.Unmarshal(body, &to) // a plain redirect has neither
+	_ = json.Unmarshal(body, &to) // A plain redirect has no address or port.
 	if to.Family != "" {          // in an inet table, the statement skips packets of the other family
 		r.matches = append(r.matches, match{key: "protocol", values: []value{{word: to.Family}}})
 	}
@@ -80,7 +80,7 @@ func (r *Rule) nat(kind string, body json.RawMessage) {
 	}
 }
 
-// addressIn returns the address of a destination with or without a port, "" if it has none.
+// addressIn returns the IP address of a NAT destination, without any port. It returns "" if there is no address.
 func addressIn(raw json.RawMessage) string {
 	values := valuesOf(raw)
 	if len(values) == 1 && values[0].parts != nil {

@@ -26,7 +26,7 @@ func nftMatch(body json.RawMessage) match {
 			out.values = []value{ports}
 			return out
 		}
-		if out.part { // of some packets it is true either way
+		if out.part { // Whatever the operator, the comparison matches some packets.
 			return match{part: true, protocol: out.protocol}
 		}
 		return match{}
@@ -38,12 +38,13 @@ func nftMatch(body json.RawMessage) match {
 	return out
 }
 
-// isForeignLabel reports whether a conntrack label is none of forwarded ports. Any packet may have it.
+// isForeignLabel reports whether a conntrack label is not one of Stellar's port forwarding labels. Any packet may carry
+// such a label.
 func isForeignLabel(v value) bool {
 	return v.word != strconv.Itoa(publish.ListenerLabel) && v.word != strconv.Itoa(publish.TargetLabel)
 }
 
-// keyed says what the left side of a match reads.
+// keyed parses the left side of an nftables match, which selects a field of the packet.
 func keyed(left json.RawMessage) match {
 	var e struct {
 		Meta    *struct{ Key string }
@@ -51,7 +52,7 @@ func keyed(left json.RawMessage) match {
 		Ct      *struct{ Key, Dir string }
 		Fib     *struct {
 			Result string
-			Flags  json.RawMessage // a word or several
+			Flags  json.RawMessage // a string or a list of strings
 		}
 		Exthdr *struct{ Field string }
 		Numgen json.RawMessage

@@ -12,8 +12,8 @@ type XfrmPolicy struct {
 	Priority  int    // the lowest number wins
 }
 
-// Except returns the command that exempts packets from src to dst from a policy that blocks,
-// and leaves the others blocked. Both overlap the policy's prefixes.
+// Except returns a command that exempts packets from src to dst from the blocking policy p. Other packets stay blocked.
+// src and dst must overlap the policy's prefixes.
 func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
 	selector := func(src, dst netip.Prefix) string { return fmt.Sprintf("src %s dst %s dir %s", src, dst, p.Direction) }
 	src, dst = narrower(p.Src, src), narrower(p.Dst, dst)
@@ -27,7 +27,7 @@ func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
 	return fmt.Sprintf("ip xfrm policy update %s action block priority 1 && %s", selector(p.Src, p.Dst), allow)
 }
 
-// Overrides reports whether p decides on all packets from src to dst that other selects.
+// Overrides reports whether p takes precedence over the other policy for all packets from src to dst.
 func (p XfrmPolicy) Overrides(other XfrmPolicy, src, dst netip.Prefix) bool {
 	covers := func(outer, inner netip.Prefix) bool { return outer.Bits() <= inner.Bits() && outer.Overlaps(inner) }
 	return p.Direction == other.Direction && p.Priority < other.Priority && covers(p.Src, narrower(other.Src, src)) && covers(p.Dst, narrower(other.Dst, dst))

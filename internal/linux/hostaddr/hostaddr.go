@@ -1,5 +1,7 @@
 // Package hostaddr reads this host's addresses and the interfaces that have them. It keeps no
 // state: each call asks the kernel, in the network namespace of the calling thread.
+//
+// The package runs in the agent and in the CLI. Start reading at hostaddr.go.
 package hostaddr
 
 import (
@@ -18,8 +20,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Outward is the IPv4 address by which the host's packets leave it. A VPN that has taken them is
-// passed over: it may end at any time, and the others may not be in it.
+// Outward returns the source address of the host's outgoing IPv4 traffic. If that traffic goes through a VPN, Outward
+// prefers the physical interface's address, because the VPN may disconnect and other nodes may not be in it.
 func Outward() netip.Addr {
 	a := leaving(net.Dialer{}, "192.0.2.1:9")
 	if name := InterfaceOf(a); name == "" || isWire(name) {
@@ -38,7 +40,8 @@ func Outward() netip.Addr {
 	return a
 }
 
-// OutwardIPv6 is the IPv6 address by which the host's packets leave it, but not a temporary one.
+// OutwardIPv6 returns the source address of the host's outgoing IPv6 traffic, preferring stable addresses to temporary
+// ones.
 func OutwardIPv6() netip.Addr {
 	const preferPublic = 2 // IPV6_PREFER_SRC_PUBLIC
 	stable := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
@@ -52,17 +55,17 @@ func OutwardIPv6() netip.Addr {
 	return netip.Addr{}
 }
 
-// isWire reports whether an interface has a hardware address, as cards have and VPNs have not.
+// isWire reports whether an interface has a hardware address. Network cards have one, and most VPN interfaces do not.
 func isWire(name string) bool {
 	i, err := net.InterfaceByName(name)
 	return err == nil && len(i.HardwareAddr) > 0
 }
 
-// defaultInterfaces are those of the main table's default routes, which VPNs leave there. The
-// kernel lists the preferred ones first.
+// defaultInterfaces returns the interfaces of the main table's default routes, most preferred first. VPNs usually leave
+// these routes in place.
 func defaultInterfaces() (names []string) {
-	// Not /proc/net: it follows the main thread, which a library may have moved to another namespace.
-	text, _ := os.ReadFile("/proc/thread-self/net/route") // without it there is no choice
+	// Avoid /proc/net, because it shows the main thread's namespace, which a library may have changed.
+	text, _ := os.ReadFile("/proc/thread-self/net/route") // empty after an error
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			names = append(names, f[0])
@@ -71,7 +74,7 @@ func defaultInterfaces() (names []string) {
 	return names
 }
 
-// leaving is the address that the kernel would take for a packet to somewhere outside.
+// leaving returns the source address that the kernel would choose for a packet to the given external address.
 func leaving(d net.Dialer, outside string) netip.Addr {
 	// Connecting a datagram socket sends nothing; the kernel only picks the address.
 	c, err := d.Dial("udp", outside)
@@ -86,9 +89,9 @@ func leaving(d net.Dialer, outside string) netip.Addr {
 	return local.Addr()
 }
 
-// Uplinks are the interfaces by which other nodes' packets come in: the one that has an
-// address of this node, and others on the same link, for a host answers for its addresses
-// by any of its cards. None: no interface has the address.
+// Uplinks returns the interfaces on which packets for addr may arrive, or nil if the host does not have addr. Besides
+// the interface that has the address, it includes others in the same subnet, because Linux answers ARP for its
+// addresses on any interface.
 func Uplinks(addr netip.Addr) (names []string) {
 	var own netip.Prefix
 	var others []string
@@ -112,8 +115,7 @@ func Uplinks(addr netip.Addr) (names []string) {
 	return names
 }
 
-// InterfaceOf is the interface that has an address, "" if none has, or none can be
-// listed.
+// InterfaceOf returns the name of the interface that has addr. It returns "" if there is none or if the lookup fails.
 func InterfaceOf(addr netip.Addr) string {
 	for name, p := range addresses() {
 		if p.Addr() == addr {
@@ -123,8 +125,8 @@ func InterfaceOf(addr netip.Addr) string {
 	return ""
 }
 
-// addresses yields the host's, each with its interface; none if they cannot be listed. It can run
-// every second, so it does not list the links, of which each container has one.
+// addresses yields the host's addresses with their interface names, or nothing after an error. It may run every second,
+// so it avoids listing all links, which is slow with many containers.
 func addresses() iter.Seq2[string, netip.Prefix] {
 	return func(yield func(string, netip.Prefix) bool) {
 		c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
@@ -148,8 +150,8 @@ func addresses() iter.Seq2[string, netip.Prefix] {
 	}
 }
 
-// ForContainers is the address for nerdctl's host-gateway: the host's first IPv4 address, as in nerdctl,
-// except for link-local ones. The gateway of routed containers is one, and comes and goes with their networks.
+// ForContainers returns the address for nerdctl's host-gateway. Like nerdctl, it uses the host's first IPv4 address. It
+// skips link-local addresses, because the link-local gateway of routed containers exists only while their networks do.
 func ForContainers() netip.Addr {
 	for _, p := range addresses() {
 		if p.Addr().Is4() && p.Addr().IsGlobalUnicast() {

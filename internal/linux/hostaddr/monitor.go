@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Monitor subscribes to the host's addresses. changed reports whether one, or the name of its
-// interface, may have changed since its last call. It is true at first, and always once the
-// subscription has failed, so that the caller polls. The caller calls stop.
+// Monitor watches the host's addresses until stop is called. The returned function changed reports whether an address
+// or its interface's name may have changed since the previous call. It returns true on the first call. If the
+// subscription fails, it always returns true, so that the caller falls back to polling.
 func Monitor(ctx context.Context) (changed func() bool, stop func()) {
 	return monitor(ctx, netns.None())
 }
@@ -31,7 +31,7 @@ func monitor(ctx context.Context, ns netns.NsHandle) (changed func() bool, stop 
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		defer sub.Close()
-		_ = sub.Run(ctx, func(uint16, []byte) { notify() }, notify) // polling replaces it
+		_ = sub.Run(ctx, func(uint16, []byte) { notify() }, notify) // After an error, the caller falls back to polling.
 		failed.Store(true)
 	})
 	return func() bool { return notified.Swap(false) || failed.Load() }, func() {

@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// WithoutStaleFlows runs remove, and then deletes the tracked connections of the host's IPv4
-// addresses that have gone meanwhile. Look would take them for connections that the host forwards.
+// WithoutStaleFlows calls remove, and then deletes the conntrack entries of any IPv4 addresses that the host lost
+// during the call. Look would otherwise mistake those entries for forwarded connections.
 func WithoutStaleFlows(remove func() error) error {
 	before, err := hostAddresses()
 	removeErr := remove()

@@ -26,8 +26,8 @@ type recentPeer struct {
 	age           time.Duration // since the entry's last update
 }
 
-// recentPeers returns the IPv4 peers of TCP connections that have ended in the calling thread's
-// namespace, as long as the kernel caches them.
+// recentPeers returns the IPv4 peers of recently closed TCP connections. It reads the kernel's TCP metrics cache in the
+// calling thread's namespace.
 func recentPeers() (peers []recentPeer, err error) {
 	c, err := genetlink.Dial(nil)
 	if err != nil {

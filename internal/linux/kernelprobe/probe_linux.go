@@ -3,6 +3,8 @@
 //
 // The trials run in a temporary network namespace. The kernel loads modules for them, and nothing else changes.
 // No result is cached, because an operator may load a module at any time.
+//
+// The package runs in the agent and in `stellar check`. Start reading at probe_linux.go.
 package kernelprobe
 
 import (
@@ -26,10 +28,10 @@ import (
 // loopbackIndex is the index of lo in every network namespace.
 const loopbackIndex = 1
 
-// Result is the kernel's answer.
+// Result holds the outcome of the probes.
 type Result struct {
 	Missing []feature.Missing
-	// Ptrace says why this process may not trace others. It is empty if it may.
+	// Ptrace explains why this process cannot trace other processes. It is empty if tracing works.
 	Ptrace string
 	// InContainer is set if this process runs in a container, and so shares the host's kernel.
 	InContainer bool

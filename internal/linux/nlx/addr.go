@@ -13,13 +13,13 @@ import (
 // ifaProto is IFA_PROTO of linux/if_addr.h.
 const ifaProto = 11
 
-// IP converts an address of the library; nil gives the zero Addr.
+// IP converts a net.IP to a netip.Addr. It returns the zero Addr for nil.
 func IP(ip net.IP) netip.Addr {
 	a, _ := netip.AddrFromSlice(ip)
 	return a.Unmap()
 }
 
-// Prefix converts a prefix of the library; nil gives the zero Prefix.
+// Prefix converts a net.IPNet to a netip.Prefix. It returns the zero Prefix for nil.
 func Prefix(n *net.IPNet) netip.Prefix {
 	if n == nil {
 		return netip.Prefix{}
@@ -28,7 +28,7 @@ func Prefix(n *net.IPNet) netip.Prefix {
 	return netip.PrefixFrom(IP(n.IP), bits)
 }
 
-// IPNet converts a prefix for the library, keeping its host bits.
+// IPNet converts a netip.Prefix to a net.IPNet, keeping the host bits.
 func IPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
@@ -43,14 +43,15 @@ func family(a netip.Addr) uint8 {
 
 // Addr is an address of an interface.
 type Addr struct {
-	Index  int
-	Prefix netip.Prefix // the address with the length of its subnet, or of its peer's
+	Index int
+	// Prefix is the address with its prefix length. A point-to-point address has the peer's prefix length.
+	Prefix netip.Prefix
 }
 
 // Addrs returns the IPv4 addresses of all interfaces.
 func (c *Conn) Addrs() ([]Addr, error) { return c.FamilyAddrs(unix.AF_INET) }
 
-// FamilyAddrs is Addrs for an address family; unix.AF_UNSPEC is all.
+// FamilyAddrs returns the addresses of one family on all interfaces. unix.AF_UNSPEC selects all families.
 func (c *Conn) FamilyAddrs(family int) ([]Addr, error) {
 	list, err := Dump(func() ([]netlink.Addr, error) { return c.AddrList(nil, family) })
 	if err != nil {
@@ -67,9 +68,8 @@ func (c *Conn) FamilyAddrs(family int) ([]Addr, error) {
 	return addrs, nil
 }
 
-// AddrAddMarked adds a single IPv4 address with link scope, so that the kernel never picks
-// it as a source, and records protocol as its origin (Linux 5.18). An existing address is
-// unix.EEXIST.
+// AddrAddMarked adds a /32 address with link scope, so that the kernel never picks it as a source. On Linux 5.18 and
+// later, the address is tagged with protocol. It returns unix.EEXIST if the address exists.
 func (c *Conn) AddrAddMarked(index int, a netip.Addr, protocol uint8) error {
 	msg := nl.NewIfAddrmsg(unix.AF_INET)
 	msg.Index, msg.Prefixlen, msg.Scope = uint32(index), uint8(a.BitLen()), unix.RT_SCOPE_LINK
@@ -77,8 +77,8 @@ func (c *Conn) AddrAddMarked(index int, a netip.Addr, protocol uint8) error {
 		nl.NewRtAttr(unix.IFA_LOCAL, a.AsSlice()), nl.NewRtAttr(ifaProto, nl.Uint8Attr(protocol)))
 }
 
-// AddrMark returns the protocol of what AddrAddMarked adds, 0 if the kernel records none.
-// An absent address is unix.EADDRNOTAVAIL.
+// AddrMark returns the protocol with which AddrAddMarked tagged an address, or 0 if the kernel recorded none. It
+// returns unix.EADDRNOTAVAIL if the address does not exist.
 func (c *Conn) AddrMark(index int, a netip.Addr) (uint8, error) {
 	marks, err := dump(c, func(b []byte) (uint8, bool) {
 		msg := nl.DeserializeIfAddrmsg(b)
@@ -94,7 +94,8 @@ func (c *Conn) AddrMark(index int, a netip.Addr) (uint8, error) {
 	return marks[0], nil
 }
 
-// AddrAddWithMetric adds an IPv4 address whose connected route has a metric. An existing address is unix.EEXIST.
+// AddrAddWithMetric adds an IPv4 address and sets the metric of its connected route. It returns unix.EEXIST if the
+// address exists.
 func (c *Conn) AddrAddWithMetric(index int, p netip.Prefix, metric uint32) error {
 	msg := nl.NewIfAddrmsg(unix.AF_INET)
 	msg.Index, msg.Prefixlen = uint32(index), uint8(p.Bits())

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxBatch is the number of messages per system call. The errors of all must fit the socket's buffer.
+// maxBatch is the maximum number of messages per system call. The socket's buffer must have room for an error reply to
+// each of them.
 const maxBatch = 64
 
 // Message is an idempotent change for Batch.
@@ -26,12 +27,12 @@ type Message struct {
 	ignore     []syscall.Errno
 }
 
-// absent is what the kernel answers to a delete if the object, its interface or that interface's
-// IPv6 is gone.
+// absent lists the errors that a delete request returns if the object or its interface is gone, or if IPv6 is disabled
+// on the interface.
 var absent = []syscall.Errno{unix.ENOENT, unix.ESRCH, unix.EADDRNOTAVAIL, unix.ENODEV, unix.ENXIO}
 
-// Batch sends messages in one system call, in order, and returns the first error. The kernel goes
-// on after a failure.
+// Batch sends the messages in order, up to maxBatch per system call, and returns the first error. After a failure, the
+// kernel still processes the remaining messages of the same system call.
 func (c *Conn) Batch(messages ...Message) error {
 	for chunk := range slices.Chunk(messages, maxBatch) {
 		if err := c.batch(chunk); err != nil {
@@ -46,7 +47,7 @@ func (c *Conn) batch(messages []Message) (failed error) {
 	first := c.raw.Seq + 1
 	for i, m := range messages {
 		req := c.request(m.typ, m.flags, m.data...)
-		if i == len(messages)-1 { // the others are answered only if they fail
+		if i == len(messages)-1 { // Request an ACK only for the last message. Errors are always reported.
 			req.Flags |= unix.NLM_F_ACK
 		}
 		c.raw.Seq++
@@ -79,8 +80,8 @@ func (c *Conn) batch(messages []Message) (failed error) {
 
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// MarkedAddr is an IPv6 /128 without duplicate address detection and without a route. Its mark is
-// stored as the metric of that absent route, because kernels before 5.18 record no protocol.
+// MarkedAddr is an IPv6 /128 address that has no prefix route and skips duplicate address detection. Its Mark is stored
+// in the otherwise unused metric attribute, because kernels before 5.18 cannot tag addresses with a protocol.
 type MarkedAddr struct {
 	Index int
 	Addr  netip.Addr
@@ -95,8 +96,8 @@ func (a MarkedAddr) data() []nl.NetlinkRequestData {
 	return []nl.NetlinkRequestData{msg, nl.NewRtAttr(unix.IFA_LOCAL, a.Addr.AsSlice())}
 }
 
-// Add adds the address. It is unix.EACCES where IPv6 is disabled. The kernel accepts packets for
-// the address a moment later, when LookupRoute calls it local.
+// Add returns a message that adds the address. The message fails with unix.EACCES if IPv6 is disabled. The address
+// becomes usable a moment later, when LookupRoute reports it as local.
 func (a MarkedAddr) Add() Message {
 	data := append(a.data(), nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)),
 		nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(a.Mark)))
@@ -107,12 +108,12 @@ func (a MarkedAddr) Add() Message {
 	return Message{"add address", single(a.Addr), unix.RTM_NEWADDR, unix.NLM_F_CREATE | unix.NLM_F_EXCL, data, []syscall.Errno{unix.EEXIST}}
 }
 
-// Delete deletes the address.
+// Delete returns a message that deletes the address.
 func (a MarkedAddr) Delete() Message {
 	return Message{"delete address", single(a.Addr), unix.RTM_DELADDR, 0, a.data(), absent}
 }
 
-// MarkedAddrs returns the IPv6 addresses of an interface that have a mark.
+// MarkedAddrs returns an interface's IPv6 addresses that have the given mark.
 func (c *Conn) MarkedAddrs(index int, mark uint32) ([]MarkedAddr, error) {
 	addrs, err := dump(c, func(b []byte) (MarkedAddr, bool) {
 		msg := nl.DeserializeIfAddrmsg(b)
@@ -128,17 +129,17 @@ func (c *Conn) MarkedAddrs(index int, mark uint32) ([]MarkedAddr, error) {
 	return addrs, nil
 }
 
-// HasAddrIn reports whether an interface has an address, in the namespace that the
-// connection's namespace knows as nsid. A namespace that is gone is unix.EINVAL.
+// HasAddrIn reports whether an interface in another namespace has the address. nsid is that namespace's ID as seen from
+// c's namespace. The error is unix.EINVAL if the namespace is gone.
 func (c *Conn) HasAddrIn(nsid, index int, a netip.Addr) (bool, error) {
 	addrs, err := c.AddrsIn(nsid, index, int(family(a)))
 	return slices.Contains(addrs, a), err
 }
 
-// AddrsIn returns an interface's addresses of one family. It takes the namespace as HasAddrIn does.
+// AddrsIn returns the addresses of one family on an interface in the namespace with the ID nsid.
 func (c *Conn) AddrsIn(nsid, index, family int) ([]netip.Addr, error) {
-	// A dump, because the kernel sends the reply about a single address into the other namespace.
-	// It heeds the interface and the namespace only with strict checking.
+	// Use a dump, because the kernel would send the reply to a single-address request into the other namespace. A dump
+	// honours the interface and namespace filters only with strict checking.
 	strict := func(on int) error {
 		return unix.SetsockoptInt(c.raw.Socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, on)
 	}
@@ -157,7 +158,7 @@ func (c *Conn) AddrsIn(nsid, index, family int) ([]netip.Addr, error) {
 	return found, nil
 }
 
-// SetNeighbour makes a permanent neighbour entry, in place of any other for the address.
+// SetNeighbour returns a message that adds a permanent neighbour entry, replacing any existing entry for the address.
 func SetNeighbour(index int, a netip.Addr, mac net.HardwareAddr, protocol uint8) Message {
 	return Message{"set neighbour", single(a), unix.RTM_NEWNEIGH, unix.NLM_F_CREATE | unix.NLM_F_REPLACE, []nl.NetlinkRequestData{
 		&netlink.Ndmsg{Family: family(a), Index: uint32(index), State: unix.NUD_PERMANENT},
@@ -165,20 +166,20 @@ func SetNeighbour(index int, a netip.Addr, mac net.HardwareAddr, protocol uint8)
 	}, nil}
 }
 
-// DeleteNeighbour deletes a neighbour entry.
+// DeleteNeighbour returns a message that deletes a neighbour entry.
 func DeleteNeighbour(index int, a netip.Addr) Message {
 	return Message{"delete neighbour", single(a), unix.RTM_DELNEIGH, 0, []nl.NetlinkRequestData{
 		&netlink.Ndmsg{Family: family(a), Index: uint32(index)}, nl.NewRtAttr(unix.NDA_DST, a.AsSlice()),
 	}, absent}
 }
 
-// Replace adds a unicast route, in place of one with the same destination and metric. It uses
-// Dst, Metric, Protocol, Via, Index, Src and Table.
+// Replace returns a message that adds a unicast route, replacing any route with the same destination and metric. It
+// uses the fields Dst, Metric, Protocol, Via, Index, Src and Table.
 func (r TableRoute) Replace() Message {
 	return Message{"add route", r.Dst, unix.RTM_NEWROUTE, unix.NLM_F_CREATE | unix.NLM_F_REPLACE, r.data(), nil}
 }
 
-// Delete deletes what Replace has added.
+// Delete returns a message that deletes the route.
 func (r TableRoute) Delete() Message {
 	return Message{"delete route", r.Dst, unix.RTM_DELROUTE, 0, r.data(), absent}
 }

@@ -8,17 +8,17 @@ import (
 // brStateForwarding is BR_STATE_FORWARDING of linux/if_bridge.h.
 const brStateForwarding = 3
 
-// BridgePort holds the settings of a bridge's port. The library can neither set nor read the
-// multicast and broadcast flood flags, and takes one request for each of the others.
+// BridgePort holds the settings of a bridge port. The netlink library lacks the multicast and broadcast flood flags,
+// and needs a separate request for each other setting.
 type BridgePort struct {
 	Learning                                     bool
 	UnicastFlood, MulticastFlood, BroadcastFlood bool
-	// ProxyARP: the bridge answers requests that arrive here, and floods nothing to this port.
-	// ProxyARPWiFi: it answers requests for addresses behind this port, wherever they arrive.
+	// ProxyARP makes the bridge answer ARP requests that arrive on this port, and stops flooding to the port.
+	// ProxyARPWiFi makes the bridge answer ARP requests from any port for the addresses behind this port.
 	ProxyARP, ProxyARPWiFi bool
 	Hairpin                bool
-	// GroupFwdMask selects the link-local groups (01:80:c2:00:00:0x, bit x) whose frames are
-	// handled like all others.
+	// GroupFwdMask selects the link-local multicast groups whose frames the bridge forwards normally. Bit x stands for
+	// 01:80:c2:00:00:0x.
 	GroupFwdMask uint16
 }
 

@@ -38,7 +38,7 @@ type Setting struct {
 	Value  int32
 }
 
-// Has reports whether all settings have their value.
+// Has reports whether c matches all of the given settings.
 func (c IPv4Conf) Has(settings []Setting) bool {
 	for _, s := range settings {
 		if c[s.Number] != s.Value {
@@ -48,7 +48,7 @@ func (c IPv4Conf) Has(settings []Setting) bool {
 	return true
 }
 
-// parse decodes IFLA_INET_CONF, an array that starts with number 1.
+// parse decodes IFLA_INET_CONF, an array whose first element is sysctl number 1.
 func (c *IPv4Conf) parse(b []byte) {
 	for i := 1; i <= confMax && len(b) >= 4; i++ {
 		c[i], b = int32(number(b[:4])), b[4:]
@@ -89,8 +89,8 @@ func (c *Conn) LinkSetIPv4Conf(index int, settings ...Setting) error {
 	return c.change(unix.RTM_SETLINK, 0, ifInfo(index), nested(unix.IFLA_AF_SPEC, nested(unix.AF_INET, conf)))
 }
 
-// ParseNetconf decodes an RTM_NEWNETCONF notification: the interface, or NetconfAll, and whether
-// it is about forwarding.
+// ParseNetconf decodes an RTM_NEWNETCONF notification. It returns the interface index or NetconfAll, and whether the
+// notification includes the forwarding setting.
 func ParseNetconf(b []byte) (index int, forwarding bool) {
 	return int(int32(number(attr(b, netconfHeader, netconfIfindex)))), attr(b, netconfHeader, netconfForwarding) != nil
 }

@@ -33,13 +33,13 @@ const (
 	maxDumpAttempts = 10
 )
 
-// Conn is a netlink.Handle for one protocol in one namespace. It is not safe for concurrent
-// use. Calls of another protocol would reach the calling thread's namespace instead.
+// Conn is a netlink.Handle for one netlink protocol in one namespace. It is not safe for concurrent use. Do not call
+// methods of other protocols, because they would act on the calling thread's namespace.
 type Conn struct {
 	*netlink.Handle
 	ns        netns.NsHandle
 	protocol  int
-	raw       *nl.SocketHandle // for nl requests: a Handle does not share its sockets
+	raw       *nl.SocketHandle // for raw requests, because Handle does not expose its sockets
 	ipv6Flows bool             // see IncludeIPv6
 }
 
@@ -68,7 +68,8 @@ func Dial(ns netns.NsHandle, protocol int) (*Conn, error) {
 // system calls that take an interface index but no socket.
 func (c *Conn) InNamespace(fn func() error) error { return in(c.ns, fn) }
 
-// in runs open in ns. The library's …At functions ignore a failure to switch the thread back.
+// in calls open inside the namespace ns. It avoids the netlink library's own namespace switching, which ignores a
+// failure to switch the thread back.
 func in(ns netns.NsHandle, open func() error) error {
 	if !ns.IsOpen() {
 		return open()
@@ -85,9 +86,9 @@ func (c *Conn) Close() {
 	c.raw.Close()
 }
 
-// Dump calls list, one of the library's listing calls, until concurrent changes do not
-// interrupt it. It never returns a partial result: callers delete what a listing lacks.
-// After maxDumpAttempts the error is netlink.ErrDumpInterrupted.
+// Dump calls a netlink listing function, and retries if a concurrent change interrupts the dump. It never returns a
+// partial list, because callers delete objects that are not listed. After maxDumpAttempts it returns
+// netlink.ErrDumpInterrupted.
 func Dump[T any](list func() ([]T, error)) ([]T, error) {
 	for attempt := 1; ; attempt++ {
 		all, err := list()
@@ -135,8 +136,8 @@ func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.Netl
 	})
 }
 
-// attrs iterates over the attributes that follow a header of the given size in b: type,
-// without the nested and byte order flags, and value. It stops at a malformed attribute, and allocates nothing.
+// attrs yields the type and value of each netlink attribute in b, after skipping a header of the given size. It clears
+// the nested and byte order flags in the type. It stops at a malformed attribute, and does not allocate.
 func attrs(b []byte, header int) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
 		for rest := b[min(header, len(b)):]; len(rest) >= unix.SizeofRtAttr; {
@@ -164,7 +165,7 @@ func attr(b []byte, header int, path ...uint16) []byte {
 	return nil
 }
 
-// number decodes an attribute of one, two or four bytes in host order; 0 for any other.
+// number decodes an integer attribute of one, two or four bytes in host byte order. It returns 0 for other sizes.
 func number(v []byte) uint32 {
 	switch len(v) {
 	case 1:

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The library's conntrack calls drop a flow's status, cannot have the kernel filter, and hold
-// the whole table in memory, which is gigabytes on a busy router. The calls here need a
-// connection of unix.NETLINK_NETFILTER.
+// This file replaces the netlink library's conntrack calls. Those omit a flow's status, cannot filter in the kernel,
+// and load the whole table, which can take gigabytes on a busy router. The methods here need a unix.NETLINK_NETFILTER
+// connection.
 
-// maxPortFilters is the number of ports up to which the kernel filters each: a filtered dump
-// costs a tenth of a full one.
+// maxPortFilters is the maximum number of ports for which one filtered dump per port is used instead of a full dump. A
+// filtered dump costs about a tenth as much.
 const maxPortFilters = 4
 
 // Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
@@ -49,11 +49,11 @@ type Flow struct {
 // HasLabel reports whether the connection has a conntrack label, from 0 to 127.
 func (f Flow) HasLabel(label int) bool { return f.labels[label/64]&(1<<(label%64)) != 0 }
 
-// IncludeIPv6 makes the calls of this file cover both families. Otherwise they see only IPv4,
-// except DeleteFlows, which follows its addresses.
+// IncludeIPv6 makes the conntrack methods cover IPv6 as well as IPv4. It does not affect DeleteFlows, which always uses
+// the families of its arguments.
 func (c *Conn) IncludeIPv6() { c.ipv6Flows = true }
 
-// allFlows is the filter that selects all connections of the covered families.
+// allFlows returns a filter that selects all IPv4 connections, and all IPv6 connections after IncludeIPv6.
 func (c *Conn) allFlows() flowFilter {
 	if c.ipv6Flows {
 		return flowFilter{family: unix.AF_UNSPEC}
@@ -70,15 +70,15 @@ func (c *Conn) Flows() ([]Flow, error) {
 	return flows, nil
 }
 
-// DeleteFlows deletes the connections in which one of addrs sends, before or after NAT, and
-// returns their number. A kernel without connection tracking is no error.
+// DeleteFlows deletes the conntrack entries that have one of addrs as their source in either direction, and returns how
+// many it deleted. It succeeds on a kernel without connection tracking.
 func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
 	set := make(map[netip.Addr]bool, len(addrs))
 	for _, a := range addrs {
 		set[a] = true
 	}
-	// The kernel takes one filter per dump. Two filtered dumps cost half of a full one, so
-	// for several addresses the full one is cheaper.
+	// The kernel accepts one filter per dump, so each address needs two dumps. Together they cost half as much as a
+	// full dump, so use a full dump for several addresses.
 	var filters []flowFilter
 	v4 := slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6)
 	if len(v4) > 1 {
@@ -93,10 +93,10 @@ func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
 	return c.deleteFlows(filters, func(f Flow) bool { return set[f.Src.Addr()] || set[f.ReplySrc.Addr()] })
 }
 
-// DeleteFlowsIf is DeleteFlows for the connections that match selects.
+// DeleteFlowsIf deletes the conntrack entries for which match returns true, and returns how many it deleted.
 func (c *Conn) DeleteFlowsIf(match func(Flow) bool) (int, error) { return c.deleteFlows(nil, match) }
 
-// DeleteFlowsTo is DeleteFlowsIf among the connections to some ports.
+// DeleteFlowsTo is like DeleteFlowsIf, but considers only connections to the given ports.
 func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bool) (int, error) {
 	var filters []flowFilter
 	set := make(map[uint16]bool, len(ports))
@@ -116,8 +116,8 @@ func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bo
 	return c.deleteFlows(filters, func(f Flow) bool { return f.Protocol == protocol && set[f.Dst.Port()] && match(f) })
 }
 
-// flowFilter has the kernel dump only the connections with some fields in one direction's
-// tuple. Kernels before 5.8 ignore it.
+// flowFilter restricts a conntrack dump to the connections whose original or reply tuple matches. Kernels before 5.8
+// ignore the filter.
 type flowFilter struct {
 	family    uint8
 	direction int
@@ -135,7 +135,8 @@ func (f flowFilter) request() []nl.NetlinkRequestData {
 		nl.NewRtAttr(ctaFilterReply, nl.Uint32Attr(fields[nl.CTA_TUPLE_REPLY])))}
 }
 
-// deleteFlows deletes what match selects from one dump per filter, or from a full dump.
+// deleteFlows runs one dump per filter, and deletes the entries for which match returns true. Without filters it dumps
+// the whole table.
 func (c *Conn) deleteFlows(filters []flowFilter, match func(Flow) bool) (deleted int, err error) {
 	if len(filters) == 0 {
 		filters = []flowFilter{c.allFlows()}
@@ -180,7 +181,7 @@ func parseFlow(b []byte) (f Flow, ok bool) {
 		case nl.CTA_STATUS:
 			f.Replied = len(v) == 4 && binary.BigEndian.Uint32(v)&ipsSeenReply != 0
 		case nl.CTA_LABELS:
-			if len(v) == 16 { // one number in the host's byte order, as package rules sets it
+			if len(v) == 16 { // The labels are a 128-bit number in host byte order, as package rules sets them.
 				f.labels = [2]uint64{binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:])}
 				if cpu.IsBigEndian {
 					slices.Reverse(f.labels[:])

@@ -19,7 +19,8 @@ const (
 	ctaNATMinPort = 1
 )
 
-// firstPacketTimeout is how many seconds a new entry lasts without a packet. Each packet sets the kernel's own timeout.
+// firstPacketTimeout is the lifetime in seconds of a new conntrack entry. Once a packet arrives, the kernel's normal
+// timeout applies.
 const firstPacketTimeout = 30
 
 // DeleteUDPFlow deletes the conntrack entry of an IPv4 UDP flow. A missing entry is no error.
@@ -31,9 +32,9 @@ func (c *Conn) DeleteUDPFlow(src, dst netip.AddrPort) error {
 	return nil
 }
 
-// TranslateUDPFlow creates the conntrack entry of an IPv4 UDP flow, with source NAT to another port.
-// The kernel translates while the namespace has any NAT chain, and deletes the entry when the flow
-// is idle. The error wraps unix.EEXIST if the flow has an entry.
+// TranslateUDPFlow creates a conntrack entry that translates the source port of an IPv4 UDP flow. The translation works
+// only while the namespace has a NAT chain, and expires when the flow is idle. The error wraps unix.EEXIST if the flow
+// already has an entry.
 func (c *Conn) TranslateUDPFlow(src, dst netip.AddrPort, port uint16) error {
 	err := c.change(ctNew, unix.NLM_F_CREATE|unix.NLM_F_EXCL, conntrackMsg(unix.AF_INET),
 		udpTuple(nl.CTA_TUPLE_ORIG, src, dst), udpTuple(nl.CTA_TUPLE_REPLY, dst, src),

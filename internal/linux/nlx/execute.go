@@ -11,16 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// receiveBuffers replace the 64 KiB that the library allocates for each datagram, however short.
+// receiveBuffers is a buffer pool that avoids the netlink library's allocation of 64 KiB for every datagram.
 var receiveBuffers = sync.Pool{New: func() any { return new([nl.RECEIVE_BUFFER_SIZE]byte) }}
 
-// receive returns the messages of the next datagram, which the caller may keep; none if its sender
-// is not the kernel.
+// receive returns the messages of the next datagram, or nil if the kernel did not send it. The caller may keep the
+// messages.
 func (c *Conn) receive() ([]syscall.NetlinkMessage, error) {
 	buf := receiveBuffers.Get().(*[nl.RECEIVE_BUFFER_SIZE]byte)
 	defer receiveBuffers.Put(buf)
 	n, sender, err := unix.Recvfrom(c.raw.Socket.GetFd(), buf[:], unix.MSG_DONTWAIT)
-	if errors.Is(err, unix.EAGAIN) { // the library waits, up to the timeout
+	if errors.Is(err, unix.EAGAIN) { // Fall back to the library's blocking read, which has a timeout.
 		messages, from, err := c.raw.Socket.Receive()
 		if err != nil || from.Pid != nl.PidKernel {
 			return nil, err
@@ -34,8 +34,8 @@ func (c *Conn) receive() ([]syscall.NetlinkMessage, error) {
 	return syscall.ParseNetlinkMessage(slices.Clone(buf[:aligned]))
 }
 
-// execute sends a request and calls reply with the payload of each reply. A refusal is a bare
-// errno, and a dump that a change has interrupted is netlink.ErrDumpInterrupted.
+// execute sends a request and passes each reply's payload to the callback. It returns a bare errno if the kernel
+// rejects the request, and netlink.ErrDumpInterrupted if a concurrent change interrupted a dump.
 func (c *Conn) execute(req *nl.NetlinkRequest, reply func([]byte)) error {
 	c.raw.Seq++
 	req.Seq = c.raw.Seq
@@ -50,7 +50,7 @@ func (c *Conn) execute(req *nl.NetlinkRequest, reply func([]byte)) error {
 		}
 		for _, m := range messages {
 			if m.Header.Seq != req.Seq {
-				continue // left from a request that has failed
+				continue // This is a reply to an earlier, failed request.
 			}
 			if m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 {
 				interrupted = netlink.ErrDumpInterrupted

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FilterAddClassicBPF adds a tc filter whose classic BPF program returns the action. The
-// library's BpfFilter takes only eBPF, which needs more privileges and kernel options. An
-// existing filter with that handle and priority is unix.EEXIST.
+// FilterAddClassicBPF adds a direct-action tc filter with a classic BPF program. The netlink library supports only
+// eBPF, which needs more privileges and kernel options. The error is unix.EEXIST if a filter with the same handle and
+// priority exists.
 func (c *Conn) FilterAddClassicBPF(f netlink.FilterAttrs, program []unix.SockFilter) error {
 	ops, err := binary.Append(nil, binary.NativeEndian, program)
 	if err != nil {
@@ -30,9 +30,9 @@ type Filter struct {
 	Kind     string // bpf, u32, flower, …
 	Priority uint16
 	Handle   uint32
-	// Program is that of a classic BPF filter that returns the action, else nil.
+	// Program holds the instructions of a direct-action classic BPF filter. It is nil for other filters.
 	Program []unix.SockFilter
-	// Name and ProgramID are those of an eBPF filter.
+	// Name and ProgramID are set only for eBPF filters.
 	Name      string
 	ProgramID uint32
 }
@@ -51,11 +51,12 @@ func (c *Conn) Filters(index int, parent uint32) ([]Filter, error) {
 				_, _ = binary.Decode(ops, binary.NativeEndian, f.Program) // the size fits
 			}
 		}
-		return f, msg.Handle != 0 // without a handle it is the head of a priority
+		return f, msg.Handle != 0 // An entry without a handle is only the header for a priority.
 	}, unix.RTM_GETTFILTER, &nl.TcMsg{Ifindex: int32(index), Parent: parent})
 }
 
-// AddClsact returns the request that gives a link a clsact qdisc, unless it has that or an ingress qdisc.
+// AddClsact returns a request that adds a clsact qdisc to a link. The request does nothing if the link already has a
+// clsact or ingress qdisc.
 func (c *Conn) AddClsact(index int) Request {
 	return Request{Op: "add clsact qdisc", Ignore: unix.EEXIST, Send: func() error {
 		return c.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}})
@@ -66,7 +67,7 @@ func (c *Conn) AddClsact(index int) Request {
 type Qdisc struct {
 	Index int
 	Kind  string
-	// Handle is 0 for one that the kernel has chosen. Parent is netlink.HANDLE_CLSACT for the kinds clsact and ingress.
+	// Handle is 0 for the kernel's default qdiscs. Parent is netlink.HANDLE_CLSACT for clsact and ingress qdiscs.
 	Handle, Parent uint32
 }
 

@@ -14,8 +14,8 @@ import (
 // NoNSID is the NetNsID of a link whose peer is in the same namespace or in one without an id.
 const NoNSID = -1
 
-// Link is an interface, with the attributes that netlink.LinkDeserialize drops. ParentIndex
-// of a veth is the index of its peer, in the namespace NetNsID.
+// Link describes a network interface, including attributes that the netlink library omits. For a veth, ParentIndex is
+// the peer's index in the namespace NetNsID.
 type Link struct {
 	netlink.LinkAttrs
 	Kind string // as netlink.Link.Type: "veth", "bridge", "tuntap", "device" for hardware, …
@@ -24,18 +24,18 @@ type Link struct {
 	IPv4         IPv4Conf
 	IPv6         IPv6Conf
 	Port         BridgePort // if MasterIndex is a bridge
-	// Forwarding: the port's spanning tree state lets frames pass. Isolated: none pass to
-	// other isolated ports.
+	// Forwarding is true if the bridge port's spanning tree state lets frames pass. Isolated is true if the port cannot
+	// reach other isolated ports.
 	Forwarding, Isolated bool
 }
 
 // Up reports whether the link is administratively up.
 func (l Link) Up() bool { return l.Flags&net.FlagUp != 0 }
 
-// Running reports whether the link is up, has a carrier, and the kernel has acted on both.
+// Running reports whether the kernel has marked the link as operational, which requires it to be up and have a carrier.
 func (l Link) Running() bool { return l.Flags&net.FlagRunning != 0 }
 
-// ByIndex returns the argument that names an interface to the library's calls.
+// ByIndex wraps an interface index in a netlink.Link, for use with the netlink library.
 func ByIndex(index int) netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 }
@@ -48,7 +48,7 @@ func ParseLink(b []byte) (Link, error) {
 	}
 	l := Link{LinkAttrs: *typed.Attrs(), Kind: typed.Type()}
 	l.NetNsID = int(int32(l.NetNsID))             // the library reads it as unsigned
-	l.HardwareAddr = slices.Clone(l.HardwareAddr) // or it would pin the receive buffer
+	l.HardwareAddr = slices.Clone(l.HardwareAddr) // Copy, so that the receive buffer can be freed.
 	for typ, v := range attrs(b, unix.SizeofIfInfomsg) {
 		switch typ {
 		case unix.IFLA_CARRIER_DOWN_COUNT:
@@ -67,18 +67,18 @@ func ParseLink(b []byte) (Link, error) {
 	return l, nil
 }
 
-// LinkByIndex is the Handle's call with all of Link's attributes. An absent link is
-// unix.ENODEV. Since Linux 6.8 the kernel first acts on a pending change of carrier.
+// LinkByIndex returns the link with the given index. The error wraps unix.ENODEV if the link does not exist. Since
+// Linux 6.8, the request also makes the kernel process any pending carrier change.
 func (c *Conn) LinkByIndex(index int) (Link, error) {
 	return c.getLink(index, ifInfo(index))
 }
 
-// LinkByName is LinkByIndex for a name.
+// LinkByName is like LinkByIndex, but looks the link up by name.
 func (c *Conn) LinkByName(name string) (Link, error) {
 	return c.getLink(name, ifInfo(0), nl.NewRtAttr(unix.IFLA_IFNAME, nl.ZeroTerminated(name)))
 }
 
-// LinkIn is LinkByIndex in the namespace that the connection's namespace knows as nsid.
+// LinkIn is like LinkByIndex, but looks in another namespace. nsid is that namespace's ID as seen from c's namespace.
 func (c *Conn) LinkIn(nsid, index int) (Link, error) {
 	return c.getLink(index, ifInfo(index), nl.NewRtAttr(unix.IFLA_TARGET_NETNSID, nl.Uint32Attr(uint32(nsid))))
 }
@@ -91,7 +91,7 @@ func (c *Conn) getLink(subject any, data ...nl.NetlinkRequestData) (Link, error)
 	return ParseLink(b)
 }
 
-// LinkList is the Handle's call with all of Link's attributes. The list is complete.
+// LinkList returns all links. It never returns a partial list.
 func (c *Conn) LinkList() ([]Link, error) {
 	var undecoded error
 	links, err := dump(c, func(b []byte) (Link, bool) {
@@ -107,8 +107,8 @@ func (c *Conn) LinkList() ([]Link, error) {
 	return links, nil
 }
 
-// LinkDelGroup deletes all links of a group. The kernel waits for one grace period instead
-// of one per link. An empty group is unix.ENODEV.
+// LinkDelGroup deletes all links in a group, and returns unix.ENODEV if the group is empty. It is faster than deleting
+// each link, because the kernel waits for only one RCU grace period.
 func (c *Conn) LinkDelGroup(group uint32) error {
 	return c.change(unix.RTM_DELLINK, 0, ifInfo(0), nl.NewRtAttr(unix.IFLA_GROUP, nl.Uint32Attr(group)))
 }

@@ -23,7 +23,7 @@ func (c *Conn) Neighbours(family int) ([]netlink.Neigh, error) {
 	return list, nil
 }
 
-// NeighGet returns one neighbour without a dump; an absent one is unix.ENOENT.
+// NeighGet looks up a single neighbour entry. The error wraps unix.ENOENT if there is none.
 func (c *Conn) NeighGet(index int, a netip.Addr) (*netlink.Neigh, error) {
 	b, err := c.get(unix.RTM_GETNEIGH, &netlink.Ndmsg{Family: family(a), Index: uint32(index)}, nl.NewRtAttr(unix.NDA_DST, a.AsSlice()))
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *Conn) NeighGet(index int, a netip.Addr) (*netlink.Neigh, error) {
 	return netlink.NeighDeserialize(b)
 }
 
-// NeighSetMarked is NeighSet for a permanent IPv4 neighbour that records protocol as its origin.
+// NeighSetMarked adds or replaces a permanent IPv4 neighbour entry, and tags it with protocol.
 func (c *Conn) NeighSetMarked(index int, a netip.Addr, mac net.HardwareAddr, protocol uint8) error {
 	m := SetNeighbour(index, a, mac, protocol)
 	return c.change(m.typ, m.flags, m.data...)

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Route is a route as a comparable value, which netlink.Route is not.
+// Route is a kernel route. Unlike netlink.Route, it can be compared with ==.
 type Route struct {
 	Dst      netip.Prefix
 	TOS      uint8
@@ -21,24 +21,24 @@ type Route struct {
 	Type     uint8 // unix.RTN_UNICAST, unix.RTN_UNREACHABLE, …
 	Scope    uint8
 	Protocol uint8
-	Via      netip.Addr // zero: on link
-	Index    int        // outgoing interface, 0: none; of several next hops, the first
-	Src      netip.Addr // preferred source; zero: the kernel's choice
-	MTU      uint32     // 0: the interface's
-	// Extended: the route has attributes without a field here, such as several next hops,
-	// the onlink flag, other metrics than the MTU, or a gateway of the other family.
+	Via      netip.Addr // the gateway; zero for an on-link route
+	Index    int        // the outgoing interface of the first next hop, or 0
+	Src      netip.Addr // the preferred source; zero lets the kernel choose
+	MTU      uint32     // 0 means the interface's MTU
+	// Extended is true if the route has attributes that Route cannot represent. Examples are multiple next hops, the
+	// onlink flag, metrics other than the MTU, and a gateway of the other address family.
 	Extended bool
-	// Routed: at least one next hop has a gateway, of either address family.
+	// Routed is true if at least one next hop has a gateway, of either address family.
 	Routed bool
-	// LinkDown: the interface has no carrier.
+	// LinkDown is true if the interface has no carrier.
 	LinkDown bool
 }
 
 // Default reports whether r is a unicast default route.
 func (r Route) Default() bool { return r.Dst.Bits() == 0 && r.Type == unix.RTN_UNICAST }
 
-// Netlink returns r for RouteAdd, RouteReplace and RouteDel. An extended route can only be
-// deleted, whatever its next hops are.
+// Netlink converts r for use with RouteAdd, RouteReplace and RouteDel. If r.Extended is set, the result has no next hop
+// and is suitable only for RouteDel.
 func (r Route) Netlink() *netlink.Route {
 	out := &netlink.Route{
 		Dst: IPNet(r.Dst), Tos: int(r.TOS), Priority: int(r.Metric), Type: int(r.Type), Scope: netlink.Scope(r.Scope),
@@ -70,8 +70,8 @@ func routeOf(in netlink.Route) Route {
 	return r.normalized()
 }
 
-// normalized drops the interface of an IPv6 route that rejects packets: the kernel reports lo,
-// and none for IPv4.
+// normalized clears the interface of an IPv6 reject route. The kernel reports lo for such routes in IPv6, but no
+// interface in IPv4.
 func (r Route) normalized() Route {
 	if r.Dst.Addr().Is6() && r.Type != unix.RTN_UNICAST && r.Index == 1 {
 		r.Index = 0
@@ -79,8 +79,9 @@ func (r Route) normalized() Route {
 	return r
 }
 
-// RouteAdd, RouteReplace and RouteDel are the Handle's calls, which on a 32-bit machine drop a
-// metric of 2^31 or more: it is a negative Priority there. Such a route must have no next hop.
+// RouteAdd, RouteReplace and RouteDel wrap the netlink library's methods to support metrics of 2^31 and above. On
+// 32-bit machines such a metric overflows Priority, and the library drops it. A route with such a metric must not have
+// a next hop.
 func (c *Conn) RouteAdd(r *netlink.Route) error {
 	return c.changeRoute(c.Handle.RouteAdd, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, r)
 }
@@ -103,15 +104,15 @@ func (c *Conn) changeRoute(typed func(*netlink.Route) error, typ, flags int, r *
 	return c.change(typ, flags, msg, nl.NewRtAttr(unix.RTA_DST, dst.Addr().AsSlice()), nl.NewRtAttr(unix.RTA_PRIORITY, nl.Uint32Attr(uint32(r.Priority))))
 }
 
-// RouteTable returns the IPv4 routes of a table in the kernel's order: of several with one
-// destination, TOS and metric, the first is in use. unix.RT_TABLE_UNSPEC is all tables.
+// RouteTable returns the IPv4 routes of a table, or of all tables for unix.RT_TABLE_UNSPEC. If several routes have the
+// same destination, TOS and metric, the kernel uses the first one listed.
 func (c *Conn) RouteTable(table int) ([]netlink.Route, error) {
 	return c.routeTable(unix.AF_INET, table)
 }
 
 func (c *Conn) routeTable(family, table int) ([]netlink.Route, error) {
-	// With strict checking the kernel skips the other tables, which may hold a million
-	// routes. It cannot stay on: the library's NeighList and RuleList fail with it.
+	// Strict checking makes the kernel skip the other tables, which may hold a million routes. It is turned off
+	// afterwards, because it breaks the library's NeighList and RuleList.
 	if err := c.SetStrictCheck(true); err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
@@ -119,7 +120,7 @@ func (c *Conn) routeTable(family, table int) ([]netlink.Route, error) {
 		return c.RouteListFiltered(family, &netlink.Route{Table: table}, netlink.RT_FILTER_TABLE)
 	})
 	if errors.Is(err, unix.ENOENT) {
-		err = nil // the kernel creates a table with its first route
+		err = nil // An empty table may not exist yet.
 	}
 	if err = errors.Join(err, c.SetStrictCheck(false)); err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
@@ -127,11 +128,11 @@ func (c *Conn) routeTable(family, table int) ([]netlink.Route, error) {
 	return list, nil
 }
 
-// Routes returns the main table as RouteTable does.
+// Routes returns the IPv4 routes of the main table, in the kernel's order.
 func (c *Conn) Routes() ([]Route, error) { return c.FamilyRoutes(unix.AF_INET) }
 
-// FamilyRoutes is Routes for unix.AF_INET or unix.AF_INET6. An IPv6 route that was added with
-// metric 0 has 1024.
+// FamilyRoutes returns the main table's routes for unix.AF_INET or unix.AF_INET6. The kernel reports metric 1024 for an
+// IPv6 route that was added with metric 0.
 func (c *Conn) FamilyRoutes(family int) ([]Route, error) {
 	list, err := c.tableRoutes(family, unix.RT_TABLE_MAIN)
 	var routes []Route
@@ -141,7 +142,7 @@ func (c *Conn) FamilyRoutes(family int) ([]Route, error) {
 	return routes, err
 }
 
-// TableRoute is a route of any table.
+// TableRoute is a route together with its routing table.
 type TableRoute struct {
 	Route
 	Table uint32
@@ -150,14 +151,14 @@ type TableRoute struct {
 // AllRoutes returns the IPv4 routes of all tables but local.
 func (c *Conn) AllRoutes() ([]TableRoute, error) { return c.FamilyAllRoutes(unix.AF_INET) }
 
-// FamilyAllRoutes is AllRoutes for unix.AF_INET or unix.AF_INET6.
+// FamilyAllRoutes is like AllRoutes, but takes the address family.
 func (c *Conn) FamilyAllRoutes(family int) ([]TableRoute, error) {
 	list, err := c.tableRoutes(family, unix.RT_TABLE_UNSPEC)
 	return slices.DeleteFunc(list, func(r TableRoute) bool { return r.Table == unix.RT_TABLE_LOCAL }), err
 }
 
-// tableRoutes is routeTable with each route once. The kernel resumes a long IPv6 dump by counting
-// routes, and repeats some if others were added meanwhile. It does not mark that dump as interrupted.
+// tableRoutes returns a table's routes without duplicates. If routes are added during a long IPv6 dump, the kernel
+// repeats some entries without marking the dump as interrupted.
 func (c *Conn) tableRoutes(family, table int) (routes []TableRoute, err error) {
 	list, err := c.routeTable(family, table)
 	seen := map[TableRoute]bool{}
@@ -176,9 +177,9 @@ func (c *Conn) tableRoutes(family, table int) (routes []TableRoute, err error) {
 // Query describes a packet for LookupRoute.
 type Query struct {
 	Dst netip.Addr
-	Src netip.Addr // zero: the kernel's choice
-	// In is the interface that the packet arrives on; 0: this host sends it. For an
-	// arriving packet the kernel also checks the source and whether it forwards.
+	Src netip.Addr // zero lets the kernel choose
+	// In is the index of the incoming interface, or 0 for a locally generated packet. For an incoming packet, the
+	// kernel also validates the source and checks that forwarding is enabled.
 	In   int
 	Mark uint32
 }
@@ -187,12 +188,12 @@ type Query struct {
 type Lookup struct {
 	Route
 	Table uint32
-	// Err is the kernel's refusal: there is no route, or one that rejects the packet.
+	// Err is set if there is no route, or if the route rejects the packet.
 	Err error
 }
 
-// LookupRoute returns the route that the kernel uses for a packet, considering all rules
-// and tables. A refusal is in the result; the error means that the request failed.
+// LookupRoute returns the route that the kernel would use for a packet, considering all rules and tables. An unroutable
+// packet is reported in Lookup.Err. The returned error means that the netlink request itself failed.
 func (c *Conn) LookupRoute(q Query) (Lookup, error) {
 	list, err := c.RouteGetWithOptions(q.Dst.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true, SrcAddr: q.Src.AsSlice(), IifIndex: q.In, Mark: q.Mark})
 	errno, refused := errors.AsType[syscall.Errno](err)
@@ -207,9 +208,8 @@ func (c *Conn) LookupRoute(q Query) (Lookup, error) {
 	return Lookup{Route: routeOf(list[0]), Table: uint32(list[0].Table)}, nil
 }
 
-// ParseRoute decodes an RTM_NEWROUTE or RTM_DELROUTE notification, for which the library
-// exports no decoder. ok is false outside the main tables of IPv4 and IPv6. Of a route with several
-// next hops, Via and Index stay zero.
+// ParseRoute decodes an RTM_NEWROUTE or RTM_DELROUTE notification, for which the netlink library exports no decoder. ok
+// is false unless the route is in the main IPv4 or IPv6 table. Via and Index are zero for a multipath route.
 func ParseRoute(b []byte) (r Route, ok bool) {
 	msg := nl.DeserializeRtMsg(b)
 	if msg.Family != unix.AF_INET && msg.Family != unix.AF_INET6 || msg.Table != unix.RT_TABLE_MAIN || msg.Flags&unix.RTM_F_CLONED != 0 {
@@ -225,7 +225,7 @@ func ParseRoute(b []byte) (r Route, ok bool) {
 	}
 	for typ, v := range attrs(b, msg.Len()) {
 		switch typ {
-		case unix.RTA_TABLE, unix.RTA_PREF, unix.RTA_CACHEINFO: // each IPv6 route has the last two
+		case unix.RTA_TABLE, unix.RTA_PREF, unix.RTA_CACHEINFO: // These standard attributes do not make a route Extended.
 		case unix.RTA_DST:
 			dst = IP(v)
 		case unix.RTA_GATEWAY:

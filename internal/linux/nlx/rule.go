@@ -14,28 +14,28 @@ import (
 type PolicyRule struct {
 	IPv6     bool
 	Priority uint32
-	Protocol uint8 // who added it
-	Lookup   bool  // its action is a lookup in Table; otherwise it rejects or jumps
+	Protocol uint8 // identifies the program that added the rule
+	Lookup   bool  // true if the action is a lookup in Table, false if it rejects or jumps
 	Table    uint32
-	// Always: the rule has no selector.
+	// Always is true if the rule has no selector and so matches all packets.
 	Always bool
 
-	Src, Dst   netip.Prefix // zero: any
-	In         string       // incoming interface; "": any
-	Mark, Mask uint32       // zero Mask: any
-	// Extended: the rule is inverted, or has a selector or suppressor without a field here.
+	Src, Dst   netip.Prefix // zero matches any address
+	In         string       // the incoming interface; "" matches any
+	Mark, Mask uint32       // a zero Mask matches any mark
+	// Extended is true if the rule is inverted, or has a selector or suppressor that PolicyRule cannot represent.
 	Extended bool
 
-	// MinBits: routes with shorter prefixes are ignored (suppress_prefixlength).
+	// MinBits makes the lookup ignore routes with shorter prefixes (suppress_prefixlength).
 	MinBits int
-	// Grouped: routes by interfaces of the default group are ignored (suppress_ifgroup 0).
+	// Grouped makes the lookup ignore routes through interfaces in the default group (suppress_ifgroup 0).
 	Grouped bool
 }
 
 // PolicyRules returns the IPv4 routing rules in the order of their evaluation.
 func (c *Conn) PolicyRules() ([]PolicyRule, error) { return c.FamilyPolicyRules(unix.AF_INET) }
 
-// FamilyPolicyRules is PolicyRules for unix.AF_INET or unix.AF_INET6.
+// FamilyPolicyRules is like PolicyRules, but takes the address family.
 func (c *Conn) FamilyPolicyRules(family int) ([]PolicyRule, error) {
 	rules, err := dump(c, parseRule, unix.RTM_GETRULE, &nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
 	if err != nil {
@@ -44,8 +44,8 @@ func (c *Conn) FamilyPolicyRules(family int) ([]PolicyRule, error) {
 	return rules, nil
 }
 
-// PolicyRuleAdd adds a rule behind those of its priority, also if an equal one exists. A rule
-// that is no lookup drops packets (blackhole).
+// PolicyRuleAdd adds a rule after the existing rules of the same priority, even if an identical rule exists. If
+// r.Lookup is false, the rule's action is blackhole.
 func (c *Conn) PolicyRuleAdd(r PolicyRule) error {
 	if err := c.change(unix.RTM_NEWRULE, unix.NLM_F_CREATE, r.request()...); err != nil {
 		return fmt.Errorf("add routing rule %d: %w", r.Priority, err)
@@ -53,7 +53,8 @@ func (c *Conn) PolicyRuleAdd(r PolicyRule) error {
 	return nil
 }
 
-// PolicyRuleDel deletes the first rule that has all of r's attributes. None is unix.ENOENT.
+// PolicyRuleDel deletes the first rule that matches all of r's attributes. The error wraps unix.ENOENT if there is
+// none.
 func (c *Conn) PolicyRuleDel(r PolicyRule) error {
 	if err := c.change(unix.RTM_DELRULE, 0, r.request()...); err != nil {
 		return fmt.Errorf("delete routing rule %d: %w", r.Priority, err)

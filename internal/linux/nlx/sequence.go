@@ -14,9 +14,9 @@ type Request struct {
 	Send   func() error
 }
 
-// Sequence sends requests in order and stops at the first error. The process can die between
-// any two, so the caller orders them such that a later process completes or deletes the
-// result; the crash suite stops it at each.
+// Sequence sends requests in order and stops at the first error. The process may crash between two requests, so the
+// caller must order them such that the next process can complete or undo the change. A failpoint lets the fault tests
+// crash at each step.
 func Sequence(requests ...Request) error {
 	for i, r := range requests {
 		if i > 0 {

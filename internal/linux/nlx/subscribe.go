@@ -13,17 +13,17 @@ import (
 // subscriptionBuffer holds about 8,000 link notifications while the reader is busy.
 const subscriptionBuffer = 16 << 20
 
-// Subscription receives rtnetlink notifications of several groups, in order, on one socket.
-// The library's typed subscriptions take a socket per group, know no netconf, rule or tc
-// notifications, and end on an overrun.
+// Subscription receives the rtnetlink notifications of several groups in order, on one socket. The netlink library's
+// subscriptions need a socket per group, stop after a buffer overrun, and do not support netconf, rule or tc
+// notifications.
 type Subscription struct {
 	ns     netns.NsHandle
 	groups []uint
 	socket *nl.NetlinkSocket
 }
 
-// Subscribe joins multicast groups (unix.RTNLGRP_LINK, …, at most 32) in ns, which stays
-// open until Close. Run sees every change after Subscribe has returned.
+// Subscribe joins rtnetlink multicast groups, such as unix.RTNLGRP_LINK, in ns. Group numbers must not exceed 32, and
+// ns must stay open until Close. Run reports every change made after Subscribe returns.
 func Subscribe(ns netns.NsHandle, groups ...uint) (*Subscription, error) {
 	s := &Subscription{ns: ns, groups: groups}
 	if err := s.open(); err != nil {
@@ -66,8 +66,7 @@ func (s *Subscription) Run(ctx context.Context, handle func(typ uint16, payload 
 		if !errors.Is(err, unix.ENOBUFS) {
 			return fmt.Errorf("receive netlink notifications: %w", err)
 		}
-		// Until its queue is empty, the old socket drops notifications without another
-		// error, also those of changes after the listing.
+		// Replace the socket, because after an overrun it silently drops new notifications until its queue is empty.
 		s.Close()
 		if err := s.open(); err != nil {
 			return err

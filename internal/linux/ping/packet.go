@@ -1,7 +1,6 @@
-// Package ping sends ICMP echo requests over IPv4 or IPv6 and tells what came back for each:
-// the reply, what the kernel or a router said instead, or nothing. A socket belongs to
-// the network namespace it was opened in, so a container's is pinged from by opening
-// it there (netsetup.Namespace.Do).
+// Package ping sends ICMP echo requests over IPv4 or IPv6, and reports the reply, error or timeout for each. A socket
+// stays in the network namespace in which it was opened. To ping from a container, open the socket in the container's
+// namespace with netsetup.Namespace.Do.
 package ping
 
 import (
@@ -17,15 +16,15 @@ import (
 
 const (
 	icmpHeaderLen = 8
-	// Overhead is what IP and ICMP add to the payload of a request, in bytes.
+	// Overhead is the combined size in bytes of the IPv4 and ICMP headers.
 	Overhead = ipv4.HeaderLen + icmpHeaderLen
 
 	// codeTooBig is the Destination Unreachable code "fragmentation needed and DF set".
 	codeTooBig = 4
 )
 
-// cookie starts the payload of a request. It distinguishes sockets that have the same
-// echo identifier, if the payload is long enough.
+// cookie is a random prefix of a request's payload. It distinguishes sockets that happen to use the same echo
+// identifier.
 type cookie [8]byte
 
 // marshalEcho returns an echo request with size bytes of payload.
@@ -42,7 +41,7 @@ func (c cookie) echo(id, seq uint16, size int) *icmp.Echo {
 	return &icmp.Echo{ID: int(id), Seq: int(seq), Data: data}
 }
 
-// starts reports whether a reply's payload is that of a request with this cookie.
+// starts reports whether a reply's payload starts with the cookie, or is too short to contain it.
 func (c cookie) starts(payload []byte) bool {
 	return len(payload) < len(c) || bytes.HasPrefix(payload, c[:])
 }
@@ -68,7 +67,7 @@ type answer struct {
 	from    netip.Addr
 	seq     uint16
 	ttl     int
-	bytes   int    // of ICMP, header included
+	bytes   int    // the size of the ICMP message, including its header
 	problem string // empty for an echo reply
 	mtu     int    // next-hop MTU of a "fragmentation needed" error; 0 if absent
 }

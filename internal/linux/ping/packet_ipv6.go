@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OverheadTo returns what IP and ICMP add to the payload of a request to target, in bytes.
+// OverheadTo returns the combined size in bytes of the IP and ICMP headers of a request to target.
 func OverheadTo(target netip.Addr) int {
 	if target.Is6() {
 		return ipv6.HeaderLen + icmpHeaderLen
@@ -23,8 +23,8 @@ func marshalEcho6(id, seq uint16, c cookie, size int) ([]byte, error) {
 	return m.Marshal(nil)
 }
 
-// parse6 is parse for an ICMPv6 message, which a raw socket returns without its IP header and
-// with a verified checksum. The result has no TTL.
+// parse6 is like parse, but for ICMPv6. A raw IPv6 socket strips the IP header and verifies the checksum, so the result
+// has no TTL.
 func parse6(b []byte, from, target netip.Addr, id uint16, c cookie) (answer, bool) {
 	m, err := icmp.ParseMessage(unix.IPPROTO_ICMPV6, b)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SendBy makes the probes leave by an interface, whatever the routes say. Answers may arrive on any.
+// SendBy forces the probes out through the given interface, regardless of the routes. Replies may arrive on any
+// interface.
 func (z *Sizer) SendBy(index int) error {
 	err := z.socket.control(func(fd int) error {
 		value := binary.BigEndian.AppendUint32(nil, uint32(index)) // the option takes network byte order

@@ -16,24 +16,25 @@ import (
 const (
 	tcpHeaderLen   = 20
 	tcpSYN, tcpACK = 0x02, 0x10
-	// firstPort and portCount are the source ports of SYNs: above Linux's ephemeral range.
+	// firstPort and portCount define the source ports of SYN probes, which lie above Linux's ephemeral range.
 	firstPort, portCount = 61000, 4536
 )
 
-// Sizer sends packets of chosen sizes, which are not fragmented whatever the route's MTU, and
-// tells which were answered. One goroutine at a time uses it.
+// Sizer probes a path's MTU. It sends unfragmented packets of chosen sizes, ignoring the route's MTU, and reports which
+// were answered. It is not safe for concurrent use.
 type Sizer struct {
 	socket *Socket
 	source netip.Addr
-	target netip.AddrPort // port 0: ICMP
+	target netip.AddrPort // port 0 selects ICMP
 	next   uint16
-	sizes  map[uint16]int // of unanswered probes, by source port or echo sequence number
+	sizes  map[uint16]int // the sizes of unanswered probes, by source port or echo sequence number
 }
 
-// OpenSizer opens a Sizer in the network namespace of the calling thread; it needs CAP_NET_RAW.
-// With a port the probes are TCP SYNs with a payload, which test the way there alone: the answer
-// is a small reset. Unlike ICMP errors, resets are not rate-limited. With port 0 the probes are
-// echo requests. The caller closes it.
+// OpenSizer opens a Sizer in the calling thread's network namespace. It needs CAP_NET_RAW. The caller must close the
+// Sizer.
+//
+// If target's port is 0, the probes are echo requests. Otherwise they are padded TCP SYNs, which test only the outbound
+// direction because the reply is a small reset. Unlike ICMP errors, resets are not rate-limited.
 func OpenSizer(source netip.Addr, target netip.AddrPort) (*Sizer, error) {
 	protocol := unix.IPPROTO_TCP
 	if target.Port() == 0 {
@@ -54,9 +55,9 @@ func OpenSizer(source netip.Addr, target netip.AddrPort) (*Sizer, error) {
 // Close closes the socket.
 func (z *Sizer) Close() error { return z.socket.Close() }
 
-// Send sends an IP packet of size bytes. One that the kernel refuses counts as lost.
+// Send sends an IP packet of size bytes. If the kernel refuses the packet, it counts as lost.
 func (z *Sizer) Send(size int) {
-	// Each SYN has a port of its own, or connection tracking would take resets for invalid.
+	// Use a new source port for each SYN, or connection tracking would treat the resets as invalid.
 	z.next = (z.next + 1) % portCount
 	id := firstPort + z.next
 	z.sizes[id] = size
@@ -67,8 +68,8 @@ func (z *Sizer) Send(size int) {
 	_ = z.socket.write(z.target.Addr(), marshalSYN(netip.AddrPortFrom(z.source, id), z.target, size))
 }
 
-// Receive waits for an answer to any earlier Send, and returns the size of that probe; 0: none
-// came before the deadline.
+// Receive waits for a reply to any earlier Send, and returns the size of that probe. It returns 0 if the deadline
+// passes.
 func (z *Sizer) Receive(deadline time.Time) (int, error) {
 	for {
 		packet, err := z.socket.read(deadline)
@@ -88,13 +89,13 @@ func (z *Sizer) Receive(deadline time.Time) (int, error) {
 	}
 }
 
-// isICMPError reports whether a connected socket has passed on what a router said of a probe.
+// isICMPError reports whether a read error on a connected socket was caused by an ICMP error for a probe.
 func isICMPError(err error) bool {
 	errno, ok := errors.AsType[unix.Errno](err)
 	return ok && errno != unix.EBADF
 }
 
-// answered returns the probe that an IP packet from the target answers.
+// answered returns the ID of the probe to which packet is a reply.
 func (z *Sizer) answered(packet []byte) (id uint16, ok bool) {
 	if z.target.Port() == 0 {
 		a, ok := parse(packet, z.target.Addr(), z.socket.id, z.socket.cookie)

@@ -15,23 +15,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Socket sends requests and hears what comes back. One goroutine at a time uses it.
+// Socket sends echo requests and receives replies and ICMP errors. It is not safe for concurrent use.
 type Socket struct {
-	file   *os.File
-	raw    syscall.RawConn
-	id     uint16
-	seq    uint16 // of the last request of any Run, so that a late reply is not taken for that of a later Run
+	file *os.File
+	raw  syscall.RawConn
+	id   uint16
+	// seq is the last sequence number sent. It is never reset, so a late reply cannot match a later Run.
+	seq    uint16
 	cookie cookie
 	buf    []byte
 	ipv6   bool
 }
 
-// Open opens an IPv4 socket in the network namespace of the calling thread. It needs
-// CAP_NET_RAW. With dontFragment, packets leave in one piece or not at all, whatever
-// the kernel believes of the path. The caller closes it.
+// Open opens an IPv4 socket in the calling thread's network namespace. It needs CAP_NET_RAW. If dontFragment is set,
+// packets are never fragmented, and the cached path MTU is ignored. The caller must close the socket.
 func Open(dontFragment bool) (*Socket, error) { return open(unix.IPPROTO_ICMP, dontFragment) }
 
-// OpenFor is Open for the family of target.
+// OpenFor is like Open, but uses the address family of target.
 func OpenFor(target netip.Addr, dontFragment bool) (*Socket, error) {
 	if target.Is6() {
 		return open(unix.IPPROTO_ICMPV6, dontFragment)
@@ -84,7 +84,7 @@ func sockaddr(a netip.Addr) unix.Sockaddr {
 	return &unix.SockaddrInet4{Addr: a.As4()}
 }
 
-// Bind has requests leave under an address of this host.
+// Bind sets the source address of requests, which must be an address of this host.
 func (s *Socket) Bind(from netip.Addr) error {
 	return s.control(func(fd int) error { return unix.Bind(fd, sockaddr(from)) })
 }
@@ -122,8 +122,8 @@ func (s *Socket) control(call func(fd int) error) (err error) {
 	return err
 }
 
-// receive waits until the deadline for a packet about a request to target;
-// os.ErrDeadlineExceeded when there is none.
+// receive waits for a reply or an ICMP error for a request to target. It returns os.ErrDeadlineExceeded if the deadline
+// passes.
 func (s *Socket) receive(target netip.Addr, deadline time.Time) (answer, time.Time, error) {
 	if s.ipv6 {
 		return s.receive6(target, deadline)
@@ -161,7 +161,7 @@ func (s *Socket) receive6(target netip.Addr, deadline time.Time) (answer, time.T
 		}
 		if a, ok := parse6(s.buf[:n], netip.AddrFrom16(sender.Addr), target, s.id, s.cookie); ok {
 			var control ipv6.ControlMessage
-			_ = control.Parse(oob[:oobLen]) // without it the hop limit stays 0
+			_ = control.Parse(oob[:oobLen]) // After an error, the hop limit stays 0.
 			a.ttl = control.HopLimit
 			return a, time.Now(), nil
 		}
@@ -177,7 +177,7 @@ func (s *Socket) read(deadline time.Time) ([]byte, error) {
 	return s.buf[:n], err
 }
 
-// sendProblem says what it means that the kernel does not let a request go.
+// sendProblem converts a send error to a message for the user.
 func sendProblem(err error) string {
 	switch {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):

@@ -14,11 +14,11 @@ import (
 // Listener is a program that listens at a published port.
 type Listener[Owner comparable] struct {
 	publish.Entry[Owner]
-	Program string // as SocketOwner names it
+	Program string // as returned by SocketOwner
 }
 
-// Listeners yields the programs of the calling thread's network namespace whose clients a port
-// of the table would take. resolvers are those of publish.LocalResolvers. An error comes last.
+// Listeners yields the programs in the calling thread's network namespace whose listening sockets conflict with a
+// published port. The caller gets resolvers from publish.LocalResolvers. The iteration stops after an error.
 func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.AddrPort) iter.Seq2[Listener[Owner], error] {
 	return func(yield func(Listener[Owner], error) bool) {
 		if len(ports.ByOwner()) == 0 {
@@ -46,7 +46,8 @@ func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.
 	}
 }
 
-// BoundAddresses returns the addresses at which sockets of a network namespace wait at a port. protocol is tcp or udp.
+// BoundAddresses returns the local addresses of the sockets that listen on port in a network namespace. protocol is
+// "tcp" or "udp".
 func BoundAddresses(namespace int, protocol string, port uint16) (addrs []netip.Addr, err error) {
 	sockets, err := BoundSockets(namespace, protocol)
 	for _, s := range sockets {
@@ -57,7 +58,7 @@ func BoundAddresses(namespace int, protocol string, port uint16) (addrs []netip.
 	return addrs, err
 }
 
-// BoundSockets returns the addresses and ports at which sockets of a network namespace wait. protocol is tcp or udp.
+// BoundSockets returns the local addresses of all listening sockets in a network namespace. protocol is "tcp" or "udp".
 func BoundSockets(namespace int, protocol string) (sockets []netip.AddrPort, err error) {
 	err = nsx.Do(netns.NsHandle(namespace), func() error {
 		for _, table := range []string{protocol, protocol + "6"} {

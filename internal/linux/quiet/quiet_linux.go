@@ -1,6 +1,8 @@
 // Package quiet runs short, frequent tasks without waking the Go runtime's monitor thread (sysmon). Go timers and
 // ordinary system calls wake that thread. In an idle process, the wakeup costs several times as much as the task. This
 // package therefore uses a timerfd and raw system calls instead. A raw system call must never block.
+//
+// The package runs in the agent and in the DNS server. All code is in quiet_linux.go.
 package quiet
 
 import (

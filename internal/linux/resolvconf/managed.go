@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// managed is the values of a resolv.conf that change with the container's endpoints. A comment in
-// the file records them as last written, so that any later agent can tell them from the user's.
+// managed holds the resolv.conf values that Stellar updates when the container's networks change. They are also
+// recorded in a comment in the file, so that a later agent can distinguish them from the user's edits.
 type managed struct{ server, domain string }
 
 const managedPrefix = "# Stellar keeps these values current:"
@@ -24,13 +24,13 @@ func (m managed) comment() string {
 	return strings.TrimSpace(managedPrefix+" "+m.server+" "+m.domain) + "\n"
 }
 
-// record inserts the comment after the head of a resolv.conf.
+// record inserts the comment with the managed values after the header line of a resolv.conf.
 func (m managed) record(text []byte) []byte {
 	return bytes.Replace(text, []byte(head), []byte(head+m.comment()), 1)
 }
 
-// updateConf returns a resolv.conf of ours with the present managed values in place of the recorded
-// ones. A value that the user has removed is not added again. It is idempotent.
+// updateConf updates the managed name server and search domain in a resolv.conf that Stellar wrote. It does not restore
+// a value that the user has removed. It is idempotent.
 func (c Container) updateConf(text []byte) []byte {
 	want := c.managed()
 	lines := slices.Collect(strings.Lines(string(text)))
@@ -61,8 +61,8 @@ func (c Container) updateConf(text []byte) []byte {
 	return []byte(strings.Join(lines, ""))
 }
 
-// preferBareNames edits the lines of a file that was written without Fallback: the network's domain
-// leaves the search list, and the ndots of Options replaces the default.
+// preferBareNames updates a resolv.conf that was written before c.Fallback was set. It removes the network's domain
+// from the search list, and replaces the default ndots option with the one in c.Options.
 func (c Container) preferBareNames(lines []string, domain string) {
 	ndots := slices.IndexFunc(c.Options, isNdots)
 	for i, line := range lines {
@@ -76,8 +76,9 @@ func (c Container) preferBareNames(lines []string, domain string) {
 	}
 }
 
-// ofEarlierRelease returns the values of a file without the comment. If it lacks m's domain, its first
-// one is that of a former network where the two differ in the first label alone.
+// ofEarlierRelease infers the managed values of a file from an earlier release, which did not record them. If the file
+// lacks m.domain, but its first search domain has the same parent domain, that entry is taken to be the container's
+// previous network.
 func (m managed) ofEarlierRelease(text []byte) managed {
 	if file, err := parse(text); err == nil && len(file.Search) > 0 && !slices.Contains(file.Search, m.domain) {
 		_, zone, _ := strings.Cut(m.domain, ".")
@@ -88,7 +89,7 @@ func (m managed) ofEarlierRelease(text []byte) managed {
 	return m
 }
 
-// addFallback returns a resolv.conf with Fallback after its last name server, unless it has that.
+// addFallback adds c.Fallback after the last name server of a resolv.conf, unless it is already listed.
 func (c Container) addFallback(text []byte) []byte {
 	if !c.Fallback.IsValid() {
 		return text
@@ -109,15 +110,15 @@ func (c Container) addFallback(text []byte) []byte {
 	return []byte(strings.Join(lines, ""))
 }
 
-// replaceDomain returns the search line for domains, with Domain in place of the first old.
+// replaceDomain returns the search line for domains, after replacing the first occurrence of old with c.Domain.
 func (c Container) replaceDomain(domains []string, old string) string {
 	limit := maxSearch
-	if len(strings.Join(domains, " ")) >= maxSearch { // the user's line
+	if len(strings.Join(domains, " ")) >= maxSearch { // Only the user writes such a long line, so do not truncate it.
 		limit = math.MaxInt
 	}
 	domains[slices.Index(domains, old)] = c.Domain
 	if slices.Contains(slices.Concat(c.Search, c.HostSearch), old) && !slices.Contains(domains, old) {
-		domains = append(domains, old) // conf has omitted it as a duplicate
+		domains = append(domains, old) // The old domain is also configured explicitly, so keep it.
 	}
 	return searchLine(domains, limit)
 }

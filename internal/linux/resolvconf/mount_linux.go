@@ -15,9 +15,9 @@ const resolvConfName, hostsName = "resolv.conf", "hosts"
 // task is one file to be mounted.
 type task struct {
 	name    string // in /etc
-	text    []byte // nil: there is nothing to mount
+	text    []byte // nil if there is nothing to mount
 	sheet   sheet
-	over    int // O_PATH of what it is to cover; -1: to be made first
+	over    int // an O_PATH descriptor of the mount point, or -1 if it must be created
 	mounted bool
 }
 
@@ -47,7 +47,7 @@ func (m *Mounter) mount(ctx context.Context, r root, c Container) (Outcome, erro
 	return outcome, err
 }
 
-// attach mounts the files. The kernel lets only a thread among the process's mounts do it.
+// attach mounts the files. The kernel requires the calling thread to be in the container's mount namespace.
 func (m *Mounter) attach(ctx context.Context, r root, conf, hosts *task, create bool) error {
 	b, err := m.blank(ctx)
 	if err != nil {
@@ -81,8 +81,8 @@ func (m *Mounter) blank(ctx context.Context) (blank, error) {
 	}
 }
 
-// planResolvConf fills in t if resolv.conf is to be mounted, and returns the outcome if that
-// succeeds. A file of ours is brought up to date.
+// planResolvConf fills in t if resolv.conf needs to be mounted, and returns the outcome to report if the mount
+// succeeds. If Stellar has already mounted the file, it is updated in place.
 func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	if c.ResolvConf.Keep {
 		return UserChoice, nil
@@ -118,7 +118,8 @@ func (c Container) resolvConf() []byte {
 	return c.managed().record(conf(servers, slices.Concat([]string{c.Domain}, c.Search, c.HostSearch), c.Options))
 }
 
-// reportSearch calls OnSearch for the text that is to be mounted, or else the present one.
+// reportSearch calls OnSearch with the search domains of the planned file, or of the present file if no mount is
+// planned.
 func (c Container) reportSearch(planned, present []byte) {
 	if planned == nil {
 		planned = present
@@ -128,7 +129,8 @@ func (c Container) reportSearch(planned, present []byte) {
 	}
 }
 
-// planHosts fills in t if hosts is to be mounted. A file of ours is brought up to date.
+// planHosts fills in t if /etc/hosts needs to be mounted. If Stellar has already mounted the file, it is updated in
+// place.
 func (r root) planHosts(t *task, c Container) error {
 	if c.Hosts.Keep && !c.Hosts.Cover {
 		return nil
@@ -211,8 +213,8 @@ func (r root) attachOne(t *task, create bool) (err error) {
 	return nil
 }
 
-// dress makes the file belong to the container's root user, and read-only where the root is.
-// Kernels that cannot (before 5.12, for user namespaces before 6.3) leave it to the host's.
+// dress maps the file's owner to the container's root user, and makes the mount read-only if the container's root file
+// system is. Errors are ignored, because the read-only flag needs Linux 5.12 and the ID mapping needs Linux 6.3.
 func (r root) dress(mount int) {
 	var fs unix.Statfs_t
 	if unix.Fstatfs(r.dir, &fs) == nil && fs.Flags&unix.ST_RDONLY != 0 {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// NerdctlDefaults returns what nerdctl writes to a container's resolv.conf when its user chooses
-// nothing: the settings of the host at root without loopback servers, or else Google's servers.
+// NerdctlDefaults returns the resolv.conf settings that nerdctl uses when no DNS flags are given. These are the host's
+// settings, read below root, without loopback servers. If no server remains, nerdctl uses Google's servers.
 func NerdctlDefaults(root string) Settings {
 	host, _ := Read(filepath.Join(root, "etc/resolv.conf")) // nerdctl treats a missing file as empty
 	if slices.Equal(host.Servers, []netip.Addr{netip.MustParseAddr("127.0.0.53")}) {
@@ -22,12 +22,12 @@ func NerdctlDefaults(root string) Settings {
 	return host
 }
 
-// mergeChoices adds the search domains and options by which the client's file differs from
-// ClientDefaults. It returns false if the name servers differ.
+// mergeChoices adds the search domains and options from the container engine's resolv.conf to c, if they differ from
+// c.ClientDefaults. It returns false if the user has chosen other name servers.
 func (c *Container) mergeChoices(text []byte) bool {
 	file, err := parse(text)
 	defaults := c.ClientDefaults
-	ipv4 := slices.DeleteFunc(slices.Clone(defaults.Servers), netip.Addr.Is6) // in a CNI network
+	ipv4 := slices.DeleteFunc(slices.Clone(defaults.Servers), netip.Addr.Is6) // In a CNI network, nerdctl omits IPv6 servers.
 	if err != nil || !slices.Equal(file.Servers, defaults.Servers) && !slices.Equal(file.Servers, ipv4) {
 		return false
 	}

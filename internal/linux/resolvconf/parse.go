@@ -41,8 +41,8 @@ func Read(path string) (Settings, error) {
 
 func parse(text []byte) (Settings, error) {
 	var f Settings
-	// Given a whole file, the library stops silently at a line over 64 KiB, and lets a search
-	// line without domains clear the list. It also reads a trailing comment as domains.
+	// Parse each line separately and strip comments first. The DNS library silently stops at a line over 64 KiB, lets
+	// an empty search line clear the list, and reads a trailing comment as domains.
 	for line := range strings.Lines(string(text)) {
 		if i := strings.IndexAny(line, "#;"); i >= 0 {
 			line = line[:i]

@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// Resolver says who answers the names of a network's containers, and which domains they
-// search. Without servers their files are left alone.
+// Resolver returns the DNS servers and search domains for a network's containers. If it returns no servers, the
+// containers' files are left unchanged.
 type Resolver func(network string) (servers []netip.Addr, search []string)
 
-// maxSearch is how many characters of domains every libc reads: musl takes 255.
+// maxSearch is the longest search list, in characters, that every libc accepts. The limit comes from musl.
 const maxSearch = 255
 
-// head begins each resolv.conf of ours.
+// head is the first line of every resolv.conf that Stellar writes.
 const head = "# Made by Stellar. With the label stellar.io/dns=false the container keeps its own file.\n"
 
 const defaultNdots = "ndots:1"
 
 func isNdots(option string) bool { return strings.HasPrefix(option, "ndots:") }
 
-// conf returns a resolv.conf. It omits a domain or an option that is a duplicate or not one word.
+// conf returns the text of a resolv.conf. It skips domains and options that are duplicates or are not a single word.
 func conf(servers []netip.Addr, search, options []string) []byte {
 	var b bytes.Buffer
 	b.WriteString(head)
@@ -38,7 +38,7 @@ func conf(servers []netip.Addr, search, options []string) []byte {
 	return b.Bytes()
 }
 
-// searchLine returns the line for the first domains that fit into limit characters, or "".
+// searchLine returns a search line with as many domains as fit in limit characters, or "" if none fit.
 func searchLine(domains []string, limit int) string {
 	line := ""
 	for _, domain := range domains {
@@ -53,7 +53,7 @@ func searchLine(domains []string, limit int) string {
 	return "search" + line + "\n"
 }
 
-// words returns the distinct items of list that are one word of a configuration file.
+// words returns list without duplicates, empty items, and items that contain whitespace or comment characters.
 func words(list []string) (out []string) {
 	for _, s := range list {
 		if isWord(s) && !slices.Contains(out, s) {
@@ -67,10 +67,10 @@ func isWord(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '#' || r == ';' })
 }
 
-// mark ends our line of a hosts file.
+// mark is the comment at the end of the line that Stellar adds to a hosts file.
 const mark = "# stellar"
 
-// localhost is what every hosts file has.
+// localhost holds the standard loopback entries of a hosts file.
 const localhost = `127.0.0.1 localhost
 ::1 localhost ip6-localhost ip6-loopback
 `
@@ -78,9 +78,8 @@ const localhost = `127.0.0.1 localhost
 // nerdctl keeps localhost, --add-host and the peers of a container between these lines.
 const clientBegin, clientEnd = "# <nerdctl>", "# </nerdctl>"
 
-// hosts returns the hosts file old with our line for the container in place of an earlier one,
-// and without nerdctl's section: a copy of its peers would go stale, and would hide the replicas
-// on other nodes. It is idempotent.
+// hosts returns the hosts file with Stellar's line for the container added or replaced. It removes nerdctl's list of
+// peers, which would go stale and would hide the replicas on other nodes. It is idempotent.
 func hosts(old []byte, c Container) []byte {
 	if len(c.Names) == 0 || !c.Addr.IsValid() {
 		return old
@@ -119,7 +118,8 @@ func hosts(old []byte, c Container) []byte {
 	return b.Bytes()
 }
 
-// withoutOwnLine returns a hosts file whose line for the container is reduced to the mark.
+// withoutOwnLine removes the container's address and names from Stellar's line in a hosts file, and keeps only the
+// marker comment.
 func withoutOwnLine(old []byte) (out []byte) {
 	for line := range bytes.Lines(old) {
 		if bytes.HasSuffix(line, []byte(mark+"\n")) {

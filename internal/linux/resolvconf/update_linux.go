@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ours reports whether Mount has mounted the file, and may update it. The text alone proves
-// nothing: a user may mount a copy of it.
+// ours reports whether the file was mounted by Mount and may be updated. Checking the text is not enough, because a
+// user may have mounted a copy.
 func ours(f found) bool {
 	return f.inBlank && (bytes.HasPrefix(f.text, []byte(head)) || bytes.Contains(f.text, []byte(mark+"\n")))
 }
 
-// rewrite gives a file of ours another text. It leaves one alone that was too large to read.
+// rewrite replaces the contents of a file that Stellar mounted. It skips a file that was too large to read.
 func (r root) rewrite(f *found, text []byte) error {
 	if bytes.Equal(f.text, text) || len(f.text) > maxHosts {
 		return nil
@@ -29,7 +29,7 @@ func (r root) rewrite(f *found, text []byte) error {
 		return fmt.Errorf("open the mounted file: %w", err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	// Empty lines cover the end of a longer old text until it is truncated.
+	// Pad with newlines, so that readers never see the tail of the old text before the file is truncated.
 	padding := bytes.Repeat([]byte("\n"), max(0, len(f.text)-len(text)))
 	if _, err := unix.Pwrite(fd, slices.Concat(text, padding), 0); err != nil {
 		return fmt.Errorf("write: %w", err)

@@ -25,7 +25,7 @@ const (
 	processName     = "systemd-resolve"
 )
 
-// bus is a connection to the system bus. No call starts resolved.
+// bus is a connection to the D-Bus system bus. Its calls never auto-start systemd-resolved.
 type bus struct{ conn *dbus.Conn }
 
 type linkServer struct {
@@ -34,14 +34,14 @@ type linkServer struct {
 }
 
 type managerServer struct {
-	Index   int32 // 0: global
+	Index   int32 // the link's index, or 0 for a global server
 	Family  int32
 	Address []byte
 }
 
 type linkDomain struct {
 	Name      string
-	RouteOnly bool // it is no search domain
+	RouteOnly bool // used only to route queries, not as a search domain
 }
 
 // dialBus connects to the system bus. The connection outlives ctx.
@@ -65,8 +65,8 @@ func dialBus(ctx context.Context) (*bus, error) {
 	return &bus{conn}, nil
 }
 
-// resolvedPID returns the process id of resolved. A resolved of another network namespace counts
-// as not running: it would apply our link's index to a link of its own.
+// resolvedPID returns the process ID of systemd-resolved. An instance in another network namespace counts as not
+// running, because interface indexes would refer to different links there.
 func (b *bus) resolvedPID(ctx context.Context) (pid uint32, err error) {
 	err = b.conn.BusObject().CallWithContext(ctx, "org.freedesktop.DBus.GetConnectionUnixProcessID", 0, busName).Store(&pid)
 	if isBusError(err, "org.freedesktop.DBus.Error.NameHasNoOwner") {
@@ -75,7 +75,7 @@ func (b *bus) resolvedPID(ctx context.Context) (pid uint32, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("find systemd-resolved on the system bus: %w", err)
 	}
-	// If the bus is of another pid namespace, the id names another process here, or none.
+	// Check the process name too, because the bus may report an ID from another PID namespace.
 	name, nameErr := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 	theirs, theirsErr := os.Stat(fmt.Sprintf("/proc/%d/ns/net", pid))
 	ours, oursErr := os.Stat("/proc/thread-self/ns/net")
@@ -99,7 +99,7 @@ func (b *bus) call(ctx context.Context, path dbus.ObjectPath, method string, arg
 	return b.conn.Object(busName, path).CallWithContext(ctx, method, dbus.FlagNoAutoStart, args...)
 }
 
-// property stores a property of an object in to.
+// property reads a D-Bus property and stores its value in the last argument.
 func (b *bus) property(ctx context.Context, path dbus.ObjectPath, iface, name string, to any) error {
 	if err := b.call(ctx, path, "org.freedesktop.DBus.Properties.Get", iface, name).Store(to); err != nil {
 		return fmt.Errorf("read %s of systemd-resolved: %w", name, err)
@@ -107,8 +107,8 @@ func (b *bus) property(ctx context.Context, path dbus.ObjectPath, iface, name st
 	return nil
 }
 
-// checkFallback returns ErrFallbackOnly if resolved has fallback servers, and no others but
-// those of the link ownIndex.
+// checkFallback returns ErrFallbackOnly if systemd-resolved relies on its fallback servers. Servers on Stellar's own
+// link are not counted.
 func (b *bus) checkFallback(ctx context.Context, ownIndex int) error {
 	var servers, fallback []managerServer
 	if err := b.property(ctx, managerPath, managerInterface, "FallbackDNS", &fallback); err != nil || len(fallback) == 0 {
@@ -123,7 +123,7 @@ func (b *bus) checkFallback(ctx context.Context, ownIndex int) error {
 	return nil
 }
 
-// linkState is what resolved has for a link.
+// linkState holds systemd-resolved's settings for a link.
 type linkState struct {
 	servers      []linkServer
 	domains      []linkDomain
@@ -157,7 +157,8 @@ func (s linkState) checkActive() error {
 	return nil
 }
 
-// register sets the server last: a link with a server and without a domain gets all queries.
+// register configures the link to send queries for domain to server. It sets the server last, because a link with a
+// server but no domain would receive all queries.
 func (b *bus) register(ctx context.Context, index int, domain string, server netip.Addr) error {
 	for _, c := range []struct {
 		method string

@@ -13,18 +13,18 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// The link is one end of a veth pair: containers need that driver anyway, while a kernel may lack
-// dummy. It carries no packets, because the server's address is local.
+// Stellar's link for systemd-resolved is a veth, because containers need that driver anyway and a kernel may lack the
+// dummy driver. The link carries no packets, because the DNS server's address is local.
 const (
-	// LinkName is the link that resolved has the setting for.
+	// LinkName is the name of the link on which Stellar registers its DNS server.
 	LinkName = "stellar-dns"
 	peerName = LinkName + "-p"
 
 	linkAlias = "Stellar's entry in systemd-resolved"
-	linkGroup = 147 // marks Stellar's links, which are no uplinks
+	linkGroup = 147 // marks Stellar's links, so that they are not treated as uplinks
 )
 
-// findLink returns the link; the zero one if it does not exist or is of another kind.
+// findLink returns the link named LinkName, or the zero value if it is missing or is not a veth.
 func findLink(c *nlx.Conn) (nlx.Link, error) {
 	l, err := c.LinkByName(LinkName)
 	if errors.Is(err, unix.ENODEV) || err == nil && l.Kind != "veth" {
@@ -33,7 +33,7 @@ func findLink(c *nlx.Conn) (nlx.Link, error) {
 	return l, err
 }
 
-// linkIndex returns the index of the link, 0 without one.
+// linkIndex returns the index of the link named LinkName, or 0 if it does not exist.
 func linkIndex() (int, error) {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -78,7 +78,8 @@ func configureLink(c *nlx.Conn, l nlx.Link) error {
 		return nil
 	}
 	link := nlx.ByIndex(l.Index)
-	// The alias comes first: a veth of the group without one counts as a half-made endpoint.
+	// Set the alias first, because a veth in Stellar's group without an alias is treated as an incomplete container
+	// endpoint.
 	requests := []nlx.Request{
 		{Op: "set alias", Send: func() error { return c.LinkSetAlias(link, linkAlias) }},
 		{Op: "set group", Send: func() error { return c.LinkSetGroup(link, linkGroup) }},
@@ -93,9 +94,11 @@ func configureLink(c *nlx.Conn, l nlx.Link) error {
 	return nlx.Sequence(requests...)
 }
 
-// setAddress makes server the link's only address: resolved binds its queries to the link, and the
-// kernel then finds only the local addresses of that link. Site scope is the narrowest that resolved
-// accepts, and keeps the kernel from choosing the address as a source for other links.
+// setAddress makes the DNS server's address the link's only address. This is needed because systemd-resolved binds its
+// queries to the link, and can then reach only that link's local addresses.
+//
+// The address has site scope, the narrowest that systemd-resolved accepts, so that the kernel does not use it as a
+// source on other links.
 func setAddress(c *nlx.Conn, index int, server netip.Addr) error {
 	addrs, err := c.Addrs()
 	if err != nil {
@@ -122,7 +125,8 @@ func setAddress(c *nlx.Conn, index int, server netip.Addr) error {
 	return nil
 }
 
-// Remove deletes the link, and with it the registration. It is idempotent, and needs no resolved.
+// Remove deletes the link, which also removes the registration. It is idempotent, and works even if systemd-resolved is
+// not running.
 func Remove() error {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

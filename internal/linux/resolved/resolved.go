@@ -4,6 +4,8 @@
 // and are not loopback. A bridge without containers has no carrier, and routed mode has no bridge,
 // so the package creates a link of its own. Deleting that link removes the setting. No file is
 // written, and queries for other domains never reach the server.
+//
+// The package runs in the agent. Start reading at resolved.go.
 package resolved
 
 import (
@@ -19,7 +21,7 @@ import (
 )
 
 const (
-	// runtimeDir exists once resolved has run.
+	// runtimeDir exists once systemd-resolved has run.
 	runtimeDir = "/run/systemd/resolve"
 
 	syncInterval = 2 * time.Second
@@ -30,7 +32,7 @@ const (
 	maxRetries    = 10
 )
 
-// errNotRunning means that no resolved serves this network namespace.
+// errNotRunning means that systemd-resolved is not running in this network namespace.
 var errNotRunning = errors.New("systemd-resolved is not running")
 
 // ErrFallbackOnly means that registering would cut the host off from DNS: resolved stops using
@@ -49,15 +51,16 @@ type Registrar struct {
 	cfg Config
 	err atomic.Pointer[error]
 
-	// Only Run uses these.
-	bus *bus   // nil: not connected
-	pid uint32 // of the resolved that was configured last
+	// These fields are used only by Run.
+	bus *bus   // nil while not connected
+	pid uint32 // the systemd-resolved process that was configured last
 }
 
 // New returns a Registrar that does nothing yet.
 func New(cfg Config) *Registrar { return &Registrar{cfg: cfg} }
 
-// Err returns why the domain is not registered although resolved runs, or nil.
+// Err returns the error that prevents the registration. It returns nil if the domain is registered or systemd-resolved
+// is not running.
 func (r *Registrar) Err() error {
 	if err := r.err.Load(); err != nil {
 		return *err
@@ -65,8 +68,8 @@ func (r *Registrar) Err() error {
 	return nil
 }
 
-// Run registers the domain whenever resolved runs without it, until ctx ends. The registration
-// outlives the process; see Remove.
+// Run keeps the domain registered with systemd-resolved until ctx ends. The registration outlives the process; see
+// Remove.
 func (r *Registrar) Run(ctx context.Context) error {
 	defer r.disconnect()
 	for failures := 0; ; {
@@ -100,7 +103,8 @@ func (r *Registrar) sync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if index != 0 { // also without resolved: an old address may be another node's by now
+	// Update the link even if systemd-resolved is stopped, because the old address may now belong to another node.
+	if index != 0 {
 		if index, err = ensureLink(r.cfg.Server); err != nil {
 			return err
 		}

@@ -1,5 +1,6 @@
-// Package tcfilter defines the tc filters that Stellar installs, and tells them from those of
-// other programs.
+// Package tcfilter defines the tc filters that Stellar installs, and distinguishes them from other programs' filters.
+//
+// The package runs in the agent and in `stellar check`. All code is in tcfilter.go.
 package tcfilter
 
 import (
@@ -13,12 +14,12 @@ import (
 const (
 	// Priority is the tc priority of DropLoopback. Other programs may use it, too.
 	Priority = 147
-	// FastPathPriority and FastPathName are those of package fastpath's filters.
+	// FastPathPriority and FastPathName identify the filters of package fastpath.
 	FastPathPriority = 146
 	FastPathName     = "stellar-fast-path"
 )
 
-// IsFastPath reports whether a BPF filter is the fast path's, which drops nothing.
+// IsFastPath reports whether a BPF filter belongs to the fast path. Such a filter never drops packets.
 func IsFastPath(priority uint16, name string) bool {
 	return priority == FastPathPriority && name == FastPathName
 }
@@ -71,17 +72,18 @@ func DropUnmarkedLoopback() []unix.SockFilter {
 	}
 }
 
-// IsOwn reports whether a filter is DropLoopback or DropUnmarkedLoopback. program is its classic BPF program if that returns
-// the action, and nil for any other kind of filter.
+// IsOwn reports whether a filter is DropLoopback or DropUnmarkedLoopback. program holds the filter's instructions, as
+// in nlx.Filter.Program.
 func IsOwn(priority uint16, program []unix.SockFilter) bool {
 	return priority == Priority && (slices.Equal(program, DropLoopback()) || slices.Equal(program, DropUnmarkedLoopback()))
 }
 
-// DeleteCommand returns the command that deletes a foreign filter and leaves Stellar's. side is
-// ingress or egress.
+// DeleteCommand returns a tc command that deletes another program's filter without deleting Stellar's filters. side is
+// "ingress" or "egress".
 func DeleteCommand(dev, side string, priority uint16, kind string, handle uint32) string {
 	command := fmt.Sprintf("tc filter del dev %s %s pref %d", dev, side, priority)
-	if (priority == Priority || priority == FastPathPriority) && kind == "bpf" { // all filters of a priority are of one kind
+	// Only a BPF filter can share a priority with Stellar's filters.
+	if (priority == Priority || priority == FastPathPriority) && kind == "bpf" {
 		command += fmt.Sprintf(" handle %#x bpf", handle)
 	}
 	return command

@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// ForeignDNAT returns another program's rule that translates connections to a port which the
-// container publishes or wants to: at one of the port's addresses, from an uplink or the host itself.
+// ForeignDNAT returns another program's NAT rule that would intercept connections to a container's published port. It
+// checks each address of the port, for connections from the uplinks and from the host itself.
 func (h Host) ForeignDNAT(rules firewall.Ruleset, uplinks []nlx.Link, p publish.Port, c firewall.Container) (firewall.DNAT, bool) {
 	addrs := []nlx.Addr{{Prefix: netip.PrefixFrom(p.Host, p.Host.BitLen())}}
 	if !p.Host.IsValid() {
@@ -19,7 +19,7 @@ func (h Host) ForeignDNAT(rules firewall.Ruleset, uplinks []nlx.Link, p publish.
 		addrs = h.Addrs[i : i+1]
 	}
 	for _, a := range addrs {
-		// An address that no uplink has, such as that of a bridge of guests, is called on any.
+		// An address that is not on an uplink, such as a VM bridge's address, can be reached through any uplink.
 		var interfaces []string
 		if i := slices.IndexFunc(uplinks, func(l nlx.Link) bool { return l.Index == a.Index && l.Kind != "dummy" }); i >= 0 {
 			interfaces = Names(uplinks[i : i+1])

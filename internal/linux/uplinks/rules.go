@@ -13,7 +13,7 @@ import (
 // own rules come first.
 const dropPriority = 32765
 
-// TransitPriority is that of the exceptions to the rule with dropPriority.
+// TransitPriority is the priority of the rules that exempt traffic from the blackhole rule at dropPriority.
 const TransitPriority = dropPriority - 1
 
 // TransitRules returns routing rules that keep the opened interfaces from forwarding to
@@ -38,7 +38,7 @@ func TransitRules(opened []string, subnet netip.Prefix) []nlx.PolicyRule {
 	return out
 }
 
-// TransitExceptions returns the rules that let all interfaces forward from and to some addresses, in spite of TransitRules.
+// TransitExceptions returns rules that exempt traffic from and to addrs from TransitRules, on all interfaces.
 func TransitExceptions(addrs []netip.Prefix) (out []nlx.PolicyRule) {
 	for _, p := range addrs {
 		out = append(out,
@@ -70,8 +70,8 @@ func SourceRules(routes []SourceRoute, subnets []netip.Prefix) []nlx.PolicyRule 
 	return append(out, marked...)
 }
 
-// Diff returns the rules to add and then to delete, each in order, so that Stellar's rules are
-// exactly want. A rule is never in force without the ones that precede it.
+// Diff returns the changes that make Stellar's routing rules equal to want. The caller must apply the additions first
+// and then the removals, each in order, so that no rule is active without the rules that precede it.
 func (h Host) Diff(want []nlx.PolicyRule) (add, remove []nlx.PolicyRule) {
 	wanted, have := map[nlx.PolicyRule]bool{}, map[nlx.PolicyRule]bool{}
 	for _, r := range want {

@@ -11,20 +11,21 @@ const (
 	// MaxSourceRoutes is the number of conntrack labels and packet marks that Stellar uses.
 	MaxSourceRoutes = 32
 
-	firstLabel = 128 - MaxSourceRoutes // other programs count from 0
-	// firstMark and the following marks differ in the top byte only, which few masks cover.
+	firstLabel = 128 - MaxSourceRoutes // Use the highest labels, because other programs start at 0.
+	// firstMark is the first of Stellar's packet marks. They use only the top byte, which few other programs' masks
+	// cover.
 	firstMark = 0x93 << markShift
 	markShift = 24
 )
 
-// Arrival is an address of the host with an interface on which clients call it.
+// Arrival pairs a host address with an interface on which connections to that address arrive.
 type Arrival struct {
 	Link nlx.Link
 	Addr netip.Addr
 }
 
-// Arrivals pairs each address of an uplink with that uplink. An address on lo or on a dummy
-// interface is called on any of them.
+// Arrivals pairs each address of an uplink with that uplink. An address on lo or on a dummy interface is paired with
+// every uplink.
 func (h Host) Arrivals(uplinks []nlx.Link) []Arrival {
 	var out []Arrival
 	for _, a := range h.Addrs {
@@ -42,20 +43,21 @@ func (h Host) Arrivals(uplinks []nlx.Link) []Arrival {
 	return out
 }
 
-// SourceRoute is a group of host addresses that the same `ip rule from …` rules select. The
-// kernel routes a container's reply before it restores the host's address as the source, so
-// those rules miss it. Connections get Label instead, their packets carry Mark during the route
-// lookup, and copies of the rules select that mark.
+// SourceRoute is a group of host addresses that match the same `ip rule from …` rules.
+//
+// Those rules do not match a container's replies, because the kernel routes a reply before NAT restores the host's
+// address. Stellar therefore tags the connections with Label, sets Mark on their packets during the route lookup, and
+// installs copies of the rules that match Mark.
 type SourceRoute struct {
 	Arrivals []Arrival
-	Rules    []nlx.PolicyRule // the host's
+	Rules    []nlx.PolicyRule // the host's original rules
 	Label    int
 	Mark     uint32
 }
 
-// SourceRoutes groups the arrivals that source rules select. A group's label and mark follow
-// from its routing table, so that open connections keep their route when other groups change.
-// Groups beyond MaxSourceRoutes are left out.
+// SourceRoutes groups the host's addresses by the source rules that match them, and returns at most MaxSourceRoutes
+// groups. Each group's label and mark are derived from its routing table's number, so that open connections keep their
+// route when other groups change.
 func (h Host) SourceRoutes(uplinks []nlx.Link) []SourceRoute {
 	var out []SourceRoute
 	for _, a := range h.Arrivals(uplinks) {
@@ -85,12 +87,12 @@ func (h Host) SourceRoutes(uplinks []nlx.Link) []SourceRoute {
 	return out
 }
 
-// copyable reports whether a rule routes the host's packets by their addresses alone.
+// copyable reports whether r is a source rule of the host that matches only on addresses.
 func copyable(r nlx.PolicyRule) bool {
 	return r.Protocol != Protocol && r.Lookup && r.Src.IsValid() && !r.Extended && r.Mask == 0 && (r.In == "" || r.In == "lo")
 }
 
-// copies returns source rules with a mark as their selector in place of the source.
+// copies returns copies of the rules that match on mark instead of on the source address.
 func copies(rules []nlx.PolicyRule, mark uint32) []nlx.PolicyRule {
 	var out []nlx.PolicyRule
 	for _, r := range rules {
@@ -100,15 +102,15 @@ func copies(rules []nlx.PolicyRule, mark uint32) []nlx.PolicyRule {
 	return out
 }
 
-// selects reports whether one of the host's rules tells a mark from no mark.
+// selects reports whether any of the host's rules treats packets with this mark differently from unmarked packets.
 func (h Host) selects(mark uint32) bool {
 	return slices.ContainsFunc(h.Rules, func(r nlx.PolicyRule) bool {
 		return r.Protocol != Protocol && ((mark^r.Mark)&r.Mask == 0) != (r.Mark&r.Mask == 0)
 	})
 }
 
-// RoutesByMark reports whether the host has rules of its own that select marks. Then
-// src_valid_mark would change the reverse path filter for the host's packets, too.
+// RoutesByMark reports whether the host has its own routing rules that match on marks. If so, enabling src_valid_mark
+// would also change reverse path filtering for the host's traffic.
 func (h Host) RoutesByMark() bool {
 	return slices.ContainsFunc(h.Rules, func(r nlx.PolicyRule) bool { return r.Protocol != Protocol && r.Mask != 0 })
 }

@@ -1,6 +1,6 @@
-// Package uplinks decides which interfaces of a host carry container traffic, and which
-// routing rules that traffic needs. It is pure: netsetup applies its plans, and `stellar check`
-// compares them with the kernel.
+// Package uplinks decides which interfaces of a host carry container traffic, and which routing rules that traffic
+// needs. It has no side effects. The agent applies the results through netsetup, and `stellar check` compares them with
+// the kernel. Start reading at uplinks.go.
 package uplinks
 
 import (
@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// Opened is the value with which Stellar switches on a sysctl of a host interface. The kernel
-	// treats it as 1. It records who set it, across renames, restarts and `nft flush ruleset`,
-	// and it makes another program's later write of 1 visible.
+	// Opened is the value that Stellar writes to enable a sysctl on a host interface. The kernel treats it like 1. The
+	// unusual value shows that Stellar set the sysctl, even after a rename, a restart or `nft flush ruleset`, and
+	// reveals when another program later writes 1.
 	Opened = 2
 	// Protocol marks Stellar's routing rules.
 	Protocol = 147
 	// ReplyTable is the nftables table that labels and marks the connections of a SourceRoute.
 	ReplyTable = "stellar-replies"
 
-	linkGroup = 147 // of the interfaces that lead to containers
+	linkGroup = 147 // the link group of the interfaces that lead to containers
 	loIndex   = 1
 )
 
@@ -35,10 +35,9 @@ type Host struct {
 	Rules  []nlx.PolicyRule
 }
 
-// Select returns the interfaces that carry container traffic, sorted by name: the named ones,
-// those of the default routes, and all others with an address or a route, such as a second card, a
-// VLAN or a VPN. A bridge with only veth and tap ports holds another program's guests, and is
-// left to that program.
+// Select returns the interfaces that carry container traffic, sorted by name. These are the named interfaces, the
+// interfaces of default routes, and all others with an address or a route, such as a VLAN or a VPN. It skips bridges
+// with only veth and tap ports, which serve another program's containers or VMs.
 func (h Host) Select(named []string) []nlx.Link {
 	addressed, routed, defaults, physical := map[int]bool{}, map[int]bool{}, map[int]bool{}, map[int]bool{}
 	for _, a := range h.Addrs {
@@ -66,8 +65,7 @@ func (h Host) Select(named []string) []nlx.Link {
 	return out
 }
 
-// GuestKind reports whether a link is of a kind that containers and virtual machines are
-// attached with: a veth or a tap device.
+// GuestKind reports whether a link is a veth or a tap device, as used for containers and virtual machines.
 func GuestKind(l nlx.Link) bool {
 	return l.Kind == "veth" || l.Kind == "tuntap" && l.Flags&net.FlagPointToPoint == 0
 }

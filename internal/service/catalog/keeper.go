@@ -7,6 +7,8 @@
 //
 // Container labels can hold secrets. This package never puts them in logs, errors or findings. A finding
 // names only routers and middlewares.
+//
+// The package runs in the agent. Start reading at keeper.go.
 package catalog
 
 import (
@@ -38,7 +40,7 @@ type Config struct {
 	DataDir       string // the directory in which the reports are saved
 	BootID        string // changes with each boot of the machine
 	Listeners     ListenerStore
-	Pinner        Pinner // nil pins nothing; Run closes it
+	Pinner        Pinner // optional; Run closes it
 	Logger        *slog.Logger
 }
 

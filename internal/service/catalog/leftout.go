@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// These limits keep report.LeftOut within the part of a peer message that maxReportBytes leaves free.
+// These limits ensure that report.LeftOut still fits in a peer message that holds maxReportBytes of containers.
 const (
 	maxLeftOut      = 1024
 	maxLeftOutBytes = 256 << 10

@@ -44,10 +44,10 @@ func (l lostReports) equal(other lostReports) bool {
 	return l.All == other.All && slices.Equal(l.Networks, other.Networks)
 }
 
-// previousReport returns the report from which localReport takes the containers of an engine that does not answer.
+// previousReport returns the report that localReport falls back on when a container engine does not answer.
 //
-// A node's first report does not wait for a stopped dockerd, which may never start. No proxy can lose a route by that,
-// unless the node has lost an earlier report.
+// A node's first report does not wait for a stopped dockerd, which may never start. This is safe because no proxy has
+// routes to the node yet, unless an earlier report was lost.
 func (k *Keeper) previousReport(network string, local *inventory.Snapshot) *report {
 	previous := k.state.Reports[network][k.cfg.Node]
 	neverReported := previous == nil && !k.state.Lost.includes(network)

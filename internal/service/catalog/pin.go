@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Pinner keeps the Docker addresses that a client has read from leading to other containers; see bridgepin.Clients.
+// Pinner ensures that a Docker address given to a client never leads to a different container; see bridgepin.Clients.
 type Pinner interface {
 	Observe() ([]bridgepin.Pin, error)
 	Set(pins []bridgepin.Pin, now time.Time) (holding bool, err error)
@@ -34,7 +34,7 @@ func (k *Keeper) pinAddresses() (finished bool) {
 	}
 	k.state.Pins = slices.DeleteFunc(pins, func(p bridgepin.Pin) bool { return !listed[p.Addr] })
 	holding, err := k.cfg.Pinner.Set(k.state.Pins, time.Now())
-	if k.pinErr = nil; len(listed) > 0 { // Without Docker's addresses, no client needs the table.
+	if k.pinErr = nil; len(listed) > 0 { // Errors matter only if some Docker address is listed.
 		k.pinErr = err
 	}
 	return !holding && k.pinErr == nil
@@ -45,7 +45,7 @@ func (k *Keeper) pinClient(pid int) bool {
 	if k.cfg.Pinner == nil || k.cfg.Pinner.Add(pid, time.Now()) == nil {
 		return true
 	}
-	k.Changed() // If the error lasts, the next round meets it too, and reports it.
+	k.Changed() // The next round reports the error if it persists.
 	return false
 }
 

@@ -1,5 +1,7 @@
 // Package dockerapi serves the read-only part of Docker's API with which proxies find containers. It answers from a
 // List in memory, and has no connection to dockerd.
+//
+// The package runs in the agent. Start reading at server.go.
 package dockerapi
 
 import (

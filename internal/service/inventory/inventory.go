@@ -4,6 +4,8 @@
 // A report covers only the containers of Stellar's networks and compose projects, including stopped containers. It is
 // collected on demand, and is never replicated by Raft. If a node or a container engine does not answer, its services
 // are shown as unknown, never as stopped.
+//
+// The package runs in the agent. Start reading at inventory.go.
 package inventory
 
 import (

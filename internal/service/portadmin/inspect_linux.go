@@ -28,7 +28,7 @@ import (
 // probeTimeout lets a probe repeat its SYN once.
 const probeTimeout = 1500 * time.Millisecond
 
-// inspection finds what this node knows against one port.
+// inspection checks one forwarded port for problems that are visible on this node.
 type inspection struct {
 	*service.Parts
 	route    forwards.Route
@@ -38,7 +38,7 @@ type inspection struct {
 	firewall func() firewall.Ruleset // reads this node's rules once for all ports
 }
 
-// ownPart returns the ports in which this node has a part.
+// inspectLocally returns the forwarded ports that involve this node, each with the first problem found on this node.
 func (b *Backend) ownPart(ctx context.Context, p *service.Parts, q api.PortForwardQuery) []api.PortForward {
 	all, d := p.Forwards.Routes()
 	out := make([]api.PortForward, len(all))
@@ -62,7 +62,7 @@ func (b *Backend) ownPart(ctx context.Context, p *service.Parts, q api.PortForwa
 	return out
 }
 
-// run returns the first problem on the packets' way, of the steps that concern this node.
+// run performs the checks that apply to this node, in the order of the packet's path, and returns the first problem.
 func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found cause.Finding, severity string) {
 	for _, step := range []struct {
 		applies  bool
@@ -93,7 +93,7 @@ func finding(code, fix, format string, args ...any) cause.Finding {
 	return cause.Finding{Code: code, Message: fmt.Sprintf(format, args...), Mend: fix}
 }
 
-// planned reports why the kernel has no translation.
+// planned reports a problem that kept the port's NAT rules from being installed.
 func (in inspection) planned(context.Context) cause.Finding {
 	kernel := in.Net.PortForwards()
 	var err error
@@ -136,7 +136,8 @@ func (in inspection) targetAdmits(context.Context) cause.Finding {
 	return cause.Finding{}
 }
 
-// socket looks into the container for a socket at one of the ports. A program may open those of a range on demand.
+// socket checks that a program in the container listens on the target port. It skips port ranges, because a program may
+// open those ports on demand.
 func (in inspection) socket(context.Context) cause.Finding {
 	r := in.route
 	all := in.Agent.Endpoints()
@@ -146,7 +147,7 @@ func (in inspection) socket(context.Context) cause.Finding {
 	}
 	ns, err := in.Net.OpenPID(all[i].PID, time.Time{})
 	if err != nil {
-		return cause.Finding{} // the container has ended, and the next round says so
+		return cause.Finding{} // The container has exited, which the next inspection reports.
 	}
 	defer ns.Close()
 	ports := forwards.Range(r.PortForward)
@@ -160,16 +161,16 @@ func (in inspection) socket(context.Context) cause.Finding {
 		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())
 }
 
-// shadows reports who has taken the port after it was forwarded.
+// shadows reports a program, container or NAT rule that started using the host port after it was forwarded.
 func (in inspection) shadows(ctx context.Context) cause.Finding {
-	if holder, _ := holderOf(ctx, in.Parts, in.route.PortForward); holder != "" { // after an error nothing is known
+	if holder, _ := holderOf(ctx, in.Parts, in.route.PortForward); holder != "" { // An error is treated as no conflict.
 		return finding(cause.PortShadowed, "give one of the two another port", "%s, but the clients go to %s", holder, in.route.PortForward.Target)
 	}
 	return cause.Finding{}
 }
 
-// probeTarget dials the port as a program of the listener does, and then the container's node as the listener does for
-// an outside client. A refusal proves the way.
+// probeTarget runs on the listening node. It first dials the forwarded port locally, and then dials the container's
+// node along the path that external clients take. For a port range, a refused connection counts as success.
 func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 	r := in.route
 	if r.Protocol != unix.IPPROTO_TCP {
@@ -185,7 +186,8 @@ func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 	return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check", "a probe from node %s to %s on node %s fails: %v", r.Node, r.PortForward.Target, r.Machine.Name, err)
 }
 
-// probeFromOutside dials the listener's address from the container's node, which finds a provider's firewall.
+// probeFromOutside dials the listening node's public address from the container's node, to detect a hosting provider's
+// firewall.
 func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	r := in.route
 	if r.Protocol != unix.IPPROTO_TCP || r.Private || r.Address.IsValid() || !in.listener.Public.Is4() {
@@ -199,8 +201,8 @@ func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	return cause.Finding{}
 }
 
-// probe returns nil if a SYN is answered. It withholds the last ACK and sends a reset, so the program does not see a connection:
-// sshd would log it, and count it against the source.
+// probe returns nil if a SYN is answered. It sends a reset instead of the final ACK, so that the listening program
+// never sees a connection. Otherwise sshd would log the probe and penalize its source.
 func probe(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
 	d := net.Dialer{Timeout: probeTimeout, KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
 		var optionErr error

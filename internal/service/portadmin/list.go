@@ -18,7 +18,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// askTimeout is how long a node may take for its part, besides its probes.
+// askTimeout is how long a node may take to report on its forwarded ports, excluding the time for probes.
 const askTimeout = 2 * time.Second
 
 // PortForwards implements server.Ports.
@@ -33,7 +33,7 @@ func (b *Backend) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]a
 	if q.Index == 0 {
 		wait, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		_ = p.Forwards.Await(wait, indexOf(p)) // otherwise the last directory has to do
+		_ = p.Forwards.Await(wait, indexOf(p)) // After a timeout, use the last known list of ports.
 	}
 	_, d := p.Forwards.Routes()
 	all := b.inspect(ctx, p, d.Ports, q)
@@ -43,10 +43,11 @@ func (b *Backend) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]a
 	return all, nil
 }
 
-// answer is a node's part of the ports.
+// answer returns one node's report on its forwarded ports.
 type answer func() ([]api.PortForward, error)
 
-// inspect asks each port's listener, and then the node that the listener has picked. It asks each node once.
+// inspect collects the status of each port from its listening node, and then from the node that runs the target
+// container. It asks each node only once.
 func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.PortForward, q api.PortForwardQuery) []api.PortForward {
 	var answers sync.Map // an answer by node name
 	partOf := func(node string, f api.PortForward) api.PortForward {
@@ -76,7 +77,8 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 	return out
 }
 
-// merge joins the parts of the listener and of the container's node, which knows best why a probe has failed.
+// merge combines the reports of the listening node and the container's node. It prefers an error from the container's
+// node, which can better explain a failed probe.
 func merge(listener, target api.PortForward) api.PortForward {
 	listener.Container, listener.Address = target.Container, target.Address
 	explains := target.Problem != nil && (target.Problem.Severity == api.SeverityError || target.Problem.Code == cause.PortDropped)
@@ -86,7 +88,7 @@ func merge(listener, target api.PortForward) api.PortForward {
 	return listener
 }
 
-// ask returns the part of the node with a name.
+// ask returns the named node's report on its forwarded ports.
 func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.PortForwardQuery) ([]api.PortForward, error) {
 	timeout := askTimeout
 	if q.Probe {
@@ -109,7 +111,7 @@ func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.
 	return c.PortForwards(ctx, q)
 }
 
-// describe returns a route for the API, without its problem.
+// describe converts a route to its API type, leaving Problem unset.
 func describe(r forwards.Route) api.PortForward {
 	ports := forwards.Range(r.PortForward)
 	return api.PortForward{
@@ -120,7 +122,7 @@ func describe(r forwards.Route) api.PortForward {
 	}
 }
 
-// Describe returns a forwarded port without its present target.
+// Describe converts a stored forwarded port to its API type, without looking up the target container.
 func Describe(stored ipam.PortForward) api.PortForward {
 	return describe(forwards.Route{PortForward: stored})
 }
@@ -134,7 +136,8 @@ func samePort(a, b api.PortForward) bool {
 	return a.Node == b.Node && a.PublishedPort == b.PublishedPort
 }
 
-// problem returns what a node has found about a port as an error; nil for the zero finding.
+// problem converts a node's finding about a port to an API finding with error severity. It returns nil for the zero
+// finding.
 func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFinding {
 	if found.Code == "" {
 		return nil

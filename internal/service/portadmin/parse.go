@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// agentPort is refused for UDP, too: the tunnel has it.
+	// agentPort is the node-to-node port. It cannot be forwarded for UDP either, because the tunnel uses it.
 	agentPort = 9640
 	hintForms = "for example: stellar port add 2222 git:22, or stellar port add 27015-27020/udp game"
 )
@@ -60,7 +60,7 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 	return f, nil
 }
 
-// refuseReserved refuses the ports without which the operator or the cluster loses the node.
+// refuseReserved rejects ports that the operator or the cluster needs in order to reach the node.
 func refuseReserved(ports publish.Range) error {
 	for _, p := range ports.Ports() {
 		use := p.Reserved()

@@ -1,5 +1,7 @@
-// Package portadmin answers the API for forwarded ports: it adds and removes them, and asks both of their nodes why
-// one does not answer.
+// Package portadmin implements the API for forwarded ports. It adds, removes and lists them, and diagnoses a broken
+// port by asking the listening node and the container's node.
+//
+// The package runs in the agent. Start reading at portadmin.go.
 package portadmin
 
 import (
@@ -25,7 +27,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A new port has settleTime to answer, and is probed every settleInterval.
+// A new port is probed every settleInterval until it answers or settleTime has passed.
 const settleTime, settleInterval = 1500 * time.Millisecond, 100 * time.Millisecond
 
 // portForwardLevel is the ipam.Level that introduced forwarded ports.
@@ -40,8 +42,8 @@ type Backend struct {
 	Firewall func(context.Context) (firewall.Ruleset, error)
 }
 
-// AddPortForward implements server.Ports. The listener checks the port, and this node proposes it: the listener
-// need not be a server.
+// AddPortForward implements server.Ports. The listening node checks that the port is free, but this node proposes the
+// change, because the listening node may not be a server.
 func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error) {
 	p, err := b.Parts()
 	if err != nil {
@@ -82,7 +84,8 @@ func indexOf(p *service.Parts) (index uint64) {
 	return index
 }
 
-// accept completes a forward with its network, and refuses what the state speaks against. exists: the state has it.
+// accept fills in a forwarded port's network, and validates the port against the replicated state. exists is true if an
+// identical port is already stored.
 func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForward, exists bool, err error) {
 	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
 	listener := d.ByName(f.Node)
@@ -108,14 +111,15 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 	}
 	_, all := forwards.Planner{Directory: d, Self: listener.ID}.Plan()
 	r := all[slices.IndexFunc(all, func(r forwards.Route) bool { return r.PortForward == f })]
-	waits := r.Machine.ID == "" || r.Standby // for its container, or for another listener to go
+	waits := r.Machine.ID == "" || r.Standby // The port waits for its container to start, or for another listener to go away.
 	if r.Problem.Code != "" && !waits {
 		return f, false, api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)
 	}
 	return f, false, nil
 }
 
-// findNetwork returns a target's name and network. Without a given network, the name may end in one, or only one may have it.
+// findNetwork resolves a target to a name and a network. If no network is given, the name must be unambiguous or have
+// the form NAME.NETWORK.
 func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, network string, err error) {
 	if given != "" {
 		if _, exists := s.Network(given); !exists {
@@ -154,7 +158,7 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 		var listener ipam.Node
 		p.View(func(st *ipam.State) { listener, _ = st.NodeByName(f.Node) })
 		if listener.Version.Level() < portForwardLevel {
-			return nil // it lacks the RPC, and the proposal names it
+			return nil // The node is too old for this RPC. The proposal will fail and name the node.
 		}
 		c, err := p.Relay(ctx, listener.ID, listener.Address)
 		if s.DryRun = true; err == nil {
@@ -173,7 +177,8 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 	return err
 }
 
-// holderOf says who else has one of a forward's ports on this node; "" if nobody does.
+// holderOf describes the program, container or NAT rule that uses one of f's ports on this node. It returns "" if the
+// ports are free.
 func holderOf(ctx context.Context, p *service.Parts, f ipam.PortForward) (string, error) {
 	err := p.Net.PortsFree(ctx, forwards.Range(f).Ports())
 	taken, ok := errors.AsType[*publish.TakenError](err)
@@ -223,7 +228,8 @@ func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api
 	return out, nil
 }
 
-// Find returns the forward that has a port of a node. The text need not have its address, or all of its range.
+// Find returns the forwarded port of a node that matches the text in port. The text may omit the address, or name only
+// a part of the range.
 func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 	l, err := parseListen(node, port)
 	if err != nil {
@@ -253,7 +259,7 @@ func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 	return ipam.PortForward{}, api.Errorf(api.CodeConflict, "node %s has several forwards with port %s", node, port).WithHint("type the port as `stellar port ls` shows it")
 }
 
-// withProtocol returns the first port as 2222/tcp.
+// withProtocol formats the first port with its protocol, such as "2222/tcp".
 func withProtocol(l ipam.ListenPort) string {
 	return fmt.Sprintf("%d/%s", l.Port, publish.Port{Protocol: l.Protocol}.ProtocolName())
 }

@@ -12,7 +12,7 @@ import (
 // The values of api.SettingIPv6.
 const ipv6On, ipv6Off = "on", "off"
 
-// ipv6Settings returns the switch, and the prefix if there is one.
+// ipv6Settings returns the IPv6 on/off setting, and the prefix if there is one.
 func ipv6Settings(s *ipam.State) []api.Setting {
 	out := []api.Setting{{Key: api.SettingIPv6, Value: ipv6Off}}
 	if s.IPv6().IsValid() {
@@ -41,7 +41,7 @@ func parseIPv6(s api.Setting) (ipam.SetIPv6, error) {
 	return ipam.SetIPv6{}, api.Errorf(api.CodeInvalid, "ipv6 is on or off, not %q", s.Value)
 }
 
-// setIPv6 changes the switch or the prefix, and gives the nodes a moment to follow.
+// setIPv6 turns IPv6 on or off, or changes its prefix. It then waits briefly for the nodes to apply the change.
 func (a Backend) setIPv6(ctx context.Context, n Cluster, s api.Setting) error {
 	c, err := parseIPv6(s)
 	if err != nil {
@@ -55,7 +55,7 @@ func (a Backend) setIPv6(ctx context.Context, n Cluster, s api.Setting) error {
 		before, index, level = s.IPv6(), s.Index(), cluster.Level
 	})
 	if s.Value == ipv6Off && level < ipam.IPv6Level {
-		return nil // it is off, and the entry would lock out members of an older version
+		return nil // IPv6 is already off, and proposing the command would lock out older members.
 	}
 	if c.On == nil {
 		if err := a.RefuseUsed(c.Prefix); err != nil {

@@ -1,5 +1,7 @@
 // Package settings reads and changes the cluster-wide settings: encryption, IPv6, DNS records, and
 // the router of each node.
+//
+// The package runs in the agent. Start reading at settings.go.
 package settings
 
 import (
@@ -15,25 +17,24 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Cluster is the replicated state.
+// Cluster reads and changes the replicated state.
 type Cluster interface {
 	View(func(*ipam.State))
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 }
 
-// Backend implements server.Settings. Ready is called at each request, and says what is missing
-// before the node is up.
+// Backend implements server.Settings. Each request calls Ready, which returns an error until the node has started.
 type Backend struct {
 	Ready func() (Cluster, error)
 	// RefuseUsed returns an error for an IPv6 prefix that the host uses.
 	RefuseUsed func(netip.Prefix) error
-	// Await gives the nodes a moment to follow the state of an index.
+	// Await waits briefly for the nodes to apply the state at the given log index.
 	Await func(ctx context.Context, index uint64)
 }
 
 var _ server.Settings = Backend{}
 
-// encryptAuto is how people write that nothing is set.
+// encryptAuto is the user-facing name of the default encryption setting, which is stored as "".
 const encryptAuto = "auto"
 
 // Settings implements server.Settings.
@@ -91,7 +92,7 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 	return n.Propose(ctx, ipam.Set{Key: s.Key, Value: s.Value})
 }
 
-// routerSettings are the infrastructure routers that nodes send packets to.
+// routerSettings returns a setting for each node that uses an infrastructure router.
 func routerSettings(s *ipam.State) (out []api.Setting) {
 	for m := range s.Nodes() {
 		if at, _ := s.RouterOf(m.ID); at.IsValid() {
@@ -101,7 +102,7 @@ func routerSettings(s *ipam.State) (out []api.Setting) {
 	return out
 }
 
-// setRouter names a node's router, or none. What the node's own configuration says stays.
+// setRouter sets a node's router, or clears it if value is empty. It refuses to override the node's configuration file.
 func setRouter(ctx context.Context, n Cluster, id ipam.NodeID, value string) error {
 	var at netip.Addr
 	if value = strings.TrimSpace(value); value != "" {

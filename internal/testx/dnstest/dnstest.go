@@ -1,4 +1,6 @@
 // Package dnstest formats DNS answers for comparisons in tests.
+//
+// Only tests use the package. All code is in dnstest.go.
 package dnstest
 
 import (

@@ -1,4 +1,5 @@
-// Package lone runs the store of a one-node cluster, without a port and without the kernel.
+// Package lone runs the store of a one-node cluster, without a node-to-node port or any network setup. Only tests use
+// it. All code is in lone.go.
 package lone
 
 import (
@@ -21,7 +22,7 @@ import (
 // Cluster is the id of the cluster that Init creates.
 const Cluster = "0123456789abcdef0123456789abcdef"
 
-// Config returns the configuration of node a, with an empty data directory.
+// Config returns the configuration of a node named "a", with an empty data directory.
 func Config(t testing.TB) config.Config {
 	cfg := config.DefaultConfig()
 	cfg.DataDir, cfg.NodeName = t.TempDir(), "a"
@@ -42,7 +43,7 @@ func Init(t testing.TB, cfg raftstore.Config, member ipam.RegisterNode) {
 	}
 }
 
-// Run opens the store and returns when it leads. It runs until stop is called or the test ends.
+// Run opens the store and waits until it is the leader. The store runs until stop is called or the test ends.
 func Run(t testing.TB, cfg raftstore.Config) (store *raftstore.Store, stop func()) {
 	t.Helper()
 	store, err := raftstore.Open(cfg)
@@ -67,7 +68,7 @@ func Run(t testing.TB, cfg raftstore.Config) (store *raftstore.Store, stop func(
 	return store, stop
 }
 
-// Holder runs a holder of the subnet until the test ends.
+// Holder runs an address allocator for the subnet until the test ends.
 func Holder(t testing.TB, store *raftstore.Store, subnet ipam.Subnet) *holder.Holder {
 	t.Helper()
 	h, err := holder.Open(holder.Config{
@@ -106,14 +107,14 @@ func Propose(t testing.TB, store *raftstore.Store, commands ...ipam.Command) {
 	}
 }
 
-// Simulate runs a test in parallel with the others, on synctest's clock: on a busy machine
-// the real one would let claims and proposals time out.
+// Simulate runs a parallel test on synctest's fake clock, so that claims and proposals do not time out on a busy
+// machine.
 func Simulate(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, test)
 }
 
-// Files lists a directory and all below it.
+// Files returns the paths of dir and everything below it.
 func Files(t testing.TB, dir string) (names []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {

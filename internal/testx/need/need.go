@@ -1,8 +1,8 @@
-// Package need skips a test whose environment lacks something, and says what. With it
-// `go test ./...` passes for any user; in CI the Makefile turns every skip into a failure.
+// Package need skips tests whose requirements are missing, so that `go test ./...` passes for any user. In CI, the
+// Makefile turns every skip into a failure. Only tests use the package. All code is in need.go.
 //
-// Go's test cache sees neither the kernel nor other processes. So under `make test`, a package
-// whose tests call this one is never cached.
+// Go's test cache does not track the kernel or other processes, so `make test` never caches tests that call this
+// package.
 package need
 
 import (
@@ -21,12 +21,12 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
-// bypassCache reads a variable that packaging/gotest.sh sets anew for each run. The variables
-// that a test reads are part of its key in Go's test cache.
+// bypassCache keeps the test's result out of Go's test cache. It reads an environment variable that packaging/gotest.sh
+// changes for each run, and Go includes such variables in the cache key.
 func bypassCache() { _ = os.Getenv("STELLAR_TEST_RUN") }
 
-// Root skips the test unless it runs as root and may create network and mount namespaces.
-// Root in an unprivileged container may not.
+// Root skips the test unless it runs as root and can create network and mount namespaces. In an unprivileged container,
+// even root cannot.
 func Root(t TB) {
 	t.Helper()
 	bypassCache()
@@ -39,7 +39,7 @@ var privileged = sync.OnceValue(func() error {
 	if uid := os.Geteuid(); uid != 0 {
 		return fmt.Errorf("running as user %d", uid)
 	}
-	// A child process, so that no thread of the test is left in another namespace.
+	// Use a child process, so that no thread of the test is left in another namespace.
 	cmd := exec.Command("/dev/null/probe")
 	cmd.SysProcAttr = &unix.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS}
 	// The path cannot exist: ENOTDIR comes from execve, after clone has succeeded.

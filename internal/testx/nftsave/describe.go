@@ -61,7 +61,7 @@ func describeTable(c *nftables.Conn, t *nftables.Table) ([]string, error) {
 		}
 		for _, e := range elements {
 			if e.IntervalEnd && len(bytes.Trim(e.Key, "\x00")) == 0 {
-				continue // nft closes the gap before the first interval
+				continue // nft adds this marker before the first interval.
 			}
 			if e.KeyEnd == nil {
 				e.KeyEnd = e.Key
@@ -120,7 +120,7 @@ type machine struct {
 	steps      []string
 }
 
-// at returns the registers from number r on.
+// at returns the register bytes starting at register r.
 func (m *machine) at(r uint32) []symbol {
 	if r >= unix.NFT_REG32_00 {
 		return m.registers[(r-unix.NFT_REG32_00)*4:]

@@ -1,5 +1,7 @@
 // Package nftsave saves and loads nftables rules with nft(8), as an administrator does, and checks
 // that Stellar's tables keep their meaning.
+//
+// Only tests use the package. Start reading at nftsave.go.
 package nftsave
 
 import (
@@ -37,9 +39,8 @@ func Load(ns *testx.NetNS, text string) error {
 	return nil
 }
 
-// RoundTrip lists Stellar's tables in ns and loads them into an empty namespace. It returns an
-// error if nft refuses them, or if the kernel gets other rules or elements than ns has. The
-// tables must not change meanwhile.
+// RoundTrip saves Stellar's tables from ns and loads them into an empty namespace. It returns an error if nft rejects
+// them, or if the loaded rules or elements differ from the originals. The tables must not change during the call.
 func RoundTrip(t testx.TB, ns *testx.NetNS) error {
 	t.Helper()
 	tables := ownTable.FindAllString(Save(t, ns), -1)
@@ -64,7 +65,7 @@ func RoundTrip(t testx.TB, ns *testx.NetNS) error {
 	return nil
 }
 
-// Diff returns the lines that only one of two results of Describe has.
+// Diff compares two results of Describe, and returns the lines that differ.
 func Diff(want, got []string) string {
 	var out strings.Builder
 	only := func(sign string, lines, others []string) {

@@ -12,12 +12,11 @@ import (
 	"time"
 )
 
-// replySize fills several segments of any path.
+// replySize is large enough to need several TCP segments on any path.
 const replySize = 6000
 
-// controlAddress takes one request per connection: "lookup NAME" and "lookup6 NAME" return the
-// addresses that the container's resolver files lead to, and "received" the unexpected datagrams
-// since the last time.
+// controlAddress is where the responder accepts commands, one per connection. "lookup NAME" and "lookup6 NAME" resolve
+// a name with the container's resolver. "received" returns the unexpected datagrams since the previous such command.
 const controlAddress = "127.0.0.1:7099"
 
 // responder answers TCP and UDP of both families with its name, the port and the client's address.
@@ -70,11 +69,11 @@ func (r *responder) answerTCP(c net.Conn, port string) {
 	fmt.Fprintf(c, "%-*s", replySize, fmt.Sprint(r.name, " ", port, " ", c.RemoteAddr()))
 }
 
-// family says how a socket reports the local address of a datagram.
+// family holds the socket options that report a datagram's local address in one address family.
 type family struct {
-	suffix        string // of Go's name of the network
+	suffix        string // "4" or "6", as in "udp4"
 	level, option int
-	size, ifindex int // of the packet information, and the offset of the interface's index in it
+	size, ifindex int // the size of the pktinfo struct, and the offset of its interface index
 }
 
 var families = []family{
@@ -95,8 +94,8 @@ func (f family) listenUDP(port string) (*net.UDPConn, error) {
 	return conn.(*net.UDPConn), nil
 }
 
-// answerUDP replies from the address that was asked, and leaves the choice of the interface to the
-// container's routes. It records a datagram that starts with "!": its sender expects it not to arrive.
+// answerUDP replies to each datagram from the address that it was sent to, and lets the routing table choose the
+// interface. Senders prefix a datagram with "!" if they expect it to be blocked, and answerUDP records those.
 func (r *responder) answerUDP(c *net.UDPConn, f family, port string) error {
 	buf, pktinfo := make([]byte, 512), make([]byte, syscall.CmsgSpace(f.size))
 	for {

@@ -7,7 +7,7 @@ var ConnectedSeeds = []uint64{587, 740, 1268}
 // `stellar docker connect`. A cluster that starts on the old release has no such node.
 func GenerateConnected(seed uint64, events int) Scenario { return generate(seed, events, true) }
 
-// InConnectedNetworks reports whether a container has Stellar's interfaces beside those of Docker's networks.
+// InConnectedNetworks reports whether a container has Stellar's interfaces in addition to its Docker interfaces.
 func (w *World) InConnectedNetworks(container int) bool {
 	return w.ConnectsBridges && w.Containers[container].Client == DockerBridge
 }

@@ -64,16 +64,16 @@ const (
 // Event is one step of a scenario.
 type Event struct {
 	Kind Kind
-	Node int // to which it happens, or on which its command is typed
+	Node int // the affected node, or the node that runs the command
 
-	Container int    // Recreate, Attach, Detach
-	Site      int    // Move
-	Grant     Grant  // ChangeGrant: ended if it is in force, else allowed
-	Network   int    // SetAllowFrom, Attach, Detach
-	AllowFrom string // SetAllowFrom
+	Container int    // for Recreate, Attach and Detach
+	Site      int    // for Move
+	Grant     Grant  // for ChangeGrant, which toggles this grant
+	Network   int    // for SetAllowFrom, Attach and Detach
+	AllowFrom string // for SetAllowFrom
 }
 
-// DescribeEvent returns an event that is about to happen in words.
+// DescribeEvent returns a readable description of an event. Call it before the event is applied.
 func (w *World) DescribeEvent(e Event) string {
 	text := fmt.Sprintf("node %s: %s", w.Nodes[e.Node].Name, e.Kind)
 	switch e.Kind {
@@ -151,7 +151,7 @@ func (w *World) apply(e Event) {
 	case RemoveLaptop:
 		w.Laptop.Removed = true
 	case DamageStore:
-		if n.Server && len(w.Members(w.IsServer)) == 1 { // it makes a backup, and restores that
+		if n.Server && len(w.Members(w.IsServer)) == 1 { // The only server is repaired from a new backup.
 			w.Backup = nil
 		}
 	case MakeBackup:
@@ -177,8 +177,9 @@ func (w *World) repair() {
 	}
 }
 
-// restore is operations/recovery.md, "What a recovery brings back": new settings are lost, ended
-// grants and removed clients stay so, and a newer network comes back closed.
+// restore models a restore from the backup (operations/recovery.md, "What a recovery brings back"). Newer settings are
+// lost, but revoked grants and removed clients stay revoked. A network created after the backup returns with allow-from
+// none.
 func (w *World) restore() {
 	backup := w.Backup
 	for i := range w.Networks {
@@ -194,12 +195,12 @@ func (w *World) restore() {
 	w.Backup = nil
 }
 
-// MayOpen reports whether the manual lets a forbidden path open for a moment during an event.
+// MayOpen reports whether the manual allows a forbidden path to be open briefly during an event.
 func (w *World) MayOpen(e Event, p Path) bool {
 	switch e.Kind {
 	case FlushFirewall: // firewalls.md, "Saving and reloading the firewall"
 		return slices.Contains(w.ends(p), e.Node)
-	case Restore, RestoreElsewhere: // recovery.md: until a survivor has reported what was revoked
+	case Restore, RestoreElsewhere: // Revocations are lost until a surviving node reports them (recovery.md).
 		backup := w.clone()
 		backup.Grants, backup.Laptop, backup.IPv6 = w.Backup.Grants, w.Backup.Laptop, w.IPv6 || w.Backup.IPv6
 		backup.Forward.Open = w.Backup.Forward.Open
@@ -258,7 +259,7 @@ func (w *World) MayInterrupt(e Event, p Path) bool {
 		return p.At == AtContainer && ends[0] >= 0 && !direct || slices.Contains(ends, e.Node)
 	}
 	return slices.ContainsFunc(w.disturbed(e), func(n int) bool {
-		if relayed && w.Dialable(n) { // it may be the relay, or become it
+		if relayed && w.Dialable(n) { // This node may be the relay, or may become the relay.
 			return true
 		}
 		if e.Kind == NewPublicAddress && w.Kind(n) != Public && w.insideSite(p) {
@@ -277,13 +278,13 @@ func (w *World) MayChangeSource(e Event, p Path) bool {
 	return p.From.Kind == FromHost && p.At == AtContainer && w.insideSite(p) && w.NodeOf(p.From) != w.Containers[p.To].Node
 }
 
-// insideSite reports whether a path does not use its site's line.
+// insideSite reports whether a path stays within one site, without using the internet.
 func (w *World) insideSite(p Path) bool {
 	ends := w.ends(p)
 	return len(ends) == 2 && p.From.Kind != FromLaptop && p.From.Kind != FromStranger && w.SameSite(ends[0], ends[1])
 }
 
-// MayChange reports whether an event may change an answer that is the same before and after it.
+// MayChange reports whether an event may temporarily change a DNS answer that is the same before and after the event.
 func (w *World) MayChange(e Event, l Lookup) bool {
 	if e.Kind == Restore || e.Kind == RestoreElsewhere {
 		return true

@@ -5,22 +5,23 @@ import (
 	"slices"
 )
 
-// Forward is a port of `stellar port add` (forwarded-ports.md). It leads FirstPort of its node to FirstPort of its container,
-// and in a range SecondPort too. The zero Kind means that the cluster never has one.
+// Forward is a port created by `stellar port add` (forwarded-ports.md). It forwards FirstPort on its node to FirstPort
+// in its container, and also SecondPort if it is a range. An empty Kind means that the scenario has no forwarded port.
 type Forward struct {
 	Kind      PortKind
-	Node      int // that listens
+	Node      int // the listening node
 	Container int
-	Network   int // in which it knows the container's name
+	Network   int // the network in which the container's name is looked up
 	Open      bool
 }
 
-// forwardStream selects the source from which the forwarded port and its events are drawn. They decide nothing else.
+// forwardStream selects a separate random stream for the forwarded port and its events, so that they do not affect the
+// rest of a scenario.
 const forwardStream = 11
 
 func (w *World) addForward(r *rand.Rand) {
 	f := Forward{Kind: []PortKind{PortTCP, PortUDP, PortUDP, PortRange, PortPrivate, PortLoopback}[r.IntN(6)], Container: r.IntN(len(w.Containers))}
-	if r.IntN(100) < 35 { // else the first node, which is mostly the public one
+	if r.IntN(100) < 35 { // Otherwise use the first node, which is usually public.
 		f.Node = r.IntN(len(w.Nodes))
 	}
 	if w.Old || r.IntN(100) >= 70 {
@@ -49,7 +50,7 @@ func (w *World) mayForward() bool {
 	return f.Node == c.Node || !w.relayed(f.Node, c.Node) && !byRouter
 }
 
-// forwardedPaths returns the paths of a source to the forwarded port, whether or not that is open.
+// forwardedPaths returns the paths from a source to the forwarded port, even if the port is closed.
 func (w *World) forwardedPaths(from Source) (out []Path) {
 	f := w.Forward
 	if f.Kind == "" || !w.Nodes[f.Node].Member || from == (Source{FromContainer, f.Container}) {
@@ -68,7 +69,8 @@ func (w *World) forwardedPaths(from Source) (out []Path) {
 	return out
 }
 
-// Host returns the node whose address a path is sent to, if that is no container's.
+// Host returns the node to which a path's packets are sent. That is the listening node for a forwarded port, and the
+// container's node otherwise.
 func (w *World) Host(p Path) int {
 	if p.Forwarded {
 		return w.Forward.Node
@@ -76,7 +78,8 @@ func (w *World) Host(p Path) int {
 	return w.Containers[p.To].Node
 }
 
-// permitsForwarded is permitsPort for the listener, as long as the port leads to the container.
+// permitsForwarded returns the verdict for a path to the forwarded port. While the port leads to its container, it
+// behaves like a port published on the listening node.
 func (w *World) permitsForwarded(p Path, s Settings) Verdict {
 	c := w.Containers[p.To]
 	if !s.Forward.Open || p.IPv6 || !slices.Contains(c.Networks, s.Forward.Network) && w.Fault.Kind == "" || w.internal(Source{FromContainer, p.To}) {
@@ -94,7 +97,8 @@ func (w *World) transit() Path {
 	return Path{From: Source{FromHost, w.Forward.Node}, To: w.Forward.Container, At: AtContainer, Proto: "udp", Network: w.primary(w.Forward.Container)}
 }
 
-// mayInterruptForwarded is MayInterrupt for a forwarded path. Its two nodes change their path at different moments.
+// mayInterruptForwarded implements MayInterrupt for a forwarded port. Some events interrupt the port because its two
+// nodes do not switch paths at the same moment.
 func (w *World) mayInterruptForwarded(e Event, p Path) bool {
 	changesPort := e.Kind == ToggleEncrypt || (e.Kind == Attach || e.Kind == Detach) && e.Container == p.To
 	if p.Forwarded = false; changesPort || w.MayInterrupt(e, w.transit()) {
@@ -104,7 +108,7 @@ func (w *World) mayInterruptForwarded(e Event, p Path) bool {
 	return w.MayInterrupt(e, p) || slices.Contains(w.disturbed(e), w.NodeOf(p.From))
 }
 
-// forwardFindings returns what `stellar check` may say of the forwarded port on a node.
+// forwardFindings returns the findings that `stellar check` may report about the forwarded port on a node.
 func (w *World) forwardFindings(node int) []Finding {
 	f := w.Forward
 	if !f.Open || node != f.Node && node != w.Containers[f.Container].Node || w.mayForward() && w.Fault.Kind == "" {

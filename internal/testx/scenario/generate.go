@@ -6,13 +6,15 @@ import (
 	"slices"
 )
 
-// Events is the length of a scenario, not counting ToggleIPv6, ToggleForward and the faults of disks.
+// Events is the number of events in a scenario, not counting ToggleIPv6, ToggleForward and disk faults.
 const Events = 10
 
-// FixedSeeds together have every site, feature, client and event. CI runs the first SeedsInCI.
+// FixedSeeds are seeds that together cover every kind of site, feature, client and event. CI runs the first SeedsInCI
+// of them.
 var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173}
 
-// SeedsInCI is bounded by CI's time. None of those seeds needs the program of an earlier release.
+// SeedsInCI is the number of FixedSeeds that fit in CI's time limit. None of them needs the binary of an earlier
+// release.
 const SeedsInCI = 3
 
 // Scenario is a cluster and what happens to it.
@@ -21,7 +23,7 @@ type Scenario struct {
 	Events []Event
 }
 
-// Generate returns the scenario of a seed. A longer one of the same seed begins with the same events.
+// Generate returns the scenario for a seed. A longer scenario with the same seed begins with the same events.
 func Generate(seed uint64, events int) Scenario { return generate(seed, events, false) }
 
 func generate(seed uint64, events int, connected bool) Scenario {
@@ -54,10 +56,11 @@ func generate(seed uint64, events int, connected bool) Scenario {
 	return s
 }
 
-// dockerStream selects the source from which Docker's nodes are drawn. They decide nothing else.
+// dockerStream selects a separate random stream for choosing the nodes that run Docker, so that the choice does not
+// affect the rest of a scenario.
 const dockerStream = 1
 
-// addDocker gives Docker the containers of some nodes that would use ctr.
+// addDocker randomly switches some nodes and their containers from ctr to Docker.
 func (w *World) addDocker(r *rand.Rand) {
 	for i := range w.Nodes {
 		w.Nodes[i].Docker = r.IntN(100) < 30 && !w.Old && !w.Nodes[i].Nerdctl
@@ -69,11 +72,11 @@ func (w *World) addDocker(r *rand.Rand) {
 	}
 }
 
-// bridgeStream selects the source that decides whether a cluster uses Docker's networks.
+// bridgeStream selects the random stream that decides whether a cluster uses Docker's networks.
 const bridgeStream = 7
 
-// addBridges gives Docker all nodes that lack nerdctl. Their containers outside `default` use its networks, and so have neither
-// ports of Stellar nor IPv6.
+// addBridges randomly decides whether the cluster uses Docker's networks. If so, all nodes without nerdctl run Docker.
+// Their containers outside `default` use Docker's networks, and have no published ports or IPv6.
 func (w *World) addBridges(r *rand.Rand) {
 	drawn := r.IntN(100) < 15 && !w.Old
 	if w.Bridges = drawn || w.ConnectsBridges; !w.Bridges {
@@ -82,7 +85,8 @@ func (w *World) addBridges(r *rand.Rand) {
 	for i, n := range w.Nodes {
 		w.Nodes[i].Docker = !n.Nerdctl
 		if w.ConnectsBridges && w.Nodes[i].Docker {
-			w.Nodes[i].Firewall = false // It would drop the traffic of Docker's own bridges. The node may still get ufw.
+			// This firewall would drop the traffic of Docker's own bridges. The node may still get ufw.
+			w.Nodes[i].Firewall = false
 		}
 	}
 	for i := range w.Containers {
@@ -95,12 +99,13 @@ func (w *World) addBridges(r *rand.Rand) {
 			slices.Sort(c.Networks) // Docker orders them by name
 		}
 	}
-	if w.Backup != nil { // a network that the backup lacks comes back without --docker
+	// Back up all networks, because a network missing from the backup would be restored without --docker.
+	if w.Backup != nil {
 		w.Backup = new(w.clone())
 	}
 }
 
-// fastPathStream selects the source from which the nodes with the fast path are drawn.
+// fastPathStream selects the random stream that chooses the nodes with the fast path.
 const fastPathStream = 9
 
 func (w *World) addFastPath(r *rand.Rand) {
@@ -109,7 +114,7 @@ func (w *World) addFastPath(r *rand.Rand) {
 	}
 }
 
-// shaperStream selects the source from which the nodes with a shaper are drawn.
+// shaperStream selects the random stream that chooses the nodes with a traffic shaper.
 const shaperStream = 21
 
 func (w *World) addShapers(r *rand.Rand) {
@@ -118,7 +123,8 @@ func (w *World) addShapers(r *rand.Rand) {
 	}
 }
 
-// hostStream selects the source of iptables firewalls and of faults of disks. They decide nothing else.
+// hostStream selects a separate random stream for iptables firewalls and disk faults, so that they do not affect the
+// rest of a scenario.
 const hostStream = 3
 
 func (w *World) addIptables(r *rand.Rand) {
@@ -129,13 +135,14 @@ func (w *World) addIptables(r *rand.Rand) {
 	}
 }
 
-// mayLoseDisk reports whether a node's containers can start without a write. Docker's get a new lease at
-// each start (reliability.md).
+// mayLoseDisk reports whether a node's containers can start while its disk is not writable. Docker containers cannot,
+// because they get a new lease at each start (reliability.md).
 func (w *World) mayLoseDisk(node int) bool {
 	return !w.Old && w.Fault.Kind == "" && w.Nodes[node].Member && !w.Nodes[node].Docker
 }
 
-// generator draws all that concerns IPv6 from a source of its own. IPv6 decides nothing else.
+// generator makes the random choices for a scenario. IPv6 choices use a separate stream, so that they do not affect the
+// other choices.
 type generator struct {
 	*rand.Rand
 	ipv6 *rand.Rand
@@ -147,7 +154,7 @@ func (g generator) chance(percent int) bool { return g.IntN(100) < percent }
 
 func pick[T any](g generator, options ...T) T { return options[g.IntN(len(options))] }
 
-// world draws a cluster. One that starts on the old release gets only what that release supports.
+// world generates a random cluster. A cluster that starts on the old release uses only that release's features.
 func (g generator) world() *World {
 	w := &World{Old: g.chance(12)}
 	size := pick(g, 2, 3, 3, 3, 4, 4, 4, 5)
@@ -168,7 +175,8 @@ func (g generator) world() *World {
 		}
 	}
 	if !w.Old && w.onlyServer() {
-		w.Backup = pick(g, &Settings{Networks: slices.Clone(w.Networks[:1])}, new(w.clone())) // of the new cluster, or of the whole
+		// The backup was made either right after `cluster init` or after the whole setup.
+		w.Backup = pick(g, &Settings{Networks: slices.Clone(w.Networks[:1])}, new(w.clone()))
 	}
 	return w
 }
@@ -179,7 +187,7 @@ func (g generator) site(w *World) int {
 	switch {
 	case len(w.Sites) == 0:
 		kind = pick(g, Public, Public, Public, Public, Cloud, Cloud, Switch, Routed, Home)
-	case w.Sites[0].Kind == Home: // nobody else could join
+	case w.Sites[0].Kind == Home: // Nodes at other sites could not join a server behind a NAT.
 		return 0
 	case len(w.Nodes) == 1 && (w.Sites[0].Kind == Switch || w.Sites[0].Kind == Routed):
 		return 0
@@ -255,7 +263,8 @@ func (g generator) container(w *World, node, k int, project bool) Container {
 	return c
 }
 
-// network draws one of the networks that an operator has created. They precede the project's.
+// network picks a random network that the operator created. In w.Networks, these come before the compose project's
+// networks.
 func (g generator) network(w *World) int {
 	return g.IntN(len(slices.DeleteFunc(slices.Clone(w.Networks), func(n Network) bool { return n.Project })))
 }
@@ -271,12 +280,13 @@ func (g generator) service(w *World, c *Container) {
 		}
 		c.Networks = append(c.Networks, slices.Index(w.Networks, n))
 	}
-	if !c.Replica && g.chance(50) { // beside other replicas, its project's would come first
+	// Keep replicas out of external networks, where DNS would prefer their own project's replicas.
+	if !c.Replica && g.chance(50) {
 		c.Networks = append(c.Networks, external)
 	}
 }
 
-// grant draws a change of a grant. Two networks have at most one in each direction.
+// grant returns a random event that adds or revokes a grant. Two networks have at most one grant in each direction.
 func (g generator) grant(w *World) (Event, bool) {
 	if len(w.Grants) > 0 && g.chance(50) {
 		return Event{Kind: ChangeGrant, Grant: pick(g, w.Grants...)}, true
@@ -286,7 +296,8 @@ func (g generator) grant(w *World) (Event, bool) {
 	return Event{Kind: ChangeGrant, Grant: grant}, grant.From != grant.To && !taken
 }
 
-// weights says how often each kind is drawn, if it can happen to the node that is drawn with it.
+// weights holds the relative frequency of each kind of event. An event that is impossible on the chosen node is
+// discarded.
 var weights = []struct {
 	kind   Kind
 	weight int
@@ -320,7 +331,7 @@ func (g generator) kind() Kind {
 	return weights[i].kind
 }
 
-// event draws events until one can happen.
+// event returns a random event that is possible in w.
 func (g generator) event(w *World) Event {
 	if w.Old {
 		return Event{Kind: Upgrade, Node: pick(g, w.Members()...)}

@@ -16,13 +16,14 @@ func (w *World) suffers(node int, kinds ...Kind) bool {
 	return slices.Contains(kinds, f.Kind) && node == f.Node
 }
 
-// cutOff reports whether a node's agent cannot talk to other sites, or may take no part in Raft.
+// cutOff reports whether the current fault may keep a node's agent from reaching other sites or from taking part in
+// Raft.
 func (w *World) cutOff(node int) bool {
 	return w.suffers(node, PowerOff, StopAgent, LineDown) || w.IsServer(node) && w.suffers(node, FullDisk, ReadOnlyDisk)
 }
 
-// HasLeader reports whether the nodes that are not cut off certainly have a leader. Three servers
-// vote; with fewer, the first one votes alone (operations/nodes.md).
+// HasLeader reports whether the nodes that are not cut off are certain to have a leader. With three servers, all three
+// vote. With fewer, only the first server votes (operations/nodes.md).
 func (w *World) HasLeader() bool {
 	lost := w.Members(w.IsServer, w.cutOff)
 	switch {
@@ -34,15 +35,15 @@ func (w *World) HasLeader() bool {
 	return !w.Reelected && !slices.Contains(lost, 0)
 }
 
-// Connected reports whether a node certainly follows the cluster's state.
+// Connected reports whether a node is certain to receive updates of the cluster's state.
 func (w *World) Connected(node int) bool { return w.HasLeader() && !w.cutOff(node) }
 
 // relayed reports whether two nodes need the relay: both are behind different NATs (sites.md).
 func (w *World) relayed(a, b int) bool { return !w.SameSite(a, b) && !w.Dialable(a) && !w.Dialable(b) }
 
-// linked reports whether containers' packets pass between two nodes (sites.md). Neither needs its
-// agent for that (concepts.md, "When something is down"), but after a reboot routes return with
-// the leader (reliability.md, "What is not promised").
+// linked reports whether container traffic flows between two nodes (sites.md). It flows even while agents are stopped
+// (concepts.md, "When something is down"). A rebooted node, however, needs a leader to restore its routes
+// (reliability.md, "What is not promised").
 func (w *World) linked(a, b int) bool {
 	up := func(n int) bool { return w.On(n) && !w.Nodes[n].Unsynced }
 	tunnels := func(n int) bool { return up(n) && !w.suffers(n, LineDown, BlockUDP) }
@@ -61,9 +62,9 @@ func (w *World) linked(a, b int) bool {
 	return working == len(w.Members(w.Dialable)) || working > 0 && w.HasLeader()
 }
 
-// SitePath returns the path that `route ls` shows between two nodes of one site, once they
-// have found each other (sites.md); "": any. Until then they depend on the relay, so later events
-// may interrupt them.
+// SitePath returns the path that `route ls` must eventually show between two nodes of one site (sites.md), or "" if any
+// path is acceptable. Until the nodes have found each other they use the relay, so later events could interrupt their
+// traffic.
 func (w *World) SitePath(a, b int) string {
 	switch {
 	case a == b || !w.SameSite(a, b) || w.Old || w.Fault.Kind != "":
@@ -76,8 +77,8 @@ func (w *World) SitePath(a, b int) string {
 	return "direct"
 }
 
-// MayBePlain reports whether containers' packets may cross a site's switch unencrypted. They
-// never cross the internet so (sites.md, "Encryption").
+// MayBePlain reports whether container traffic may be unencrypted within a site. Traffic over the internet is always
+// encrypted (sites.md, "Encryption").
 func (w *World) MayBePlain() bool { return !w.Encrypt }
 
 // Finding is a result of `stellar check`. An empty Subject stands for any.
@@ -88,8 +89,8 @@ type Finding struct {
 // Diagnosis is what `stellar check` says on one node.
 type Diagnosis struct {
 	Node int
-	Must Finding   // the cause; zero: there is none
-	May  []Finding // its consequences, and warnings; anything else is wrong
+	Must Finding   // the required finding, or zero if there is none
+	May  []Finding // the only other findings that are allowed
 }
 
 // Diagnoses returns what `stellar check` says on each node whose agent runs (troubleshooting.md).
@@ -108,14 +109,14 @@ func (w *World) Diagnoses() (out []Diagnosis) {
 	return out
 }
 
-// faultCodes are the codes by which a node reports another that the fault affects.
+// faultCodes maps each fault to the finding code that other nodes report about the affected node.
 var faultCodes = map[Kind]string{PowerOff: "peer-unreachable", LineDown: "peer-unreachable", StopAgent: "agent-down", BlockUDP: "udp-filtered"}
 
-// localCodes are those of the faults that only their own node reports.
+// localCodes maps faults to the finding codes that only the affected node reports.
 var localCodes = map[Kind]string{StopContainerd: "containerd-down", FullDisk: "disk-full", ReadOnlyDisk: "data-dir"}
 
-// cause returns the finding by which node n must name the fault. Nodes behind a relay or a server
-// that is down get no finding of their own.
+// cause returns the finding that node n must report for the current fault. Nodes that are unreachable only because
+// their relay or server is down get no separate finding.
 func (w *World) cause(n int) Finding {
 	f := w.Fault
 	switch {
@@ -124,7 +125,7 @@ func (w *World) cause(n int) Finding {
 		if n == f.Node {
 			return Finding{Code: localCodes[f.Kind]}
 		}
-	case w.suffers(n, f.Kind) || w.Nodes[n].Nameless: // it names the silent voters by their ids
+	case w.suffers(n, f.Kind) || w.Nodes[n].Nameless: // Accept any subject, because the node may know only the voters' IDs.
 		return Finding{Code: faultCodes[f.Kind]}
 	default:
 		return Finding{faultCodes[f.Kind], w.Nodes[f.Node].Name}
@@ -141,14 +142,14 @@ func (w *World) consequences(n int) (may []Finding) {
 	if w.suffers(n, LineDown, BlockUDP) {
 		may = append(may, Finding{Code: "dns-upstream"})
 	}
-	if w.Kind(n) == Routed && w.SameSite(n, f.Node) && f.Kind == PowerOff { // it looks the same
+	if w.Kind(n) == Routed && w.SameSite(n, f.Node) && f.Kind == PowerOff { // A powered-off node looks like a broken router.
 		may = append(may, Finding{Code: "router"})
 	}
 	for _, other := range w.Members() {
 		if code := faultCodes[f.Kind]; code != "" && w.suffers(other, f.Kind) != w.suffers(n, f.Kind) {
 			may = append(may, Finding{code, w.Nodes[other].Name})
 		}
-		if w.Nodes[other].Unsynced { // it has no tunnels yet, whether or not its agent can be asked
+		if w.Nodes[other].Unsynced { // The node has no tunnels yet, even if its agent answers.
 			may = append(may, Finding{"peer-unreachable", w.Nodes[other].Name}, Finding{"udp-filtered", w.Nodes[other].Name})
 		}
 	}

@@ -27,7 +27,8 @@ type Endpoint struct {
 type Answer struct {
 	Specified bool
 	Must, May []Endpoint
-	// Dead are those of dead machines, if the name has other replicas. They may be answered for some seconds after the first query.
+	// Dead lists the endpoints on dead machines, if the name has other replicas. They may appear in answers for a few
+	// seconds after the first query.
 	Dead []Endpoint
 	// LastKnown means that Must has the replicas of dead machines, because the name has no others.
 	LastKnown bool
@@ -35,9 +36,9 @@ type Answer struct {
 	NotEmpty bool
 }
 
-// Lookups returns the names that each source asks for: those of all containers and services,
-// short, and in full in each network but the source's first. Containers ask for the AAAA records
-// of short names too, except their own, which is in /etc/hosts.
+// Lookups returns the DNS queries to test from each source. They cover the short names of containers and services, and
+// their full names in every network except the source's first. Containers also query AAAA records for short names,
+// except for their own name, which is in /etc/hosts.
 func (w *World) Lookups() (out []Lookup) {
 	for _, from := range w.sources() {
 		if from.Kind != FromContainer && from.Kind != FromLaptop {
@@ -74,8 +75,8 @@ func (w *World) Lookups() (out []Lookup) {
 	return out
 }
 
-// candidates returns the endpoints that have a name, whether they run or not. Those of a short
-// name are in the order of the asker's networks.
+// candidates returns the endpoints that match the queried name, whether or not they are running. For a short name, they
+// are in the order of the client's networks.
 func (w *World) candidates(l Lookup) (out []Endpoint) {
 	name, domain, _ := strings.Cut(l.Name, ".")
 	networks := w.networksOf(l.From)
@@ -92,7 +93,7 @@ func (w *World) candidates(l Lookup) (out []Endpoint) {
 	return out
 }
 
-// Resolve is names.md.
+// Resolve returns the DNS answer that names.md specifies for a query.
 func (w *World) Resolve(l Lookup) Answer {
 	a := w.resolveIPv4(l)
 	if l.AAAA {
@@ -153,8 +154,8 @@ func (w *World) OnSeveralNodes(endpoints []Endpoint) bool {
 	})
 }
 
-// learnsOf reports whether a node hears of another's new containers: from the leader, or without
-// one from each node that it can dial (internals/dns.md, "Without a leader").
+// learnsOf reports whether asker learns about new containers on node. It normally learns through the leader. Without a
+// leader, it asks the nodes that it can dial (internals/dns.md, "Without a leader").
 func (w *World) learnsOf(asker, node int) bool {
 	if asker == node || w.Connected(asker) && w.Connected(node) {
 		return true
@@ -166,9 +167,8 @@ func (w *World) learnsOf(asker, node int) bool {
 	return w.Dialable(node) && !w.cutOff(asker) && !w.cutOff(node)
 }
 
-// knowsDead reports whether the asker knows that a node is dead. A machine is
-// only unknown if its relay is dead, or if it has not answered since the asker's reboot (sites.md,
-// "Dead machines").
+// knowsDead reports whether asker can tell that node is dead. It cannot if their relay is dead, or if node has not
+// answered since asker rebooted (sites.md, "Dead machines").
 func (w *World) knowsDead(asker, node int) bool {
 	if w.Nodes[asker].Rebooted || w.Nodes[node].Unsynced {
 		return false
@@ -179,7 +179,7 @@ func (w *World) knowsDead(asker, node int) bool {
 	return true
 }
 
-// DescribeLookup returns a lookup in words.
+// DescribeLookup returns a readable description of a lookup.
 func (w *World) DescribeLookup(l Lookup) string {
 	return w.describeSource(l.From) + " looks up " + map[bool]string{true: "AAAA of "}[l.AAAA] + l.Name
 }

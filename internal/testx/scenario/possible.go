@@ -4,7 +4,7 @@ import "slices"
 
 func (w *World) onlyServer() bool { return !w.Reelected && len(w.Members(w.IsServer)) == 1 }
 
-// possible reports whether an event can happen, and the manual says what follows.
+// possible reports whether an event can happen now and has an outcome that the manual specifies.
 func (w *World) possible(e Event) bool {
 	n, servers := w.Nodes[e.Node], len(w.Members(w.IsServer))
 	switch {
@@ -30,7 +30,7 @@ func (w *World) possible(e Event) bool {
 		return w.Kind(e.Node) == Home && w.Sites[e.Site].Kind == Home && e.Site != n.Site
 	case Promote:
 		return !n.Server && servers < 3
-	case Leave, Remove: // one of two voters cannot be lost
+	case Leave, Remove: // A cluster with two voters cannot lose either of them.
 		return e.Node != 0 && len(w.Members()) > 2 && (!n.Server || !w.Reelected || servers >= 3)
 	case DamageStore:
 		return !n.Server || servers >= 3 || !w.Reelected && (e.Node != 0 || servers == 1)
@@ -48,8 +48,8 @@ func (w *World) possible(e Event) bool {
 	return true
 }
 
-// mayChangeNetworks reports whether a container with labels can join or leave a network, and keeps
-// one for its published ports.
+// mayChangeNetworks reports whether a container can join or leave a network. The container must keep at least one
+// network, and a non-internal one if it publishes ports.
 func (w *World) mayChangeNetworks(e Event) bool {
 	c := w.Containers[e.Container]
 	if c.Client == NerdctlCNI || c.Client == Compose || slices.Contains(c.Networks, e.Network) != (e.Kind == Detach) {
@@ -62,7 +62,7 @@ func (w *World) mayChangeNetworks(e Event) bool {
 	return len(next.Containers[e.Container].Networks) > 0 && (c.Publish == "" || !next.internal(Source{FromContainer, e.Container}))
 }
 
-// possibleDuringFault: a second fault does not begin, and the members stay the same.
+// possibleDuringFault reports whether an event can happen during a fault. Further faults and membership changes cannot.
 func (w *World) possibleDuringFault(e Event) bool {
 	if w.suffers(e.Node, PowerOff, StopAgent, StopContainerd) {
 		return false
@@ -70,7 +70,7 @@ func (w *World) possibleDuringFault(e Event) bool {
 	switch e.Kind {
 	case Recreate, RestartAgent, KillAgent, RestartContainerd, FlushFirewall:
 		return true
-	case Reboot: // of a second voter it would end the majority for a moment
+	case Reboot: // Rebooting a second voter would briefly break the quorum.
 		return !w.Nodes[e.Node].Server || len(w.Members(w.IsServer, w.cutOff)) == 0
 	case ChangeGrant:
 		return w.Connected(e.Node)

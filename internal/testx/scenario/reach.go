@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Verdict is what the manual says of a path.
+// Verdict states whether a path must work, according to the manual.
 type Verdict int
 
 const (
@@ -14,7 +14,7 @@ const (
 	Forbidden                  // no packet may arrive
 )
 
-// SourceKind is who sends a probe.
+// SourceKind is the kind of sender of a probe.
 type SourceKind string
 
 const (
@@ -26,7 +26,8 @@ const (
 	FromStranger  SourceKind = "stranger" // a public machine, with routes to the containers of Public nodes
 )
 
-// Source is a container by its index, a host, neighbor or guest by that of its node, or the laptop by its ID.
+// Source identifies the sender of a probe. Index is a container's index, the laptop's ID, or the node's index for a
+// host, neighbor or guest.
 type Source struct {
 	Kind  SourceKind
 	Index int
@@ -36,8 +37,9 @@ type Source struct {
 type Address string
 
 const (
-	AtContainer  Address = "address"
-	AtLAN        Address = "LAN address" // of the container's node, as are the next three
+	AtContainer Address = "address"
+	// AtLAN, AtPublic, AtSecondLink and AtLoopback are addresses of the container's node.
+	AtLAN        Address = "LAN address"
 	AtPublic     Address = "public address"
 	AtSecondLink Address = "second link"
 	AtLoopback   Address = "loopback"
@@ -51,14 +53,14 @@ type Path struct {
 	At    Address
 	Proto string // tcp or udp
 	Port  int
-	// Network is that of the container's address, with AtContainer.
+	// Network selects the network of the container's address, if At is AtContainer.
 	Network int
 	IPv6    bool
-	// Forwarded: it goes to World.Forward, and At is an address of that port's node.
+	// Forwarded is true if the path goes to World.Forward. At is then an address of the listening node.
 	Forwarded bool
 }
 
-// NodeOf returns the node that a source runs on or is connected to, and -1 for the stranger.
+// NodeOf returns the node that a source runs on or is connected to, or -1 for FromInternet.
 func (w *World) NodeOf(s Source) int {
 	switch s.Kind {
 	case FromContainer:
@@ -71,7 +73,7 @@ func (w *World) NodeOf(s Source) int {
 	return s.Index
 }
 
-// networksOf returns the networks of a container. A laptop counts as one of `default` (sites.md).
+// networksOf returns the networks of a source. A laptop belongs to `default` (sites.md).
 func (w *World) networksOf(s Source) []int {
 	if s.Kind == FromContainer {
 		return w.Containers[s.Index].Networks
@@ -84,8 +86,9 @@ func (w *World) internal(s Source) bool {
 	return !slices.ContainsFunc(w.networksOf(s), func(n int) bool { return !w.Networks[n].Internal })
 }
 
-// via returns the network in which a source sends to a network: that one if it is in it, else its
-// first with a grant that leads there (containers.md, "Several networks"). It is -1 without either.
+// via returns the network from which a source sends to the destination network. That is the destination itself if the
+// source is in it, and otherwise the source's first network with a matching grant (containers.md, "Several networks"). It
+// returns -1 if neither exists.
 func (w *World) via(from Source, to int, s Settings) int {
 	own := w.networksOf(from)
 	if slices.Contains(own, to) {
@@ -99,7 +102,7 @@ func (w *World) via(from Source, to int, s Settings) int {
 	return -1
 }
 
-// SourceNetwork returns the network of the source address of an allowed path between containers.
+// SourceNetwork returns the network whose address the sending container uses on an allowed path.
 func (w *World) SourceNetwork(p Path) int { return w.via(p.From, p.Network, w.Settings) }
 
 func (w *World) sources() []Source {
@@ -135,8 +138,8 @@ func (w *World) Paths() []Path {
 	return out
 }
 
-// routesIPv6 reports whether a path's source has an IPv6 route, and its target an address. While
-// IPv6 is off, that leaves the ports of the hosts.
+// routesIPv6 reports whether a path's source has an IPv6 route and its target has an IPv6 address. While the cluster's
+// IPv6 is off, only paths to host ports qualify.
 func (w *World) routesIPv6(p Path) bool {
 	online := func(node int) bool { return node < 0 || w.Sites[w.Nodes[node].Site].IPv6 }
 	from, to := w.NodeOf(p.From), w.Host(p)
@@ -191,12 +194,12 @@ func (w *World) pathsIPv4() (out []Path) {
 	return out
 }
 
-// hostAddresses returns where a source can call the port that c publishes.
+// hostAddresses returns the host addresses at which a source can try to reach c's published port.
 func (w *World) hostAddresses(from Source, c Container) []Address {
 	node := w.NodeOf(from)
 	switch {
 	case c.Publish == "" || from.Kind == FromLaptop || from.Kind == FromGuest:
-	case w.Bridged(from) && w.internal(from): // Docker gives it no route
+	case w.Bridged(from) && w.internal(from): // Docker gives such a container no route.
 	case from.Kind == FromNeighbor:
 		if node == c.Node {
 			return []Address{AtSecondLink}
@@ -211,12 +214,13 @@ func (w *World) hostAddresses(from Source, c Container) []Address {
 	return nil
 }
 
-// Reach returns the verdict on a path. A forbidden path stays so, whatever is down.
+// Reach returns the verdict for a path. A fault never makes a forbidden path allowed.
 func (w *World) Reach(p Path) Verdict {
 	if w.Old && (p.From.Kind != FromContainer || p.At != AtContainer) {
 		return Unspecified
 	}
-	if p.At == AtContainer && !slices.Contains(w.Containers[p.To].Networks, p.Network) { // no such address yet, or any more
+	// The container currently has no address in this network.
+	if p.At == AtContainer && !slices.Contains(w.Containers[p.To].Networks, p.Network) {
 		return Unspecified
 	}
 	if p.At == AtContainer && w.missedChanges(w.NodeOf(p.From)) && w.via(p.From, p.Network, w.Fault.Before) != w.SourceNetwork(p) {
@@ -241,7 +245,7 @@ func verdict(allowed bool) Verdict {
 	return Forbidden
 }
 
-// permits is the table of security.md, "Who can reach a container".
+// permits implements the table in security.md, "Who can reach a container".
 func (w *World) permits(p Path, s Settings) Verdict {
 	if p.IPv6 && !s.IPv6 {
 		return Forbidden
@@ -265,7 +269,7 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	switch kind {
 	case FromHost:
 		return Allowed
-	case FromGuest: // "Docker's other containers"
+	case FromGuest: // See "Docker's other containers" in security.md.
 		n := s.Networks[p.Network]
 		madeWithDockerFlag := p.Network != 0 && !w.ConnectsBridges
 		privateExcludesGuests := n.Project || madeWithDockerFlag
@@ -274,7 +278,7 @@ func (w *World) permits(p Path, s Settings) Verdict {
 		}
 		return Unspecified // Docker's rules decide
 	case FromStranger, FromNeighbor:
-		if p.IPv6 { // ipv6.md: from outside, only replies and published ports
+		if p.IPv6 { // IPv6 admits only replies and published ports from outside (ipv6.md).
 			return Forbidden
 		}
 		allow := s.Networks[p.Network].AllowFrom
@@ -292,25 +296,25 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	return verdict(from == p.Network || slices.Contains(s.Grants, Grant{from, p.Network, ""}) || slices.Contains(s.Grants, Grant{from, p.Network, port}))
 }
 
-// permitsPort is ports.md, "Which port leads where".
+// permitsPort implements the rules in ports.md, "Which port leads where".
 func (w *World) permitsPort(p Path, c Container) Verdict {
 	local := w.NodeOf(p.From) == c.Node
 	switch {
-	case p.IPv6 && (c.Publish == PortLoopback || c.Publish == PortAddress): // an IPv4 address stays IPv4
+	case p.IPv6 && (c.Publish == PortLoopback || c.Publish == PortAddress): // A port published on an IPv4 address does not serve IPv6.
 		return Forbidden
 	case c.Publish == PortLoopback:
 		return verdict(p.At == AtLoopback)
 	case c.Publish == PortAddress:
 		return verdict(p.At == AtSecondLink)
-	case w.internal(p.From) && !local: // networks.md: it reaches its own node only
+	case w.internal(p.From) && !local: // An internal container reaches only its own node (networks.md).
 		return Forbidden
-	case c.Publish == PortPrivate: // a container of another node calls under that node's address
+	case c.Publish == PortPrivate: // A container on another node connects from that node's address.
 		return verdict(local || !p.IPv6 && p.At == AtLAN && w.Kind(c.Node) == Home)
 	}
 	return Allowed
 }
 
-// up reports whether everything works that a path needs.
+// up reports whether all machines and links along a path are working.
 func (w *World) up(p Path) bool {
 	from, to := w.NodeOf(p.From), w.Host(p)
 	online := func(n int) bool {
@@ -336,7 +340,7 @@ func (w *World) laptopOnline() bool {
 	return !w.Laptop.Removed && w.On(via) && !w.Nodes[via].Unsynced && !w.suffers(via, LineDown, BlockUDP)
 }
 
-// DescribePath returns a path in words.
+// DescribePath returns a readable description of a path.
 func (w *World) DescribePath(p Path) string {
 	proto := p.Proto
 	if p.IPv6 {

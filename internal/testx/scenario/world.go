@@ -3,6 +3,8 @@
 //
 // The model is written from the manual and imports nothing of the product. Each rule names its
 // page. Where the manual promises nothing, the model says Unspecified.
+//
+// Only tests use the package. Start reading at world.go.
 package scenario
 
 import (
@@ -23,10 +25,10 @@ const (
 	Home   SiteKind = "home"   // machines on one switch behind a NAT
 )
 
-// Site is a place with one line to the internet.
+// Site is a location with one internet connection.
 type Site struct {
 	Kind SiteKind
-	MTU  int  // the line silently drops larger UDP packets; 0: it does not
+	MTU  int  // if not 0, the internet connection silently drops larger UDP packets
 	IPv6 bool // its machines have global IPv6 addresses, without a NAT
 }
 
@@ -36,19 +38,19 @@ type Node struct {
 	Site       int
 	Mode       string       // bridge or routed
 	Firewall   bool         // drops by default, with the rules of firewalls.md
-	Iptables   IptablesKind // if it has no Firewall
-	SecondLink bool         // to a private LAN with one neighbor
+	Iptables   IptablesKind // used only if Firewall is false
+	SecondLink bool         // has a link to a private LAN with one neighbor
 	Nerdctl    bool         // has containerd 2.x, nerdctl and the CNI plugins
 	Docker     bool         // starts its containers with Docker
-	FastPath   bool         // changes nothing about who reaches whom
-	Shaper     bool         // limits its downloads with tc and drops invalid packets; likewise changes nothing
+	FastPath   bool         // uses the fast path, which must not affect reachability
+	Shaper     bool         // limits downloads with tc and drops invalid packets, which must not affect reachability
 	Follow     bool         // joins with --follow
 
 	Member, Server, Gone bool
 
-	Rebooted bool // during the current fault
-	Unsynced bool // rebooted, and possibly without a leader since
-	Nameless bool // a server whose agent has started, and possibly had no leader since
+	Rebooted bool // has rebooted during the current fault
+	Unsynced bool // has rebooted, and may not have reached a leader since
+	Nameless bool // a restarted server that may not know the nodes' names until it has a leader
 }
 
 // IptablesKind is a firewall in iptables that denies by default, with the rules of firewalls.md.
@@ -66,8 +68,8 @@ const (
 	Ctr          Client = "ctr"
 	NerdctlLabel Client = "nerdctl-label"
 	NerdctlCNI   Client = "nerdctl-cni"
-	Docker       Client = "docker"         // with labels, and without a network of Docker's
-	DockerBridge Client = "docker-network" // in managed or connected networks of Docker, without a label for them
+	Docker       Client = "docker"         // configured by labels, without a Docker network
+	DockerBridge Client = "docker-network" // in managed or connected Docker networks, without a network label
 	Compose      Client = "compose"        // a service of the project ProjectName
 )
 
@@ -99,17 +101,18 @@ const ProjectName = "shop"
 type Container struct {
 	Name     string
 	Node     int
-	Networks []int // in the order in which it asks for them; events replace the slice
+	Networks []int // in the requested order; events replace the slice instead of modifying it
 	Client   Client
-	Replica  bool     // of ServiceName
+	Replica  bool     // is a replica of ServiceName
 	AAAA     bool     // its names have IPv6 addresses too
-	Publish  PortKind // "": nothing
-	HostPort int      // leads to FirstPort, and in a range the next one to SecondPort
+	Publish  PortKind // empty if no port is published
+	HostPort int      // maps to FirstPort; in a range, HostPort+1 maps to SecondPort
 
-	Recreated bool // during the current fault
+	Recreated bool // was recreated during the current fault
 }
 
-// HasNeighbors reports whether two containers of a node share a bridge of Docker, or share a network on Stellar's links and publish no port.
+// HasNeighbors reports whether two containers on a node share a network segment. Containers that publish ports count
+// only if they are on a Docker bridge.
 func (w World) HasNeighbors(node int) bool {
 	type segment struct {
 		network int
@@ -117,7 +120,7 @@ func (w World) HasNeighbors(node int) bool {
 	}
 	seen := map[segment]bool{}
 	for i, c := range w.Containers {
-		if w.InConnectedNetworks(i) { // Its neighbors' packets pass no link of Stellar.
+		if w.InConnectedNetworks(i) { // Local traffic in these networks bypasses Stellar's links.
 			continue
 		}
 		if c.Node != node || c.Publish != "" && c.Client != DockerBridge {
@@ -145,17 +148,17 @@ type Network struct {
 // Grant lets the containers of one network open connections to those of another.
 type Grant struct {
 	From, To int
-	Port     string // such as tcp/7000; "": all
+	Port     string // such as tcp/7000, or "" for all ports
 }
 
 // Laptop is a WireGuard client. ID 0 means that there is none.
 type Laptop struct {
 	ID      int
-	Via     int // its node
+	Via     int // the node to which the laptop connects
 	Removed bool
 }
 
-// Settings is what operators have set, and so what a backup knows.
+// Settings holds the configuration that operators have set, which is also the content of a backup.
 type Settings struct {
 	Networks []Network
 	Grants   []Grant
@@ -165,7 +168,7 @@ type Settings struct {
 	Forward  Forward
 }
 
-// Equal reports whether both say the same.
+// Equal reports whether s and o are identical.
 func (s Settings) Equal(o Settings) bool { return reflect.DeepEqual(s, o) }
 
 func (s Settings) clone() Settings {
@@ -175,7 +178,7 @@ func (s Settings) clone() Settings {
 
 // Fault lasts until a Repair event. There is at most one at a time.
 type Fault struct {
-	Kind   Kind // of the event that caused it; "": none
+	Kind   Kind // the event that caused the fault, or "" if there is no fault
 	Node   int  // LineDown and BlockUDP affect this node's site
 	Before Settings
 }
@@ -188,13 +191,14 @@ type World struct {
 	Settings
 	Fault Fault
 
-	// Bridges: the operator's networks but `default` are made with --docker. Each node with Docker has its default bridge, with a guest.
+	// Bridges is true if the operator's networks, except `default`, are created with --docker. Each Docker node then
+	// also runs a container on Docker's default bridge.
 	Bridges bool
 	// ConnectsBridges is a variant of Bridges. The Stellar networks are created without --docker, and each node with
 	// Docker creates ordinary Docker networks and connects them.
 	ConnectsBridges bool
-	Old             bool // the agents are those of release 2bc412c, which has level 2
-	// Reelected: there have been three servers, so node 0 may not be the only voter.
+	Old             bool // the agents run release 2bc412c (level 2)
+	// Reelected is true once the cluster has had three servers, so node 0 may no longer be the only voter.
 	Reelected bool
 	Backup    *Settings // the last backup, if node 0 made it as the only server
 }
@@ -242,7 +246,8 @@ func (w *World) Bridged(s Source) bool {
 	return s.Kind == FromContainer && w.Containers[s.Index].Client == DockerBridge
 }
 
-// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (docker-networks.md).
+// OnOneBridge reports whether a source and an endpoint are on the same Docker bridge. If so, they use Docker's
+// addresses for each other (docker-networks.md).
 func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	if !w.Bridged(s) || e == Outside || !w.Bridged(Source{FromContainer, e.Container}) {
 		return false
@@ -250,8 +255,9 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	return w.NodeOf(s) == w.Containers[e.Container].Node && slices.Contains(w.networksOf(s), e.Network)
 }
 
-// SeesGateway reports whether a path's container sees its gateway as the source: it is on a managed bridge that
-// lacks its default route, and the source is outside that network (docker-networks.md).
+// SeesGateway reports whether the target container sees its gateway as the connection's source. This happens for
+// sources outside the network, on a managed bridge that does not carry the container's default route
+// (docker-networks.md).
 func (w *World) SeesGateway(p Path) bool {
 	if w.ConnectsBridges {
 		return false

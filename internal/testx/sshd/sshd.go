@@ -5,6 +5,8 @@
 //   - admin, who may use sudo without a password;
 //   - prompted, whose sudo asks for Password, and whose shell is tcsh with a noisy rc file;
 //   - guest, who may not use sudo.
+//
+// Only tests use the package. Start reading at sshd.go.
 package sshd
 
 import (
@@ -33,23 +35,23 @@ import (
 //go:embed host.sh
 var hostScript string
 
-// Password is that of all users; sshd itself accepts only the key.
+// Password is every user's password for sudo. The server itself accepts only the key.
 const Password = "open sesame"
 
 const passwordHash = "$6$stellar$WQRsp60p3UdqzcMyBJqenILHN7eXYojl7fL229NPUB/D7NLAVUb7Atij8rcbNpivzxyGqZLiav9BMSH1KwOXY."
 
 // Config describes a server.
 type Config struct {
-	Netns    string   // path of its network namespace; "": the test's
-	Listen   string   // "": a free port on loopback
-	Env      []string // of its sessions; sudo keeps PATH and STELLAR_ADDRESS
+	Netns    string   // the path of the network namespace; defaults to the test's namespace
+	Listen   string   // defaults to a free port on loopback
+	Env      []string // the sessions' environment; sudo keeps PATH and STELLAR_ADDRESS
 	Programs []string // files that appear in its /usr/bin
 }
 
 // Server is a running sshd. It ends with the test.
 type Server struct {
-	// Dir has the client's key id, its ssh configuration config, known_hosts, and a program ssh that
-	// uses them. In that configuration the Host "remote" is this server.
+	// Dir contains the client's files "id", "config" and "known_hosts", and an "ssh" wrapper that uses them. The
+	// configuration calls this server "remote".
 	Dir string
 
 	cfg         Config
@@ -128,7 +130,8 @@ func (s *Server) writeFiles(address string) error {
 			"IdentityFile %[3]s/id\nIdentitiesOnly yes\nUserKnownHostsFile %[3]s/known_hosts\n"+kex, host, port, s.Dir),
 		"ssh": fmt.Sprintf("#!/bin/sh\nexec '%s' -F '%s/config' \"$@\"\n", client, s.Dir),
 	} {
-		// By a child: a descriptor of this process could leak into a fork, and make the file busy.
+		// Write the file in a child process. A descriptor opened here could leak into a concurrent fork, and running
+		// the file would then fail with ETXTBSY.
 		cmd := exec.Command("install", "-m", "700", "/dev/stdin", filepath.Join(s.Dir, name))
 		cmd.Stdin = strings.NewReader(text)
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -158,7 +161,7 @@ func (s *Server) hold(t testing.TB, unpacked string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	stop := sync.OnceFunc(func() { _, _ = stdin.Close(), cmd.Wait() }) // its status says nothing
+	stop := sync.OnceFunc(func() { _, _ = stdin.Close(), cmd.Wait() }) // The exit status does not matter.
 	t.Cleanup(stop)
 	if _, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
 		stop()
@@ -192,7 +195,7 @@ func (s *Server) serve(t testing.TB, listener *net.TCPListener, sessions *sync.W
 	}
 }
 
-// ClientEnv returns the variables with which a program's ssh reaches the server.
+// ClientEnv returns environment variables that make the ssh command use this server's client configuration.
 func (s *Server) ClientEnv() []string {
 	return []string{"PATH=" + s.Dir + ":" + os.Getenv("PATH"), "SUDO_UID="} // the tests may run under sudo
 }
@@ -200,8 +203,8 @@ func (s *Server) ClientEnv() []string {
 // Connections returns how many connections the server has accepted.
 func (s *Server) Connections() int { return int(s.connections.Load()) }
 
-// Path returns where the test sees a file of the server's host. /usr, /etc, /run and /var/lib are
-// the server's own.
+// Path converts a path on the server to a path that the test can open. The server has its own /usr, /etc, /run and
+// /var/lib.
 func (s *Server) Path(file string) string { return fmt.Sprintf("/proc/%d/root%s", s.holder, file) }
 
 // Enter returns the command line that runs a program on the server's host.

@@ -1,4 +1,5 @@
-// Package tiers lists the tests of a checkout with the tier that their build tags put them in.
+// Package tiers lists the repository's tests, and assigns each to a tier according to its build tags. Only tests and
+// the test runner use it. All code is in tiers.go.
 package tiers
 
 import (

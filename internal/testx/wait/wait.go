@@ -1,4 +1,4 @@
-// Package wait polls for a condition under the one deadline that all tests share.
+// Package wait polls for a condition, with one timeout that all tests share. Only tests use it. All code is in wait.go.
 package wait
 
 import (
