@@ -134,7 +134,7 @@ type observation struct {
 func (c *scenarioCluster) observe() *observation {
 	w, router := c.world, c.internet.lan.Outside
 	o := &observation{world: w, addresses: map[scenario.Endpoint]netip.Addr{scenario.Outside: netip.MustParseAddr(outsideAddress)}}
-	o.sources = map[scenario.Source]netnsRef{{Kind: scenario.FromStranger}: c.netnsAt(router.Path)}
+	o.sources = map[scenario.Source]netnsRef{{Kind: scenario.FromInternet}: c.netnsAt(router.Path)}
 	o.onInterface = map[scenario.Endpoint]netip.Addr{}
 	var routes []string
 	for i, container := range w.Containers {
@@ -240,7 +240,7 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 			want += hostOf(o.address(scenario.Source{Kind: scenario.FromContainer, Index: p.To}, scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))
 		}
 	}
-	if p.From.Kind == scenario.FromStranger && !o.world.SeesGateway(p) {
+	if p.From.Kind == scenario.FromInternet && !o.world.SeesGateway(p) {
 		want += hostOf(o.hostAddress(0, scenario.AtInternet, p.IPv6))
 	}
 	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {

@@ -1,4 +1,4 @@
-// Package cluster assembles a node's part in its cluster. The packages below it may know Raft,
+// Package cluster wires up a node's cluster membership. Its subpackages may use Raft,
 // the API and routes, but no containers. From the top:
 //
 //	joining, recovery, routers, discovery, admin  one concern each; none imports another

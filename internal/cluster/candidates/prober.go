@@ -225,7 +225,9 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 		now.Hidden = false // All other nodes must dial the only server.
 	}
 	// Raft already shows that its members are reachable, so they probe only to discover a new public address.
-	if !mayHide && !now.Hidden && (observer == "" || p.cfg.Advertise != "") {
+	staysReachable := !mayHide && !now.Hidden
+	keepsAddress := observer == "" || p.cfg.Advertise != ""
+	if staysReachable && keepsAddress {
 		p.set(now)
 		return probeMax
 	}

@@ -104,7 +104,8 @@ const duplicateTimeout = 2 * time.Second
 func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	before, known := d.member.Remembered()
 	now := d.member.Advertised()
-	if !known || d.member.Port == nil || before.Address == "" || before.Address == now.String() || before.Address == d.listens.String() {
+	sameAddress := before.Address == now.String() || before.Address == d.listens.String()
+	if !known || d.member.Port == nil || before.Address == "" || sameAddress {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)

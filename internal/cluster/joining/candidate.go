@@ -27,7 +27,9 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 		return api.Joined{}, err
 	}
 	own, ok := tls.Identity()
-	if !ok || tokenCluster != "" && tokenCluster != own.Cluster || s.Replace != "" || errors.Is(j.self.Fenced(), membership.ErrRemoved) {
+	otherCluster := tokenCluster != "" && tokenCluster != own.Cluster
+	removed := errors.Is(j.self.Fenced(), membership.ErrRemoved)
+	if !ok || otherCluster || s.Replace != "" || removed {
 		return api.Joined{}, errHasCluster
 	}
 	if err := tls.Check(); err != nil {

@@ -129,7 +129,8 @@ func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 // joins a public server, since it will become a follower.
 func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.AddrPort) error {
 	server, err := netip.ParseAddrPort(s.Address)
-	if s.Follow || err != nil || candidates.Public(server.Addr()) && !candidates.Public(j.self.Advertised().Addr()) {
+	behindNAT := candidates.Public(server.Addr()) && !candidates.Public(j.self.Advertised().Addr())
+	if s.Follow || err != nil || behindNAT {
 		return nil
 	}
 	rule, fix, err := j.host.Closed(ctx, server.Addr(), at)

@@ -217,7 +217,9 @@ const (
 func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
 	for deadline := time.Now().Add(joinTimeout); ; {
 		answer, err := c.Join(ctx, r)
-		if code := api.CodeOf(err); code != api.CodeNoLeader && code != api.CodeUnknownOutcome || time.Now().After(deadline) {
+		code := api.CodeOf(err)
+		retryable := code == api.CodeNoLeader || code == api.CodeUnknownOutcome
+		if !retryable || time.Now().After(deadline) {
 			return answer, err
 		}
 		if !chans.Sleep(ctx, joinInterval) {

@@ -170,7 +170,8 @@ func (n *Member) outdated(other peer.Peer) bool {
 	if !other.Raft && other.Protocol != peer.Raft {
 		return false // A follower receives the newer state from its server.
 	}
-	if !other.Inbound || IncarnationOf(other.Generation).Compare(n.Incarnation()) >= 0 || other.Generation == 0 && other.Protocol != peer.Raft {
+	newcomerOutsideRaft := other.Generation == 0 && other.Protocol != peer.Raft
+	if !other.Inbound || IncarnationOf(other.Generation).Compare(n.Incarnation()) >= 0 || newcomerOutsideRaft {
 		return false
 	}
 	return !n.InRaft(other.Node)

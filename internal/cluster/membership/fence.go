@@ -99,7 +99,9 @@ func (n *Member) checkMembership(add AddCheck) {
 func (n *Member) NoteLeaderContact() (led, leads bool) {
 	s := n.Store.QuickStats()
 	leads = s.State == "leader"
-	led = leads || (s.State == "follower" || s.State == "following") && s.Leader != "" && s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack
+	follows := s.State == "follower" || s.State == "following"
+	recentContact := s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack
+	led = leads || follows && s.Leader != "" && recentContact
 	if led {
 		n.contact.heard(max(0, s.LastContact))
 		n.rememberPeers()

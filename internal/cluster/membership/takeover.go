@@ -53,7 +53,9 @@ func (n *Member) rememberStandby() {
 		return
 	}
 	var was standbyRecord
-	if err := atomicfile.ReadJSON(n.Path(standbyFile), &was); was != now || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := atomicfile.ReadJSON(n.Path(standbyFile), &was)
+	unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
+	if was != now || unreadable {
 		if err := atomicfile.WriteJSON(n.Path(standbyFile), now); err != nil {
 			n.log.Warn("cannot save the standby's name", "err", err)
 			return

@@ -190,7 +190,8 @@ func (m *Monitor) interval(r *record, now time.Time) time.Duration {
 // fault.
 func (m *Monitor) behindSilentRelay(r *record) bool {
 	relay := m.peers[r.Relay]
-	return relay != nil && relay.answered && (r.misses > 0 || r.dead) && relay.lastAnswer.Before(r.relayProof)
+	peerSilent := r.misses > 0 || r.dead
+	return relay != nil && relay.answered && peerSilent && relay.lastAnswer.Before(r.relayProof)
 }
 
 // update applies change to a peer's record. If the peer is a relay and has just died, the peers behind it are probed

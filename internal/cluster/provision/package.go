@@ -130,7 +130,8 @@ func (in Installation) add(archive *tar.Writer, name string) error {
 	if name != configFile {
 		info, err := os.Stat(in.Root + name)
 		// Minimal images do not install documentation, and an operator may delete what is in /etc.
-		if errors.Is(err, fs.ErrNotExist) && (strings.HasPrefix(name, "usr/share/") || strings.HasPrefix(name, "etc/")) {
+		optional := strings.HasPrefix(name, "usr/share/") || strings.HasPrefix(name, "etc/")
+		if errors.Is(err, fs.ErrNotExist) && optional {
 			return nil
 		}
 		if err != nil {

@@ -67,7 +67,10 @@ func (c *claims) note(at membership.Incarnation, id ipam.NodeID, n claimNote) {
 	if c.of == nil || c.at != at {
 		c.at, c.of = at, map[ipam.NodeID]claimNote{}
 	}
-	if was, ok := c.of[id]; ok && was.err == nil && !was.Pending && n.err == nil && n.Pending && n.Problem == "" {
+	was, ok := c.of[id]
+	wasComplete := ok && was.err == nil && !was.Pending
+	isInProgress := n.err == nil && n.Pending && n.Problem == ""
+	if wasComplete && isInProgress {
 		return // an earlier claim that arrived late
 	}
 	n.at = time.Now()

@@ -66,7 +66,9 @@ func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 		return false
 	}
 	own := w.member.Incarnation()
-	if theirs != own && own.Generation > 0 && theirs.Generation >= own.Generation && theirs.Generation <= own.Generation+maxGenerationLead {
+	competes := theirs != own && own.Generation > 0 && theirs.Generation >= own.Generation
+	plausible := theirs.Generation <= own.Generation+maxGenerationLead
+	if competes && plausible {
 		w.restored.mu.Lock()
 		defer w.restored.mu.Unlock()
 		w.restored.rival = max(w.restored.rival, theirs.Generation)

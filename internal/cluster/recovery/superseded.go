@@ -85,5 +85,7 @@ func (w *Watcher) admitGeneration(other peer.Peer) error {
 func (w *Watcher) supersededBy(s peerapi.Standing) bool {
 	stats := w.member.Store.QuickStats()
 	own := w.lastIncarnation()
-	return s.Membership == peerapi.Member && stats.State == "leader" && stats.Voters == 1 && own.Generation > 0 && s.Generation > own.Generation
+	leadsAlone := stats.State == "leader" && stats.Voters == 1
+	peerIsNewer := own.Generation > 0 && s.Generation > own.Generation
+	return s.Membership == peerapi.Member && leadsAlone && peerIsNewer
 }

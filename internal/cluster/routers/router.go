@@ -97,11 +97,11 @@ func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
 // write is logged and ignored.
 func (r *Router) heard(server string, now peerapi.Subnets) {
 	r.mu.Lock()
-	news := r.server != server
+	serverChanged := r.server != server
 	r.known, r.server, r.told, r.err = now, server, true, nil
 	r.mu.Unlock()
 	r.changed()
-	if news {
+	if serverChanged {
 		r.log.Info("receiving subnets from a server", "server", server, "subnets", len(now.Subnets))
 	}
 	if err := atomicfile.WriteJSON(r.self.RouterPath(), now); err != nil {

@@ -26,7 +26,9 @@ func Announce(addr netip.Addr, mac net.HardwareAddr, indexes []int) error {
 			Protocol: binary.NativeEndian.Uint16([]byte{0x08, 0x06}), Ifindex: index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 		}
 		// A veth whose peer is down refuses the packet with ENOBUFS.
-		if err := unix.Sendto(fd, packet, 0, &to); err != nil && !errors.Is(err, unix.ENXIO) && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENOBUFS) {
+		err := unix.Sendto(fd, packet, 0, &to)
+		goneOrDown := errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENOBUFS)
+		if err != nil && !goneOrDown {
 			errs = append(errs, fmt.Errorf("announce %s on interface %d: %w", addr, index, err))
 		}
 	}

@@ -167,7 +167,8 @@ func (d *Datapath) Connects(local, remote netip.Addr, ipv6 bool) bool {
 	}
 	from, ok := d.endpoints.entries[word(local)]
 	if to, isLocal := d.endpoints.entries[word(remote)]; !ok || isLocal {
-		return ok && local != remote && from.Network == to.Network && (!ipv6 || from.Ipv6Prefix[0] != 0 && to.Ipv6Prefix[0] != 0)
+		bothHaveIPv6 := from.Ipv6Prefix[0] != 0 && to.Ipv6Prefix[0] != 0
+		return ok && local != remote && from.Network == to.Network && (!ipv6 || bothHaveIPv6)
 	}
 	return !ipv6 && d.inPlainSubnet(remote, from.Network)
 }

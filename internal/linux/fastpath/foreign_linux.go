@@ -40,7 +40,8 @@ func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
 // veth or a bridge.
 func (all Qdiscs) Foreign(c *nlx.Conn, index int, uplink bool) (string, error) {
 	for _, q := range all[index] {
-		if q.Kind != "clsact" && (!uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)) {
+		needsHostPath := !uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)
+		if q.Kind != "clsact" && needsHostPath {
 			return "qdisc " + q.Kind, nil
 		}
 	}

@@ -156,7 +156,8 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 			}
 		case "dnat", "redirect":
 			own := next.own || w.own.Addr.IsValid() && v.target == w.own.Addr.String()
-			if !own && (w.anyPort || next.port || next.certain && v.kind == "dnat") {
+			forwardsEverything := next.certain && v.kind == "dnat"
+			if !own && (w.anyPort || next.port || forwardsEverything) {
 				w.dnats = append(w.dnats, DNAT{Where: c.where(), Rule: r.Text})
 			}
 		}

@@ -53,6 +53,7 @@ func exceptions(h Hook, p Packet) []exception {
 		e.in, e.out = link{}, link{}
 	}
 	inCluster := p.inCluster(p.Src) && p.inCluster(p.Dst)
+	hostTraffic := h.Family == "ip" && (h.Name == "input" || h.Name == "output")
 	switch {
 	case p.ARP:
 		return []exception{{in: e.in, out: e.out, arp: true}}
@@ -69,7 +70,7 @@ func exceptions(h Hook, p Packet) []exception {
 			e.dst = []netip.Prefix{single(p.Dst)}
 		}
 		return []exception{e}
-	case h.Family == "ip" && (h.Name == "input" || h.Name == "output") || p.Port != 0:
+	case hostTraffic || p.Port != 0:
 		// Use exact addresses, so that the host's services are not opened to all containers.
 		e.src, e.dst = []netip.Prefix{single(p.Src)}, []netip.Prefix{single(p.Dst)}
 		for _, a := range p.OtherSources {

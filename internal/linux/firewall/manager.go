@@ -16,10 +16,11 @@ const (
 
 // manager returns the firewall manager that owns the chain, or "" if none is recognized.
 func (r Ruleset) manager(c *Chain) string {
+	hasUFWChains := cmp.Or(r.chain(c, "ufw-user-input"), r.chain(c, "ufw6-user-input")) != nil
 	switch {
 	case c.Program == "nft" && c.Table == firewalld:
 		return firewalld
-	case cmp.Or(r.chain(c, "ufw-user-input"), r.chain(c, "ufw6-user-input")) != nil && (strings.HasPrefix(c.Name, "ufw") || c.Policy != ""):
+	case hasUFWChains && (strings.HasPrefix(c.Name, "ufw") || c.Policy != ""):
 		return ufw
 	case c.Name == "DOCKER-USER" && len(c.Rules) > 0 && c.Rules[0].Text == "-j ufw-user-forward": // set up by ufw-docker
 		return ufw
@@ -32,7 +33,8 @@ func (r Ruleset) manager(c *Chain) string {
 // open returns the ufw or firewalld command that adds the exceptions, or "" if there is none. It skips exceptions for
 // established connections, which both managers already accept.
 func open(manager string, h Hook, c *Chain, list []exception) string {
-	if manager == "" || h.Family != "ip" || h.Name != "input" && h.Name != "forward" {
+	unsupportedHook := h.Family != "ip" || h.Name != "input" && h.Name != "forward"
+	if manager == "" || unsupportedHook {
 		return ""
 	}
 	var commands []string

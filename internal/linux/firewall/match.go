@@ -42,7 +42,8 @@ func (w *walk) one(c *Chain, m match) outcome {
 		return v.equals(got)
 	})
 	// iptables treats DNAT as a connection state.
-	hit = hit || m.key == "ct state" && w.packet.Published && slices.ContainsFunc(m.values, func(v value) bool { return v.word == "dnat" })
+	matchesDNATState := m.key == "ct state" && w.packet.Published && slices.ContainsFunc(m.values, func(v value) bool { return v.word == "dnat" })
+	hit = hit || matchesDNATState
 	if hit != m.negate {
 		return yes
 	}

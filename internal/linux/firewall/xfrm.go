@@ -30,7 +30,8 @@ func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
 // Overrides reports whether p takes precedence over the other policy for all packets from src to dst.
 func (p XfrmPolicy) Overrides(other XfrmPolicy, src, dst netip.Prefix) bool {
 	covers := func(outer, inner netip.Prefix) bool { return outer.Bits() <= inner.Bits() && outer.Overlaps(inner) }
-	return p.Direction == other.Direction && p.Priority < other.Priority && covers(p.Src, narrower(other.Src, src)) && covers(p.Dst, narrower(other.Dst, dst))
+	comesFirst := p.Direction == other.Direction && p.Priority < other.Priority
+	return comesFirst && covers(p.Src, narrower(other.Src, src)) && covers(p.Dst, narrower(other.Dst, dst))
 }
 
 func narrower(a, b netip.Prefix) netip.Prefix {

@@ -212,7 +212,9 @@ func (c *Conn) LookupRoute(q Query) (Lookup, error) {
 // is false unless the route is in the main IPv4 or IPv6 table. Via and Index are zero for a multipath route.
 func ParseRoute(b []byte) (r Route, ok bool) {
 	msg := nl.DeserializeRtMsg(b)
-	if msg.Family != unix.AF_INET && msg.Family != unix.AF_INET6 || msg.Table != unix.RT_TABLE_MAIN || msg.Flags&unix.RTM_F_CLONED != 0 {
+	otherFamily := msg.Family != unix.AF_INET && msg.Family != unix.AF_INET6
+	cached := msg.Flags&unix.RTM_F_CLONED != 0
+	if otherFamily || msg.Table != unix.RT_TABLE_MAIN || cached {
 		return Route{}, false
 	}
 	r = Route{

@@ -84,7 +84,8 @@ func parse(b []byte, target netip.Addr, id uint16, c cookie) (answer, bool) {
 	switch body := p.message.Body.(type) {
 	case *icmp.Echo:
 		a.seq = uint16(body.Seq)
-		return a, p.message.Type == ipv4.ICMPTypeEchoReply && body.ID == int(id) && p.src == target && Checksum(p.raw) == 0 && c.starts(body.Data)
+		isReply := p.message.Type == ipv4.ICMPTypeEchoReply && body.ID == int(id) && p.src == target
+		return a, isReply && Checksum(p.raw) == 0 && c.starts(body.Data)
 	case *icmp.DstUnreach:
 		quoted, a.problem = body.Data, unreachable[p.message.Code]
 		if a.problem == "" {

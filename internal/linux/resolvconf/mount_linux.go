@@ -36,7 +36,8 @@ func (m *Mounter) mount(ctx context.Context, r root, c Container) (Outcome, erro
 	if err != nil {
 		return Failed, err
 	}
-	c.Hosts.Keep = c.Hosts.Keep || c.ClientPeers && outcome != Mounted && outcome != Replaced
+	needsClientPeers := c.ClientPeers && outcome != Mounted && outcome != Replaced
+	c.Hosts.Keep = c.Hosts.Keep || needsClientPeers
 	err = r.planHosts(hosts, c)
 	if conf.text != nil || hosts.text != nil {
 		err = errors.Join(err, m.attach(ctx, r, conf, hosts, c.Create))
@@ -137,7 +138,8 @@ func (r root) planHosts(t *task, c Container) error {
 	}
 	f, err := r.find("etc/" + t.name)
 	defer f.close()
-	if err != nil || f.there && (!f.regular || len(f.text) > maxHosts) {
+	unusable := f.there && (!f.regular || len(f.text) > maxHosts)
+	if err != nil || unusable {
 		return err
 	}
 	switch own := ours(f); {

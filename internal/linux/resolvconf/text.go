@@ -96,7 +96,8 @@ func hosts(old []byte, c Container) []byte {
 		text, comment, _ := strings.Cut(line, "#")
 		f := strings.Fields(text)
 		isLocal := len(f) > 1 && slices.Contains(f[1:], "localhost")
-		if "#"+comment == mark || clients && !(isLocal && (f[0] == "127.0.0.1" || f[0] == "::1")) {
+		isLoopbackEntry := isLocal && (f[0] == "127.0.0.1" || f[0] == "::1")
+		if "#"+comment == mark || clients && !isLoopbackEntry {
 			continue
 		}
 		if len(f) == 2 {

@@ -16,8 +16,8 @@ const dropPriority = 32765
 // TransitPriority is the priority of the rules that exempt traffic from the blackhole rule at dropPriority.
 const TransitPriority = dropPriority - 1
 
-// TransitRules returns routing rules that keep the opened interfaces from forwarding to
-// anything but containers, and WireGuard clients in subnet:
+// TransitRules returns routing rules that keep the host from becoming a general router. The interfaces on which
+// Stellar enabled forwarding may forward only to containers and to the WireGuard clients in subnet:
 //
 //	32764: iif eth1 lookup local
 //	32764: iif eth1 lookup main suppress_ifgroup default
@@ -48,8 +48,8 @@ func TransitExceptions(addrs []netip.Prefix) (out []nlx.PolicyRule) {
 	return out
 }
 
-// SourceRules returns the copies of the host's source rules. Ahead of them, the main table is
-// chosen for this node's subnets, to which the other tables have no route:
+// SourceRules copies the host's source rules, with marks as their selectors. It also adds earlier rules that
+// look up this node's subnets in the main table, because the other tables have no routes to those subnets:
 //
 //	 99: to SUBNET lookup main
 //	100: from 192.168.7.1 lookup 7      (the host's)

@@ -89,7 +89,8 @@ func (h Host) SourceRoutes(uplinks []nlx.Link) []SourceRoute {
 
 // copyable reports whether r is a source rule of the host that matches only on addresses.
 func copyable(r nlx.PolicyRule) bool {
-	return r.Protocol != Protocol && r.Lookup && r.Src.IsValid() && !r.Extended && r.Mask == 0 && (r.In == "" || r.In == "lo")
+	matchesOnlyAddresses := !r.Extended && r.Mask == 0 && (r.In == "" || r.In == "lo")
+	return r.Protocol != Protocol && r.Lookup && r.Src.IsValid() && matchesOnlyAddresses
 }
 
 // copies returns copies of the rules that match on mark instead of on the source address.

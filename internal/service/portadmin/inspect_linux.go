@@ -38,8 +38,8 @@ type inspection struct {
 	firewall func() firewall.Ruleset // reads this node's rules once for all ports
 }
 
-// inspectLocally returns the forwarded ports that involve this node, each with the first problem found on this node.
-func (b *Backend) ownPart(ctx context.Context, p *service.Parts, q api.PortForwardQuery) []api.PortForward {
+// inspectLocally returns the forwarded ports that involve this node, each with its first local problem.
+func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.PortForwardQuery) []api.PortForward {
 	all, d := p.Forwards.Routes()
 	out := make([]api.PortForward, len(all))
 	rules := sync.OnceValue(func() firewall.Ruleset {
@@ -116,7 +116,10 @@ func (in inspection) isInsideCluster(client netip.Addr) bool {
 }
 
 func (in inspection) listenerAdmits(context.Context) cause.Finding {
-	if r, client := in.route, in.query.Client; r.Address.IsLoopback() && !client.IsLoopback() || r.Private && !publish.IsPrivate(client) {
+	r, client := in.route, in.query.Client
+	needsLocalClient := r.Address.IsLoopback() && !client.IsLoopback()
+	needsPrivateClient := r.Private && !publish.IsPrivate(client)
+	if needsLocalClient || needsPrivateClient {
 		return finding(cause.AllowFrom, "remove the port, and add it without an address", "the port is not open to %s: its reach is %s", client, forwards.Range(r.PortForward).Reach())
 	}
 	return cause.Finding{}

@@ -50,7 +50,7 @@ type answer func() ([]api.PortForward, error)
 // container. It asks each node only once.
 func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.PortForward, q api.PortForwardQuery) []api.PortForward {
 	var answers sync.Map // an answer by node name
-	partOf := func(node string, f api.PortForward) api.PortForward {
+	reportOf := func(node string, f api.PortForward) api.PortForward {
 		ask, _ := answers.LoadOrStore(node, answer(sync.OnceValues(func() ([]api.PortForward, error) { return b.ask(ctx, p, node, q) })))
 		all, err := ask.(answer)()
 		if i := slices.IndexFunc(all, func(o api.PortForward) bool { return samePort(o, f) }); i >= 0 {
@@ -67,9 +67,12 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 	var tasks sync.WaitGroup
 	for i, f := range ports {
 		tasks.Go(func() {
-			out[i] = partOf(f.Node, Describe(f))
-			if l := out[i]; l.TargetNode != "" && l.TargetNode != l.Node && (l.Problem == nil || l.Problem.Code == cause.PortSilent) {
-				out[i] = merge(l, partOf(l.TargetNode, l))
+			out[i] = reportOf(f.Node, Describe(f))
+			l := out[i]
+			targetIsRemote := l.TargetNode != "" && l.TargetNode != l.Node
+			noCauseFound := l.Problem == nil || l.Problem.Code == cause.PortSilent
+			if targetIsRemote && noCauseFound {
+				out[i] = merge(l, reportOf(l.TargetNode, l))
 			}
 		})
 	}
@@ -100,7 +103,7 @@ func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.
 		if err := p.Forwards.Await(ctx, q.Index); err != nil {
 			return nil, err
 		}
-		return b.ownPart(ctx, p, q), nil
+		return b.inspectLocally(ctx, p, q), nil
 	}
 	var node ipam.Node
 	p.View(func(s *ipam.State) { node, _ = s.NodeByName(name) })

@@ -40,7 +40,7 @@ func connectedFeatures(s Scenario) map[string]bool {
 			if !w.InConnectedNetworks(p.To) || w.Reach(p) != Allowed {
 				continue
 			}
-			add("a stranger at a forwarded port", p.Forwarded && p.From.Kind == FromStranger)
+			add("a stranger at a forwarded port", p.Forwarded && p.From.Kind == FromInternet)
 			add("the laptop", p.From.Kind == FromLaptop)
 			if p.At == AtContainer && p.From.Kind == FromContainer {
 				add("a peer on the same bridge", w.OnOneBridge(p.From, Endpoint{p.To, p.Network}))

@@ -281,7 +281,7 @@ func (w *World) MayChangeSource(e Event, p Path) bool {
 // insideSite reports whether a path stays within one site, without using the internet.
 func (w *World) insideSite(p Path) bool {
 	ends := w.ends(p)
-	return len(ends) == 2 && p.From.Kind != FromLaptop && p.From.Kind != FromStranger && w.SameSite(ends[0], ends[1])
+	return len(ends) == 2 && p.From.Kind != FromLaptop && p.From.Kind != FromInternet && w.SameSite(ends[0], ends[1])
 }
 
 // MayChange reports whether an event may temporarily change a DNS answer that is the same before and after the event.
@@ -290,7 +290,8 @@ func (w *World) MayChange(e Event, l Lookup) bool {
 		return true
 	}
 	if e.Kind == Attach || e.Kind == Detach {
-		return !slices.Equal(w.candidates(l), w.After(e).candidates(l)) || l.From == Source{FromContainer, e.Container} && strings.Contains(l.Name, ".")
+		ownQualifiedLookup := l.From == Source{FromContainer, e.Container} && strings.Contains(l.Name, ".")
+		return !slices.Equal(w.candidates(l), w.After(e).candidates(l)) || ownQualifiedLookup
 	}
 	return w.MayInterrupt(e, Path{From: l.From, At: AtInternet}) || slices.ContainsFunc(w.candidates(l), func(c Endpoint) bool {
 		return w.MayInterrupt(e, Path{From: l.From, To: c.Container, At: AtContainer, Network: c.Network})

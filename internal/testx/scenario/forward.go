@@ -82,7 +82,8 @@ func (w *World) Host(p Path) int {
 // behaves like a port published on the listening node.
 func (w *World) permitsForwarded(p Path, s Settings) Verdict {
 	c := w.Containers[p.To]
-	if !s.Forward.Open || p.IPv6 || !slices.Contains(c.Networks, s.Forward.Network) && w.Fault.Kind == "" || w.internal(Source{FromContainer, p.To}) {
+	leftNetwork := !slices.Contains(c.Networks, s.Forward.Network) && w.Fault.Kind == ""
+	if !s.Forward.Open || p.IPv6 || leftNetwork || w.internal(Source{FromContainer, p.To}) {
 		return Forbidden
 	}
 	v := w.permitsPort(p, Container{Node: s.Forward.Node, Publish: s.Forward.Kind})

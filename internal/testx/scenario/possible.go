@@ -31,7 +31,8 @@ func (w *World) possible(e Event) bool {
 	case Promote:
 		return !n.Server && servers < 3
 	case Leave, Remove: // A cluster with two voters cannot lose either of them.
-		return e.Node != 0 && len(w.Members()) > 2 && (!n.Server || !w.Reelected || servers >= 3)
+		keepsQuorum := !n.Server || !w.Reelected || servers >= 3
+		return e.Node != 0 && len(w.Members()) > 2 && keepsQuorum
 	case DamageStore:
 		return !n.Server || servers >= 3 || !w.Reelected && (e.Node != 0 || servers == 1)
 	case SetAllowFrom:

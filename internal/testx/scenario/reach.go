@@ -23,7 +23,7 @@ const (
 	FromNeighbor  SourceKind = "neighbor" // a private machine on a node's second link
 	FromGuest     SourceKind = "guest"    // a container on the default bridge of a node's Docker
 	FromLaptop    SourceKind = "laptop"
-	FromStranger  SourceKind = "stranger" // a public machine, with routes to the containers of Public nodes
+	FromInternet  SourceKind = "stranger" // a public machine, with routes to the containers of Public nodes
 )
 
 // Source identifies the sender of a probe. Index is a container's index, the laptop's ID, or the node's index for a
@@ -67,7 +67,7 @@ func (w *World) NodeOf(s Source) int {
 		return w.Containers[s.Index].Node
 	case FromLaptop:
 		return w.Laptop.Via
-	case FromStranger:
+	case FromInternet:
 		return -1
 	}
 	return s.Index
@@ -106,7 +106,7 @@ func (w *World) via(from Source, to int, s Settings) int {
 func (w *World) SourceNetwork(p Path) int { return w.via(p.From, p.Network, w.Settings) }
 
 func (w *World) sources() []Source {
-	out := []Source{{Kind: FromStranger}}
+	out := []Source{{Kind: FromInternet}}
 	if w.Laptop.ID != 0 {
 		out = append(out, Source{FromLaptop, w.Laptop.ID})
 	}
@@ -152,7 +152,7 @@ func (w *World) routesIPv6(p Path) bool {
 		return false
 	case p.At == AtInternet:
 		return online(from)
-	case p.At == AtLAN, p.At == AtPublic, p.From.Kind == FromStranger:
+	case p.At == AtLAN, p.At == AtPublic, p.From.Kind == FromInternet:
 		return online(from) && online(to)
 	}
 	return true
@@ -171,7 +171,7 @@ func (w *World) pathsIPv4() (out []Path) {
 			add := func(at Address, proto string, port, network int) {
 				out = append(out, Path{From: from, To: to, At: at, Proto: proto, Port: port, Network: network})
 			}
-			if (from.Kind != FromStranger || w.Kind(c.Node) == Public) && (from.Kind != FromNeighbor || from.Index == c.Node) {
+			if (from.Kind != FromInternet || w.Kind(c.Node) == Public) && (from.Kind != FromNeighbor || from.Index == c.Node) {
 				for _, n := range c.Networks {
 					add(AtContainer, "tcp", FirstPort, n)
 					add(AtContainer, "udp", FirstPort, n)
@@ -227,7 +227,8 @@ func (w *World) Reach(p Path) Verdict {
 		return Unspecified
 	}
 	v := w.permits(p, w.Settings)
-	if w.missedChanges(w.NodeOf(p.From), w.Containers[p.To].Node, w.Host(p)) && w.permits(p, w.Fault.Before) != v || v == Allowed && !w.up(p) {
+	mayUseOldSettings := w.missedChanges(w.NodeOf(p.From), w.Containers[p.To].Node, w.Host(p)) && w.permits(p, w.Fault.Before) != v
+	if mayUseOldSettings || v == Allowed && !w.up(p) {
 		return Unspecified
 	}
 	return v
@@ -277,7 +278,7 @@ func (w *World) permits(p Path, s Settings) Verdict {
 			return Forbidden
 		}
 		return Unspecified // Docker's rules decide
-	case FromStranger, FromNeighbor:
+	case FromInternet, FromNeighbor:
 		if p.IPv6 { // IPv6 admits only replies and published ports from outside (ipv6.md).
 			return Forbidden
 		}
@@ -325,7 +326,7 @@ func (w *World) up(p Path) bool {
 		return false
 	case p.At == AtInternet:
 		return online(from)
-	case p.At == AtPublic || p.From.Kind == FromStranger:
+	case p.At == AtPublic || p.From.Kind == FromInternet:
 		return online(from) && online(to)
 	case p.At != AtContainer:
 		return w.On(to)

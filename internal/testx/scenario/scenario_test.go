@@ -135,7 +135,7 @@ func TestGenerate(t *testing.T) {
 			}
 			// What the model leaves open is not tested, so without a fault that must be little.
 			for _, p := range w.Paths() {
-				outsider := p.From.Kind == FromStranger || p.From.Kind == FromNeighbor
+				outsider := p.From.Kind == FromInternet || p.From.Kind == FromNeighbor
 				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !(outsider && (w.Nodes[w.Containers[p.To].Node].Firewall || w.Nodes[w.Host(p)].Firewall)) {
 					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
 				}
@@ -210,7 +210,7 @@ func TestReach(t *testing.T) {
 		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false}, Unspecified},
 		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1, false, false}, Allowed},
 		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Forbidden},
-		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
+		{nil, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
 		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0, false, false}, Forbidden},
 		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, false, false}, Allowed},
 		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Allowed},
@@ -220,8 +220,8 @@ func TestReach(t *testing.T) {
 		{ipv6, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false}, Allowed},
 		{ipv6, Path{container(0), 3, AtContainer, "tcp", 7000, 1, true, false}, Allowed},
 		{ipv6, Path{container(0), 3, AtContainer, "udp", 7000, 1, true, false}, Forbidden},
-		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
-		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, true, false}, Forbidden},
+		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
+		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, true, false}, Forbidden},
 	} {
 		w := typical()
 		for _, e := range tt.events {
