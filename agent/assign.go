@@ -13,13 +13,13 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// The interface name is part of a lease's owner. So an interface keeps its name, and with it its
-// address, when networks before it in the list come and go. Nothing is stored for that: the lease
-// says which network an interface name belongs to.
+// A lease's owner includes the interface name, so renaming an interface would change its address. An interface
+// therefore keeps its name when other networks are added to or removed from the container. This needs no extra state,
+// because the lease records the network of each interface.
 
 const (
-	// defaultIfname is the first interface of a container without another network,
-	// secondaryIfname that of a container with one. Further ones count up from there.
+	// Stellar's first interface is named defaultIfname, or secondaryIfname if the container also has a network that
+	// Stellar does not provide. Further interfaces get higher numbers.
 	defaultIfname   = defaultPrefix + "0"
 	secondaryIfname = secondaryPrefix + "0"
 
@@ -27,8 +27,8 @@ const (
 	secondaryPrefix = "stellar"
 )
 
-// assigner keeps a container's records in step with its memberships: one current record for each,
-// with an interface name and a role.
+// assigner maintains one current record for each network that a container requests, and gives each record an interface
+// name and a role.
 type assigner struct {
 	agent *Agent
 	c     *container
@@ -37,13 +37,13 @@ type assigner struct {
 // assignment pairs a membership with its interface.
 type assignment struct {
 	membership
-	had    *record // of this container in the network until now; nil: none
+	had    *record // the container's existing record in this network, or nil
 	ifname string
-	wanted string // the interface name from the next task on
+	wanted string // the name that the interface gets at the container's next start
 }
 
-// assign makes the current records those of the memberships, in their order. The others become
-// former records. refused is why the container as a whole is rejected.
+// assign gives the container one current record for each membership, in the order of list. All other records become
+// former records. refused is non-nil if the whole container is rejected.
 func (s *assigner) assign(c *events.Container, list []membership, refused *labels.RejectError) {
 	unwanted := len(list) == 0 && refused == nil
 	if refused != nil {
@@ -74,7 +74,8 @@ func (s *assigner) assign(c *events.Container, list []membership, refused *label
 	}
 }
 
-// keptMemberships returns the networks that a rejected container has a lease in. It keeps them.
+// keptMemberships returns the networks in which a rejected container already has a lease. A rejection does not remove
+// the container from these networks.
 func (s *assigner) keptMemberships(refused *labels.RejectError) (list []membership) {
 	for _, r := range s.c.shared.records {
 		lease, leased := s.agent.cfg.Leases.Lookup(r.owner)
@@ -85,14 +86,15 @@ func (s *assigner) keptMemberships(refused *labels.RejectError) (list []membersh
 	return list
 }
 
-// networkOfRecord returns the network that a record is in, or is for; "" if that is not known.
+// networkOfRecord returns the network of the record's lease, or the requested network if there is no lease. It returns
+// "" if neither is known.
 func (a *Agent) networkOfRecord(r *record) string {
-	lease, _ := a.cfg.Leases.Lookup(r.owner) // the zero lease has no network
+	lease, _ := a.cfg.Leases.Lookup(r.owner) // Without a lease, lease.Network is empty.
 	return cmp.Or(lease.Network, r.shared.network)
 }
 
-// recordIn returns the container's record in a network, nil if it has none. A current record
-// comes first, then one with an endpoint.
+// recordIn returns the container's record in a network, or nil. It prefers the current record. Among former records, it
+// prefers a record that still has an endpoint.
 func (s *assigner) recordIn(network string) (found *record) {
 	for i, r := range s.c.shared.records {
 		switch {
@@ -106,10 +108,10 @@ func (s *assigner) recordIn(network string) (found *record) {
 	return found
 }
 
-// nameInterfaces fills in the interface names, which all differ.
+// nameInterfaces gives each assignment a unique interface name.
 func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 	prefix := defaultPrefix
-	if s.c.secondary || s.c.byCNI() { // eth1 may be the CNI client's next network
+	if s.c.secondary || s.c.byCNI() { // The CNI client may need eth1 for another network.
 		prefix = secondaryPrefix
 	}
 	isWanted := func(name string) bool {
@@ -124,7 +126,7 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 			if n < 0 {
 				name = prefix + strconv.Itoa(position)
 			}
-			// A rejected network must not take over the interface of one that is being removed.
+			// A rejected network must not reuse the interface name of a network that is still being removed.
 			if !isWanted(name) && (!inUse(name) || name == a.ifname) && !s.c.foreignIfnames[name] && (a.refused == nil || len(all) == 1 || !s.hasLease(name)) {
 				return name
 			}
@@ -158,7 +160,7 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 	}
 }
 
-// numbered reports whether name is prefix and a number.
+// numbered reports whether name consists of prefix followed by a number.
 func numbered(name, prefix string) bool {
 	digits, ok := strings.CutPrefix(name, prefix)
 	_, err := strconv.ParseUint(digits, 10, 16)
@@ -171,8 +173,8 @@ func (s *assigner) hasLease(ifname string) bool {
 	return leased
 }
 
-// keepsIfname reports whether an interface keeps its name whatever is asked for: while the
-// container asks for nothing, and as long as a task may be using the endpoint.
+// keepsIfname reports whether an existing interface must keep its name for now. An interface is not renamed while a
+// task may be using it, or while the container requests no network.
 func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 	if a.had == nil {
 		return false
@@ -182,8 +184,9 @@ func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 	return a.config == nil || a.had.endpoint != nil && !misplaced && (c.nsByPath || !a.had.taskOver(now))
 }
 
-// wantsOtherIfname reports whether a waiting client has asked for another interface name
-// than the owner has, or Docker has connected the container to another bridge. It gets that one now, not with the next task.
+// wantsOtherIfname reports whether the interface must be replaced immediately instead of at the container's next start.
+// That is necessary if a waiting client has requested a different name, or if Docker has moved the container to another
+// bridge.
 func (a *assignment) wantsOtherIfname() bool {
 	if a.had != nil && a.config != nil && (a.had.onDockerBridge() || dockerstate.IsBridgeName(a.config.Ifname)) {
 		return a.config.Ifname != a.had.owner.Interface
@@ -191,7 +194,7 @@ func (a *assignment) wantsOtherIfname() bool {
 	return a.had != nil && a.refused == nil && a.request != nil && !a.request.Down && a.request.Ifname != "" && a.request.Ifname != a.had.owner.Interface
 }
 
-// taskOver reports whether the task that the endpoint was made for has ended for certain.
+// taskOver reports whether the endpoint's task is known to have exited.
 func (r *record) taskOver(c *events.Container) bool {
 	if r.proc == nil {
 		return stateOf(c.Task) == taskNone
@@ -200,7 +203,7 @@ func (r *record) taskOver(c *events.Container) bool {
 	return r.proc.Exited() || pid != 0 && pid != r.proc.PID()
 }
 
-// replaceRecords makes the assigned owners' records the current ones.
+// replaceRecords makes the records of the assignments the container's current records, and creates those that are missing.
 func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	var next []*record
 	for _, a := range all {
@@ -213,8 +216,8 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	retired := map[*record]*record{}
 	for _, r := range s.c.current() {
 		if !slices.Contains(next, r) {
-			// The process that has the endpoint can be another container's than the
-			// owner's only if an event was taken for the owner's.
+			// If the present task uses the endpoint of an earlier container with the same ID, the agent has attributed
+			// an event to the wrong container.
 			misplaced := r.alive() && r.proc.PID() == livePID(c.Task) && !s.c.isOwn(r)
 			renamed := slices.ContainsFunc(all, func(a assignment) bool { return a.had == r && a.wantsOtherIfname() })
 			retired[r] = s.retire(r, misplaced || renamed)
@@ -241,8 +244,8 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	s.c.shared.records, s.c.shared.more = next, len(all)-1
 }
 
-// retire returns what a current record leaves as a former one, until its lease and its endpoint
-// are gone; misplaced: that endpoint has to leave the present task's namespace.
+// retire converts a current record into a former record, which exists until its lease and its endpoint are removed. If
+// misplaced is true, the endpoint must be removed from the running task's namespace.
 func (s *assigner) retire(r *record, misplaced bool) *record {
 	r.closeProc()
 	return &record{
@@ -251,9 +254,9 @@ func (s *assigner) retire(r *record, misplaced bool) *record {
 	}
 }
 
-// swapOwner exchanges rec with the former record of e. If an earlier agent left several endpoints
-// for one container in one network, the one in the present task's namespace counts. It returns
-// false if e has no such record.
+// swapOwner retires rec, and makes the former record that owns e current instead. It returns false if there is no such
+// record. An earlier agent may have left several endpoints for one container in one network, and the agent must keep
+// the endpoint that the running task uses.
 func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
 	i := slices.IndexFunc(s.c.former(), func(r *record) bool { return r.owner == e.Owner && r.endpoint != nil && rec.replaceable(r) })
 	if i < 0 {
@@ -270,7 +273,7 @@ func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
 	return true
 }
 
-// applyRequest makes r what an attachment asks for.
+// applyRequest configures an attachment's record from the request r.
 func (s *assigner) applyRequest(rec *record, r Request) {
 	rec.role, r.Publish = s.agent.attachmentRole(r)
 	wish, err := r.wish()

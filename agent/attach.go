@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// barred returns why the agent may make no new endpoint now, nil when it may.
+// barred returns an error if the agent is currently not allowed to create endpoints.
 func (a *Agent) barred() error {
 	if a.cfg.Barred == nil {
 		return nil
@@ -23,7 +23,7 @@ func (a *Agent) barred() error {
 	return nil
 }
 
-// attach makes the endpoint in the present task's namespace, or finds it there.
+// attach creates the endpoint in the running task's namespace, or adopts the endpoint if it already exists there.
 func (p *pass) attach(ctx context.Context, rec *record) error {
 	lease, ok := p.agent.cfg.Leases.Lookup(rec.owner)
 	if !ok {
@@ -52,7 +52,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	moving := rec.endpoint != nil && rec.nsid != p.task.ns.ID()
 	e, timing, err := p.attachSpec(ctx, rec, spec)
 	if errors.Is(err, netsetup.ErrNoDockerInterface) && p.task.ns.Parked() {
-		return errUnknown // Docker is about to add it
+		return errUnknown // Docker is about to add its interface.
 	}
 	if err != nil {
 		if !errors.Is(err, errInspectAgain) {
@@ -66,7 +66,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	parked := p.task.ns.Parked()
 	p.clock.attach(timing)
 	if rec.onDockerBridge() || spec.Connected {
-		rec.endpoint = &e // the container's names depend on Docker's address
+		rec.endpoint = &e // The hosts file below needs the address that Docker assigned.
 	}
 	if p.agent.cfg.NameFiles != nil && p.c.shared.more == 0 {
 		proc := p.task.ns
@@ -79,7 +79,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	rec.routed = spec.DefaultRoute && rec.warning == ""
 	rec.routesFor, rec.routesVersion = rec.role, version
 	if p.failed && !rec.routed {
-		rec.routesFor.primary = false // another of its endpoints may have failed to give up the default route
+		rec.routesFor.primary = false // Another endpoint of the container may still hold the default route.
 	}
 	p.settle(ctx, rec, e, timing.Adopted, parked)
 	p.agent.cfg.Leases.Attached(rec.owner, true)
@@ -90,8 +90,8 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	return nil
 }
 
-// updateRoutes gives the endpoints of a running container the routes for the present networks and
-// grants. It needs no answer from containerd: the attached process leads to the namespace.
+// updateRoutes updates a running container's routes to match the current networks and grants. It works while containerd
+// is down, because it opens the namespace through the container's known process.
 func (p *pass) updateRoutes(ctx context.Context) (err error) {
 	for _, rec := range p.c.order {
 		settled := rec.endpoint != nil && rec.config != nil && rec.refused == nil && !rec.down() && rec.routesFor == rec.role
@@ -101,19 +101,19 @@ func (p *pass) updateRoutes(ctx context.Context) (err error) {
 		p.task.pid = rec.proc.PID()
 		if openErr := p.task.openAt(p.agent.now()); openErr != nil {
 			err = errors.Join(err, openErr)
-		} else if rec.alive() && rec.nsid == p.task.ns.ID() { // the pid was not reused before the open
+		} else if rec.alive() && rec.nsid == p.task.ns.ID() { // The process is still alive, so its PID was not reused.
 			err = errors.Join(err, p.attach(ctx, rec))
 		}
 	}
 	return err
 }
 
-// errInspectAgain ends a pass whose facts have turned out to be wrong. Another pass follows.
+// errInspectAgain is returned when a pass finds that its information about the container is wrong. The container is
+// then inspected again.
 var errInspectAgain = errors.New("the network namespace changed during the attach")
 
-// attachSpec attaches by spec. Where the namespace turns out to have another network, it
-// returns errInspectAgain: the next pass gives the container the secondary interface, and with
-// it another owner.
+// attachSpec creates the endpoint that spec describes. It returns errInspectAgain if the namespace turns out to have
+// another network already. The next pass then uses the secondary interface name, which also changes the lease's owner.
 func (p *pass) attachSpec(ctx context.Context, rec *record, spec netsetup.Spec) (netsetup.Endpoint, netsetup.Timing, error) {
 	e, timing, err := p.task.ns.Attach(ctx, spec)
 	switch {
@@ -129,10 +129,11 @@ func (p *pass) attachSpec(ctx context.Context, rec *record, spec netsetup.Spec) 
 	return e, timing, attachError(err, spec.Ifname)
 }
 
-// reasonOwnDefault is the warning of an endpoint without the default route.
+// reasonOwnDefault is the warning for an endpoint that could not install its default route.
 const reasonOwnDefault = "the container already has a default route"
 
-// attachError says what a failed attach means for its container.
+// attachError converts the error of an attach into a rejection of the container if the cause is known. It wraps any
+// other error.
 func attachError(err error, ifname string) error {
 	switch {
 	case errors.Is(err, netsetup.ErrInterfaceExists):
@@ -151,11 +152,11 @@ func attachError(err error, ifname string) error {
 	return fmt.Errorf("attach: %w", err)
 }
 
-// maxForeignIfnames bounds how many taken interface names of a container are passed over.
+// maxForeignIfnames limits how many occupied interface names the agent skips in one container before it gives up.
 const maxForeignIfnames = 16
 
-// explainConflict finds out why the interface's name is taken: the namespace has another
-// container's endpoint, or another network.
+// explainConflict finds out why an interface name is already in use, and records the cause for the next pass. The name
+// belongs either to another container's endpoint or to a network that Stellar does not provide.
 func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.Spec) error {
 	all, err := endpointsIn(ctx, p.task.ns)
 	chosen := rec.config.Ifname != ""
@@ -185,11 +186,11 @@ func (p *pass) keepsHandle(rec *record) bool {
 
 // settle records that the endpoint is up, and watches its process.
 func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, adopted, parked bool) {
-	first := rec.grade == ""                                      // since the agent started, or the last detach
-	again := rec.proc != nil && rec.proc.PID() != p.task.ns.PID() // for a new task
+	first := rec.grade == ""                                      // This is the first attach since the agent started or since the last detach.
+	again := rec.proc != nil && rec.proc.PID() != p.task.ns.PID() // The container has a new task.
 	client, waits := p.agent.waiting(p.c.subject)
 	switch {
-	case adopted && !first && !again: // its grade is known
+	case adopted && !first && !again: // The endpoint keeps its readiness grade.
 	case waits && client.pid == p.task.ns.PID() && (parked || p.c.isAttachment()):
 		rec.grade = GradeSync
 	case p.c.shared.more == 0 && p.hold.releaseOpened():
@@ -204,7 +205,7 @@ func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, ado
 	rec.endpoint = &e
 	rec.nsid = p.task.ns.ID()
 	switch {
-	case p.c.isAttachment(): // whose namespace was opened without a process
+	case p.c.isAttachment(): // An attachment has no process to watch.
 		rec.closeProc()
 	case p.keepsHandle(rec):
 		rec.closeGuest()
@@ -237,8 +238,8 @@ type arrival struct {
 	phases  []Phase
 }
 
-// finishArrivals ends the hold of a container with several networks after the last endpoint, and
-// reports the endpoints: only then is their grade known.
+// finishArrivals lets a container with several networks start once all its endpoints are ready. It reports the
+// endpoints afterwards, because their readiness grade depends on whether the start was held.
 func (p *pass) finishArrivals(ctx context.Context) {
 	if len(p.arrived) == 0 {
 		return
@@ -252,8 +253,8 @@ func (p *pass) finishArrivals(ctx context.Context) {
 	}
 }
 
-// watchGuest has the exit of a task that shares another container's endpoint queue its
-// container. It takes over the opened process.
+// watchGuest watches a task that shares another container's endpoint, and queues the task's container when the task
+// exits. It takes ownership of the pass's process handle.
 func (p *pass) watchGuest(ctx context.Context, rec *record) {
 	for _, r := range p.c.order {
 		if r != rec {

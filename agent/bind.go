@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// preferTimeout bounds how long a container waits for the release of its previous address. It
-	// leaves a strict container half of strictTimeout.
+	// preferTimeout limits how long a container waits for its previous address to be released. It is half of
+	// strictTimeout, so that a strict container still has time to attach.
 	preferTimeout  = time.Second
 	preferInterval = 10 * time.Millisecond
 )
@@ -42,14 +42,15 @@ func (p *pass) bind(ctx context.Context, rec *record) error {
 	return bindError(err, rec.config.IP)
 }
 
-// addressList is addresses joined by commas.
+// addressList is a comma-separated list of IP addresses.
 type addressList string
 
 func (l addressList) Contains(a netip.Addr) bool {
 	return strings.Contains(","+string(l)+",", ","+a.String()+",")
 }
 
-// bindPreferring binds the identity's last address if that is free, or about to be.
+// bindPreferring allocates an address. It prefers the address that the same identity had last, and waits briefly if
+// that address is being released.
 func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id identity) (holder.Lease, error) {
 	last := p.agent.history.last(id)
 	if r.Want.IsValid() || !last.Addr.IsValid() {
@@ -58,14 +59,17 @@ func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id iden
 	wait, cancel := p.agent.waits.WithTimeout(ctx, preferTimeout)
 	defer cancel()
 	if _, held := p.agent.cfg.Leases.Lookup(last.Owner); held && subjectOf(last.Owner) != p.c.subject {
-		// If containerd lacks the predecessor, its successor proves that it was deleted, as the event would.
+		// A replacement container exists. If containerd no longer has the old container, treat it as deleted without
+		// waiting for the delete event.
 		deleted := func(h *hint) { h.record, h.deleted = true, p.agent.now() }
-		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once) // it may keep its address
+		// If this fails, the old container keeps its address.
+		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once)
 	}
 	return p.bindAfter(ctx, wait, r, last)
 }
 
-// bindAfter binds the address of its last owner if that is free, or becomes free before wait ends, and otherwise any.
+// bindAfter allocates last.Addr if that address is free or becomes free before wait ends. Otherwise it allocates any
+// free address.
 func (p *pass) bindAfter(ctx, wait context.Context, r holder.BindRequest, last lastAddress) (holder.Lease, error) {
 	for r.Prefer, r.Predecessor = last.Addr, last.Owner; ; {
 		lease, err := p.agent.cfg.Leases.Bind(ctx, r)
@@ -78,7 +82,7 @@ func (p *pass) bindAfter(ctx, wait context.Context, r holder.BindRequest, last l
 	}
 }
 
-// identityOf returns the zero identity for an attachment without a container.
+// identityOf returns the record's key in the address history. The key is zero for an attachment without a container.
 func (p *pass) identityOf(rec *record) identity {
 	if p.c.identity == "" {
 		return identity{}
@@ -86,20 +90,21 @@ func (p *pass) identityOf(rec *record) identity {
 	return identity{p.c.Namespace, rec.shared.network, p.c.identity}
 }
 
-// recordAddress enters the record's lease into the history.
+// recordAddress saves the record's address in the address history.
 func (p *pass) recordAddress(rec *record) {
 	if lease, ok := p.agent.cfg.Leases.Lookup(rec.owner); ok && p.c.identity != "" && !lease.Static && !p.agent.moved(rec) {
 		p.agent.history.record(lastAddress{p.identityOf(rec), lease.Addr, rec.owner, rec.shared.finished})
 	}
 }
 
-// bindError says what a failed bind means for its container.
+// bindError converts the error of an address allocation into a rejection of the container if the cause is known. It
+// wraps any other error.
 func bindError(err error, want netip.Addr) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, holder.ErrUnresolved):
-		// A former owner has released it, so it will be free in a moment.
+		// The previous owner has released the address, so a retry will soon succeed.
 	case errors.Is(err, holder.ErrOwnerElsewhere):
 		return labels.Reject("address", "%v; if this machine is a clone of that node, recreate the container", err)
 	case errors.Is(err, ipam.ErrOutOfSubnet):

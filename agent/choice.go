@@ -13,44 +13,49 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// choice is what a container's record says about its resolv.conf and hosts.
+// choice holds the settings of a container that affect its resolv.conf and hosts files.
 type choice struct {
-	// OwnResolver: the user chose name servers.
+	// OwnResolver is true if the user chose the container's name servers.
 	OwnResolver bool
-	// Search and Options are the user's additions to resolv.conf. NoHostSearch: --dns-search=.
+	// Search and Options are the user's additions to resolv.conf. NoHostSearch is true if the user disabled the host's
+	// search domains with `--dns-search=.`.
 	Search, Options []string
 	NoHostSearch    bool
-	// UnrecordedDNS: only the client's resolv.conf shows what the user chose.
+	// UnrecordedDNS is true if no label records the user's DNS flags. They must then be read from the resolv.conf that
+	// nerdctl generated.
 	UnrecordedDNS bool
-	ExtraHosts    []HostEntry // --add-host
-	// ClientResolvConf and ClientHosts: the client mounts a file of its own there, which nobody
-	// asked for.
+	ExtraHosts    []HostEntry // the values of --add-host
+	// ClientResolvConf and ClientHosts are true if nerdctl or Docker generated the mounted file, and false if the user
+	// mounted it.
 	ClientResolvConf, ClientHosts bool
-	// UserRoot: the root is a user's folder.
+	// UserRoot is true if the container's root file system is a directory that the user supplied.
 	UserRoot bool
-	// Docker is nil for a container of another client.
+	// Docker is nil unless Docker created the container.
 	Docker *dockerstate.Container
-	// Stray is set for a stray copy of a compose service, to which no name may lead.
+	// Stray is true if the container is a copy of a compose service that belongs on another node. No DNS name may
+	// resolve to such a copy.
 	Stray bool
 
 	cniNetworks []string // nerdctl's CNI networks
-	networkOf   string   // the id of --network container:ID
-	declined    bool     // stellar.io/dns=false, which needs no stellar.io/network with networkOf
+	networkOf   string   // the ID given to --network container:ID
+	// declined is true if the container has stellar.io/dns=false. On a sidecar, that label works even without
+	// stellar.io/network.
+	declined bool
 }
 
-// HostEntry is one name of a hosts file.
+// HostEntry maps one name to an address in a hosts file.
 type HostEntry struct {
 	Addr netip.Addr
 	Name string
 }
 
-// chosen reads what a container's record says about its resolv.conf and hosts.
+// chosen reads the settings for resolv.conf and hosts from a container's metadata.
 func chosen(c *events.Container) choice {
 	if c.Docker != nil {
 		return chosenInDocker(c)
 	}
-	// nerdctl overwrites these labels of an image, so one that is not known to be the image's
-	// counts even when the image is gone. A malformed one leaves its value zero.
+	// nerdctl overwrites any value that an image has for these labels, so they can be trusted even if the image has
+	// been removed. A malformed label is ignored.
 	label := func(key string) string { return labels.OfUser(c, labels.Trust{Prior: true}, key) }
 	decode := func(key string, v any) bool { return json.Unmarshal([]byte(label(key)), v) == nil }
 
@@ -81,8 +86,8 @@ func chosen(c *events.Container) choice {
 	return ch
 }
 
-// chosenInDocker is chosen for a container of Docker. Beside a network of Docker's the hosts file
-// stays Docker's, which adds lines to it after the task's creation.
+// chosenInDocker reads the settings for resolv.conf and hosts from a Docker container. A container on a Docker network
+// keeps Docker's hosts file, because Docker appends to that file after it has created the task.
 func chosenInDocker(c *events.Container) choice {
 	d := c.Docker
 	ch := choice{
@@ -94,7 +99,7 @@ func chosenInDocker(c *events.Container) choice {
 	return ch
 }
 
-// addFlags takes the values of --dns-search, --dns-option and --add-host.
+// addFlags stores the values of --dns-search, --dns-option and --add-host.
 func (ch *choice) addFlags(search, options, extraHosts []string) {
 	ch.NoHostSearch = slices.Contains(search, ".")
 	for _, domain := range search {

@@ -14,29 +14,30 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A container on a managed Docker network needs no label, and gets no interface of ours.
-// It has a record like any other, whose owner has the name of Docker's bridge as its interface.
+// A container on a managed Docker network needs no label, and uses Docker's interface instead of a Stellar interface.
+// The agent keeps an ordinary record for the container, with the name of Docker's bridge as the interface name.
 
-// sourceDocker is the source of a network that a container is in through Docker.
+// sourceDocker is the source of an endpoint that was requested by joining a Docker network.
 const sourceDocker = "docker"
 
-// dockerLookup is an optional part of Network. Without it, no network of Docker is a part of one of Stellar.
+// dockerLookup is an optional interface of Network. Without it, the agent recognizes no managed Docker networks.
 type dockerLookup interface {
-	// DockerNetwork returns the network of which Docker's network with this name is a part; "" for none.
+	// DockerNetwork returns the Stellar network of a managed Docker network. It returns "" if the Docker network is not
+	// managed.
 	DockerNetwork(ctx context.Context, name string) (string, error)
 }
 
-// DockerLink is a container's place in a Docker network that is a part of a Stellar network.
+// DockerLink describes a container's membership in a Docker network that belongs to a Stellar network.
 type DockerLink struct {
 	Network, DockerNetwork string
-	Lease, Addr            netip.Addr // Addr is the one that Docker has picked
+	Lease, Addr            netip.Addr // Stellar assigned Lease, and Docker assigned Addr.
 	// Connected is true for a connected Docker network, and false for a managed network. In a connected network, Addr is
 	// invalid until Docker has saved it.
 	Connected bool
 }
 
-// dockerLinks returns the names of a container's networks that are Stellar's through Docker. A container can decline
-// them with stellar.io/network=false.
+// dockerLinks returns the container's memberships in managed and connected Docker networks. A container can opt out
+// with stellar.io/network=false.
 func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []DockerLink, err error) {
 	lookup, ok := a.cfg.Network.(dockerLookup)
 	if !ok || c.Docker == nil {
@@ -74,7 +75,8 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 		if w.Source == "" {
 			w.Source = sourceDocker
 		}
-		if w.Service == c.Docker.Service && !slices.Contains(aliases, w.Service) { // `docker network connect` has added the network
+		if w.Service == c.Docker.Service && !slices.Contains(aliases, w.Service) {
+			// A network that was added with `docker network connect` has no alias for the service.
 			w.Service = ""
 		}
 		for _, name := range aliases {
@@ -90,7 +92,8 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 			}
 			continue
 		}
-		publishes := len(w.Publish) > 0 && len(links) >= len(list) // else another network has the ports
+		// If the container also has a network outside Docker, that network publishes the ports.
+		publishes := len(w.Publish) > 0 && len(links) >= len(list)
 		if !publishes && w.MAC == nil && w.Ifname == "" && w.MTU == 0 {
 			w.Ifname = dockerstate.BridgeName(links[at].DockerNetwork)
 		}
@@ -114,27 +117,30 @@ func (c *container) attachedDockerLinks() (attached []DockerLink) {
 	return attached
 }
 
-// DockerChanged queues Docker's containers, because other networks of Docker are parts of Stellar's now.
+// DockerChanged queues all Docker containers for inspection. Call it when the set of managed or connected Docker
+// networks changes.
 func (a *Agent) DockerChanged() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.addEach(func(c *container) bool { return c.shared.docker != nil })
 }
 
-// dockerChecker is an optional part of Network. Without it, each listing inspects the containers on Docker's bridges.
+// dockerChecker is an optional interface of Network. Without it, the agent inspects every container on a Docker bridge
+// each time it lists the containers.
 type dockerChecker interface {
 	// See netsetup.Network.DockerAttached.
 	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
 }
 
-// dockerUnchanged reports whether a listing may skip a container of Docker, whose names and links change without
-// an event of containerd. The caller holds the agent's lock.
+// dockerUnchanged reports whether Docker's state of the container is unchanged, so that a listing need not inspect the
+// container. The check is needed because containerd sends no event when Docker changes names or networks. The caller
+// holds the agent's lock.
 func (c *container) dockerUnchanged(revision uint64) bool {
 	if c.shared.docker == nil {
 		return true
 	}
 	if c.shared.evaluated.config == nil && len(c.shared.docker.Labels) == 0 {
-		return true // it asks for nothing
+		return true // The container requests no network.
 	}
 	if revision == 0 || revision != c.shared.docker.Revision {
 		return false
@@ -143,7 +149,7 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 		return false
 	}
 	return !slices.ContainsFunc(c.current(), func(r *record) bool {
-		hasOwnRoutes := r.onDockerBridge() && c.shared.more > 0 // only an attach repairs them
+		hasOwnRoutes := r.onDockerBridge() && c.shared.more > 0 // Only a repeated attach repairs such routes.
 		return hasOwnRoutes || r.shared.shown.State != StateAttached
 	})
 }
@@ -159,15 +165,15 @@ func (c *container) recordLabelsMatch(record map[string]string) bool {
 	return maps.Equal(c.shared.labels, all)
 }
 
-// bridgedEndpoint is the endpoint of a container whose only network is on a bridge of Docker.
+// bridgedEndpoint is the endpoint of a container whose only network uses a Docker bridge.
 type bridgedEndpoint struct {
 	owner ipam.Owner
 	addr  netip.Addr
 	pid   int
 }
 
-// queueDisturbed queues the containers on Docker's bridges whose link or default route has changed, except
-// the containers that are due anyway.
+// queueDisturbed queues each container on a Docker bridge whose link or default route has changed. It skips the
+// containers in due, which will be inspected anyway.
 func (a *Agent) queueDisturbed(due map[subject]bool) {
 	bridged := map[subject]bridgedEndpoint{}
 	a.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// evaluate finds out what the container asks for, as a whole and in each network.
+// evaluate returns the container's requested configuration, and one membership for each requested network.
 func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	first := !in.c.known || !in.c.shared.created.Equal(c.Created)
 	if first {
@@ -49,7 +49,7 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	return &evaluation{config: wish, refused: cmp.Or(invalid, fatalRefusal(list), in.c.misspelt), invalid: invalid}, list
 }
 
-// unattachable returns why a container can be in no network, nil if it can.
+// unattachable returns a rejection if the container's network mode or runtime rules out every Stellar network.
 func unattachable(c *events.Container) *labels.RejectError {
 	switch {
 	case c.NetNS == events.NetNSHost:
@@ -60,7 +60,8 @@ func unattachable(c *events.Container) *labels.RejectError {
 	return nil
 }
 
-// requestsFor returns the container's requests. Those of a former container with this id are void.
+// requestsFor returns the container's attach requests. It deletes requests that were made for an earlier container with
+// the same ID.
 func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 	for _, r := range in.agent.requests.of(in.c.subject) {
 		if r.isFor(c.Created.UnixNano()) {
@@ -74,9 +75,9 @@ func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 	return list.sorted()
 }
 
-// reset sets the initialState of a container that this agent has not seen before. A lease that
-// an earlier agent gave it proves two things: its labels were trusted when its image could
-// be read, and the lease's interface shows whether it has another network.
+// reset sets the initialState of a container that this agent has not seen before. If the container already has a lease,
+// an earlier agent has checked its labels against its image, so the labels are trusted. The lease's interface name also
+// shows whether the container has a network outside Stellar.
 func (in *inspector) reset(c *events.Container) {
 	in.c.initial = initialState{copies: labels.Copies(c)}
 	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}
@@ -104,17 +105,18 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	in.c.restart.inspected(c)
 	in.remember(c, found)
 	in.c.known = true
-	// A CNI network that is ours is not another network.
+	// If Stellar itself is the container's CNI network, its interface is not secondary.
 	in.c.secondary = (c.CNI || in.c.ownNetwork) && !in.c.byCNI()
 	in.assigner.assign(c, list, found.invalid)
 	in.assigner.assignRoles()
 }
 
-// notePID records since when the task is known to have its pid: since containerd first
-// reported it, or since the event of its creation, if there was one. An inspection later than the
-// event does not count: the task may have ended unnoticed by containerd, and another process
-// may have its pid. A new task can have the pid of the one before, whose exit was reported.
-// An unknown status of the same container's task changes nothing.
+// notePID records the task's PID together with a time at which the task certainly had that PID. The agent uses this
+// time to detect PID reuse.
+//
+// The time comes from the task's create event, or else from containerd's first report of the PID. Later inspections do
+// not advance the time, because containerd may still report a task that has exited. After an exit event, the same PID
+// counts as a new task. If the task's status is unknown, the recorded values stay.
 func (in *inspector) notePID(c *events.Container, seen time.Time) {
 	pid, same := livePID(c.Task), in.c.shared.created.Equal(c.Created)
 	if same && stateOf(c.Task) == taskUnknown && in.hint.exited != in.c.pid {
@@ -132,19 +134,19 @@ func (in *inspector) notePID(c *events.Container, seen time.Time) {
 	}
 }
 
-// byCNI reports whether a CNI client has asked for a network of the container.
+// byCNI reports whether any of the container's networks was requested through CNI.
 func (c *container) byCNI() bool {
 	return slices.ContainsFunc(c.requested, func(r Request) bool { return r.Source == SourceCNI })
 }
 
-// initialState is what the agent decides once for each container, so that removing or replacing
-// its image later changes nothing.
+// initialState holds the decisions that the agent makes only once for each container, so that removing or replacing the
+// image later has no effect.
 type initialState struct {
 	prior       bool            // an earlier agent trusted the labels
-	cni         bool            // its client gives it another network
+	cni         bool            // the container also has a CNI network
 	copies      map[string]bool // annotations that repeated a label at the first inspection
 	imageKnown  bool
-	imageLabels map[string]string // at the first inspection; valid if imageKnown
+	imageLabels map[string]string // the image's labels when they were first read; valid if imageKnown
 }
 
 // remember stores containerd's latest answer about the container.
@@ -165,7 +167,7 @@ func (in *inspector) remember(c *events.Container, found *evaluation) {
 
 // evaluation is a container's requested configuration at the last inspection.
 type evaluation struct {
-	config  *labels.Wish        // for all its networks
-	refused *labels.RejectError // why it cannot start as it asks
-	invalid *labels.RejectError // why it is rejected as a whole
+	config  *labels.Wish        // the configuration for all the container's networks
+	refused *labels.RejectError // why the container cannot start with that configuration
+	invalid *labels.RejectError // why the whole container is rejected
 }

@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	historyFile = "addresses" // in Config.Dir, without requestSuffix
-	// historySaveDelay keeps the file off the path of an attach.
+	// historyFile is stored in Config.Dir. Its name must not end in requestSuffix, which marks attach requests.
+	historyFile = "addresses"
+	// historySaveDelay postpones writing the file, so that the write does not slow down an attach.
 	historySaveDelay = time.Second
-	// maxHistory bounds the entries. Beyond it, the oldest containers' are dropped.
+	// maxHistory is the maximum number of entries. The entries of the oldest containers are dropped first.
 	maxHistory = 8192
 )
 
-// identity is what a container's interface has in common with its predecessor's; see labels.Identity.
+// identity identifies a container's interface in a way that survives recreating the container; see labels.Identity.
 type identity struct {
 	Namespace string `json:"namespace"`
 	Network   string `json:"network"`
@@ -38,16 +39,16 @@ type lastAddress struct {
 	identity
 	Addr  netip.Addr `json:"address"`
 	Owner ipam.Owner `json:"owner"`
-	// Finished is recordShared.finished, for the next agent.
+	// Finished preserves recordShared.finished across a restart of the agent.
 	Finished time.Time `json:"finished,omitzero"`
 }
 
-// addressHistory remembers which identity had each address last, so that a recreated container can get
-// its address again: proxies such as nginx resolve a name only once. It reserves nothing, and a lost
-// file costs only that preference. It is safe for concurrent use.
+// addressHistory remembers the last address of each identity, so that a recreated container can get the same address.
+// This matters because proxies such as nginx resolve a name only once. The history reserves no addresses, so losing its
+// file is harmless. It is safe for concurrent use.
 type addressHistory struct {
-	path    string        // "": in memory only
-	changed chan struct{} // holds at most one
+	path    string        // empty if the history is not saved
+	changed chan struct{} // signals an unsaved change
 
 	mu         sync.Mutex // guards the maps, which are each other's inverse
 	byIdentity map[identity]lastAddress
@@ -62,7 +63,7 @@ func newAddressHistory(dir string) *addressHistory {
 	return h
 }
 
-// last returns the zero value for an identity without an address.
+// last returns the identity's most recent address, or the zero value if it had none.
 func (h *addressHistory) last(id identity) lastAddress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -106,7 +107,7 @@ func (h *addressHistory) takeChange() bool {
 	}
 }
 
-// keepSaved saves each change, the last one after ctx has ended.
+// keepSaved writes the history to disk after each change. When ctx ends, it saves any pending change and returns.
 func (h *addressHistory) keepSaved(ctx context.Context, log *slog.Logger) {
 	for h.path != "" && (chans.Wait(ctx, h.changed) || h.takeChange()) {
 		chans.Sleep(ctx, historySaveDelay)
@@ -117,7 +118,7 @@ func (h *addressHistory) keepSaved(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// prune returns the entries that stay, oldest first.
+// prune drops the oldest entries beyond maxHistory, and returns the remaining entries, oldest first.
 func (h *addressHistory) prune() []lastAddress {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// inspector gathers the facts for decide from containerd, the leases and the kernel. It changes
-// the container's records and the pass's task, and no lease or kernel object.
+// inspector queries containerd, the leases and the kernel to build the input of the function decide. It updates the
+// container's records and the pass's task, but never modifies a lease or the kernel.
 type inspector struct {
 	agent    *Agent
 	c        *container
@@ -39,7 +39,7 @@ func (in *inspector) inspect(ctx context.Context, rec *record) (facts, error) {
 	if in.c.isAttachment() {
 		return in.inspectAttachment(ctx, rec)
 	}
-	// A delete from before the container's creation was about an earlier one with its id.
+	// A delete event that predates this container refers to an earlier container with the same ID.
 	if d := in.hint.deleted; !d.IsZero() && d.UnixNano() > rec.owner.Created {
 		in.c.deleted = true
 	}
@@ -59,7 +59,7 @@ func (in *inspector) inspect(ctx context.Context, rec *record) (facts, error) {
 	return in.inspectPresent(ctx, &c, in.agent.now())
 }
 
-// inspectNext gathers the facts of a further record, from the answer that inspect got.
+// inspectNext gathers the facts of another record of the same container, without querying containerd again.
 func (in *inspector) inspectNext(ctx context.Context, rec *record, first facts) (facts, error) {
 	if first.containerd == answerGone {
 		return in.inspectGone(ctx, rec)
@@ -67,16 +67,17 @@ func (in *inspector) inspectNext(ctx context.Context, rec *record, first facts) 
 	return in.inspectInterface(ctx, rec)
 }
 
-// queryContainerd asks containerd about the container. While a client waits for the agent in the
-// middle of the task's creation or deletion, it asks for the record alone: containerd answers
-// for the task only after that (2.x: not at all for two seconds). A client that begins to
-// wait cancels a call under way for the same reason.
+// queryContainerd asks containerd about the container and its task.
+//
+// While a client waits for the agent during the task's creation or deletion, containerd blocks queries about the task
+// (for two seconds in containerd 2.x). queryContainerd then reads only the container's metadata. For the same reason, a
+// running query is canceled when a client begins to wait.
 func (in *inspector) queryContainerd(ctx context.Context, rec *record) (events.Container, error) {
 	full, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer in.agent.endedByClient(in.c.subject, cancel)()
 	briefly := func() bool {
-		// No client can wait for a task's creation while another process is known to be it.
+		// If the task is known to be running under another PID, the client cannot be in the middle of creating it.
 		w, waits := in.agent.waiting(in.c.subject)
 		return waits && (w.pid == 0 || !rec.alive() || rec.proc.PID() == w.pid)
 	}
@@ -95,12 +96,12 @@ type inspectError struct{ err error }
 func (e *inspectError) Error() string { return "inspect container: " + e.err.Error() }
 func (e *inspectError) Unwrap() error { return e.err }
 
-// inspectNewTask is the fast path of an attach: it asks only the kernel about the event's process.
-// It returns false if a full inspection is needed:
-//   - an event may mean that the container has changed;
-//   - the event is older than the container, and so about an earlier one with its id;
-//   - a later process may have the event's pid;
-//   - the namespace may have another container's endpoint.
+// inspectNewTask is the fast path of an attach. It inspects the process from a task event without querying containerd.
+// It returns false if a full inspection is needed, because:
+//   - the container's metadata may have changed;
+//   - the event refers to an earlier container with the same ID;
+//   - the event's PID may have been reused; or
+//   - the namespace may contain another container's endpoint.
 func (in *inspector) inspectNewTask(ctx context.Context, rec *record) (facts, bool) {
 	h := in.hint
 	if !in.c.known || rec.config == nil || rec.refused != nil || in.c.nsByPath || len(in.c.former()) > 0 ||
@@ -108,7 +109,7 @@ func (in *inspector) inspectNewTask(ctx context.Context, rec *record) (facts, bo
 		return facts{}, false
 	}
 	if rec.alive() {
-		return facts{}, false // the event is about that process, or about a later container with the id
+		return facts{}, false // The event refers to the attached process, or to a newer container with the same ID.
 	}
 	if _, leased := in.agent.cfg.Leases.Lookup(rec.owner); !leased || in.agent.moved(rec) || in.c.renamed(rec) {
 		return facts{}, false
@@ -139,7 +140,7 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
-// absence returns facts.absence for a record of a container that containerd does not have.
+// absence returns the value of facts.absence for a container that is missing from containerd.
 func (in *inspector) absence(rec *record) time.Duration {
 	if in.c.deleted || in.c.isAttachment() || in.agent.isReclaiming(rec.owner) {
 		return 0
@@ -147,8 +148,8 @@ func (in *inspector) absence(rec *record) time.Duration {
 	return in.agent.absence(in.c.absent)
 }
 
-// inspectFormer gathers the facts of a former owner's record. The container's present owner, if
-// there is one, proves that the former one is gone.
+// inspectFormer gathers the facts of a former record. If the container exists under a new owner, the former owner is
+// certainly gone, and no waiting period applies.
 func (in *inspector) inspectFormer(ctx context.Context, rec *record, present facts) (facts, error) {
 	f := facts{containerd: answerGone}
 	if present.containerd == answerGone {
@@ -156,17 +157,17 @@ func (in *inspector) inspectFormer(ctx context.Context, rec *record, present fac
 	}
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	err := in.inspectEndpoint(ctx, rec, &f)
-	// A namespace that was never its own belongs to the present container, if there is one.
+	// A misplaced endpoint is in the new container's namespace, so the processes there do not count as users of the endpoint.
 	f.inhabited = f.inhabited && !(rec.misplaced && present.containerd == answerPresent)
-	// A container keeps no link in a network that it has left, under any interface name.
+	// If the container has left the network, remove the link even though the container is still running.
 	if present.containerd == answerPresent && rec.dropped {
 		f.inhabited = false
 	}
 	return f, err
 }
 
-// inspectAttachment gathers the facts of an attachment without a container. Its client says
-// whether it exists, and its request where.
+// inspectAttachment gathers the facts of an attachment that has no containerd container. The attachment exists until
+// its client takes it down, and its request holds the path of the namespace.
 func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts, error) {
 	r, asked := in.agent.requests.get(in.c.subject)
 	f := facts{containerd: answerPresent, wanted: true, task: taskNone, removed: in.agent.networkGone(rec)}
@@ -174,7 +175,7 @@ func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts,
 	if !asked || r.Down {
 		f.containerd = answerGone
 		if rec.endpoint != nil || asked && !r.IPAMOnly {
-			f.endpoint = placeOther // an attach that failed may have left it
+			f.endpoint = placeOther // A failed attach may have left an endpoint behind.
 		}
 		return f, nil
 	}
@@ -191,12 +192,12 @@ func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts,
 	}
 	in.task.ns, f.task = ns, taskLive
 	if rec.endpoint != nil {
-		f.endpoint = placeOther // or here: the attach finds out
+		f.endpoint = placeOther // If the endpoint is already in this namespace, the attach adopts it.
 	}
 	return f, nil
 }
 
-// inspectEndpoint fills in where the endpoint is, for a container without a usable task.
+// inspectEndpoint sets f.endpoint and f.inhabited for a container that has no usable task.
 func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts) (err error) {
 	if rec.endpoint == nil {
 		return nil
@@ -208,8 +209,8 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 	return err
 }
 
-// inspectPresent updates the records from c, which containerd returned at seen, and gathers the
-// facts of the first one.
+// inspectPresent updates the container's records from c, and gathers the facts of the first record. seen is the time at
+// which containerd returned c.
 func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
 	if in.agent.cfg.Hold != nil && !in.c.known && in.agent.seemsConnected(c) {
 		in.hold.arm() // dockerLinks may have to ask dockerd, and the program must not start meanwhile.
@@ -221,24 +222,25 @@ func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, se
 	in.c.dockerLinks = links
 	in.update(c, seen)
 	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {
-		in.hold.arm() // before the lease: the init may be parked any moment
+		// Hold the start before allocating an address, because the runtime may be ready to start the program at any moment.
+		in.hold.arm()
 	}
 	in.task.pid, in.task.state, in.task.since = livePID(c.Task), stateOf(c.Task), in.c.pidSeen
 	if w, _ := in.agent.waiting(in.c.subject); w.pid != 0 && in.task.state == taskNone {
-		// A client waits in the middle of the task's creation.
+		// containerd does not report the task yet, so use the PID from the client that is creating it.
 		in.task.state, in.task.pid, in.task.since = taskLive, w.pid, w.since
 	}
 	return in.inspectInterface(ctx, in.c.order[0])
 }
 
-// inspectInterface gathers the facts of a current record of a container that containerd has.
+// inspectInterface gathers the facts of one current record. The container must exist in containerd.
 func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, error) {
 	f := facts{containerd: answerPresent, path: in.c.nsByPath, task: in.task.state, wanted: rec.config != nil, rejected: rec.refused != nil, removed: in.agent.networkGone(rec)}
 	lease, leased := in.agent.cfg.Leases.Lookup(rec.owner)
 	f.lease, f.moved, f.down = leased, in.agent.moved(rec), rec.down()
 	f.switched = f.moved && lease.Network != "" && lease.Network != rec.shared.network
 	attachable := f.wanted && !f.rejected
-	// A rejected container keeps its endpoint only for the task that has it.
+	// A rejected container keeps an existing endpoint only until its task is replaced.
 	unplaced := f.rejected && rec.endpoint != nil && !rec.watches(in.task.pid)
 	if f.task != taskLive || !attachable && !unplaced {
 		return f, in.inspectEndpoint(ctx, rec, &f)
@@ -252,7 +254,7 @@ func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, 
 	case isRefused:
 		rec.refused, f.rejected = cmp.Or(rec.refused, refused), true
 		if rec.endpoint != nil && !rec.watches(in.task.pid) {
-			f.endpoint = placeOld // no endpoint is in a namespace of the host
+			f.endpoint = placeOld // The task runs in a host namespace, which never contains an endpoint.
 			return f, nil
 		}
 	case taskGone(err):
@@ -263,7 +265,7 @@ func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, 
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
-// placeRejected fills in whether a rejected container's endpoint is in the opened namespace.
+// placeRejected records in f whether a rejected container's endpoint is in the task's namespace.
 func (in *inspector) placeRejected(ctx context.Context, rec *record, f *facts) error {
 	defer in.task.closeNS()
 	all, err := endpointsIn(ctx, in.task.ns)

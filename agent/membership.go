@@ -9,19 +9,19 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// membership is what a container asks for in one network.
+// membership is a container's requested configuration for one network.
 type membership struct {
 	network string
-	config  *labels.Wish        // nil: the container asks for nothing, or is rejected as a whole
-	refused *labels.RejectError // why it cannot get that
-	request *Request            // nil: labels alone ask for it
+	config  *labels.Wish        // nil if the container requests no network or is rejected entirely
+	refused *labels.RejectError // why the container cannot join this network
+	request *Request            // nil if no attach request concerns this network
 }
 
-// requestList is the requests of one container.
+// requestList holds the attach requests of one container.
 type requestList []Request
 
-// sorted puts the requests in the order of their networks, and returns them. CNI clients send their
-// ADDs concurrently, so those go by interface name. Requests by hand follow, oldest first.
+// sorted sorts the requests in place and returns them. CNI requests come first, ordered by interface name, because
+// clients send them concurrently. Manual requests follow, oldest first.
 func (l requestList) sorted() requestList {
 	slices.SortStableFunc(l, func(x, y Request) int {
 		if x.Source != SourceCNI || y.Source != SourceCNI {
@@ -32,8 +32,8 @@ func (l requestList) sorted() requestList {
 	return l
 }
 
-// base returns the request that stands in for the label stellar.io/network, nil if there is none.
-// Each of the others adds or removes one network.
+// base returns the request that takes the place of the label stellar.io/network, or nil. Every other request adds or
+// removes one network.
 func (l requestList) base() *Request {
 	if i := slices.IndexFunc(l, func(r Request) bool { return r.Source == SourceCNI || r.Realm == "" }); i >= 0 {
 		return &l[i]
@@ -41,7 +41,7 @@ func (l requestList) base() *Request {
 	return nil
 }
 
-// added returns the networks that the requests other than the base add.
+// added returns the networks that are requested in addition to the base request.
 func (l requestList) added() (networks []string) {
 	base := l.base()
 	for i := range l {
@@ -52,7 +52,8 @@ func (l requestList) added() (networks []string) {
 	return networks
 }
 
-// about returns the request for a network, nil if there is none. first is the first listed network.
+// about returns the request that applies to a network, or nil. A base request without a network name applies to first,
+// the container's first network.
 func (l requestList) about(network, first string) *Request {
 	base := l.base()
 	for i := range l {
@@ -66,8 +67,8 @@ func (l requestList) about(network, first string) *Request {
 	return nil
 }
 
-// parse reads what a container asks for by its labels and requests together; nil: nothing. Ports
-// and the host name belong to the container, whichever request brings them.
+// parse combines a container's labels and attach requests into its requested configuration. It returns nil if the
+// container requests no network. The ports and the host name in any request apply to the whole container.
 func (l requestList) parse(c *events.Container, t labels.Trust, networks []string) (*labels.Wish, error) {
 	t.Added = slices.Concat(t.Added, l.added())
 	switch base := l.base(); {
@@ -81,7 +82,7 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 		return nil, err
 	}
 	for _, r := range l {
-		asked, _ := r.wish() // was valid when it was made
+		asked, _ := r.wish() // The request was validated when it was stored.
 		if refused := wish.Add(&labels.Wish{Hostname: asked.Hostname, Publish: asked.Publish, Source: r.Source}); refused != nil {
 			refused.Strict = wish.Strict && !r.pending
 			return nil, refused
@@ -90,8 +91,7 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 	return wish, nil
 }
 
-// memberships splits a container's wish by network, without the networks that were detached by
-// hand.
+// memberships splits a container's requested configuration by network. It omits networks that the user has detached manually.
 func (a *Agent) memberships(namespace string, wish *labels.Wish, requests requestList) (list []membership) {
 	if wish == nil {
 		return nil
@@ -102,10 +102,11 @@ func (a *Agent) memberships(namespace string, wish *labels.Wish, requests reques
 		case m.request.off():
 			continue
 		case m.request != nil:
-			asked, _ := m.request.wish() // was valid when it was made
+			asked, _ := m.request.wish() // The request was validated when it was stored.
 			asked.Publish = nil
 			m.config.Source, m.refused = m.request.Source, m.config.Add(asked)
-			m.config.Ifname = cmp.Or(asked.Ifname, m.config.Ifname) // also if refused: the client waits for that name
+			// Use the requested name even after a rejection, because the client looks up the result by that name.
+			m.config.Ifname = cmp.Or(asked.Ifname, m.config.Ifname)
 			// A failed `endpoint attach --network` must not kill a strict container.
 			m.config.Strict = m.config.Strict && !m.request.pending
 		case wish.Source == SourceCNI || wish.Source == SourceManual:
@@ -119,8 +120,8 @@ func (a *Agent) memberships(namespace string, wish *labels.Wish, requests reques
 	return list
 }
 
-// fatalRefusal returns why a container cannot start as it asks: it gets none of its networks, or
-// is strict and lacks one. It returns nil if it can.
+// fatalRefusal returns a rejection if all the container's networks were refused, or if any network of a strict
+// container was refused. Otherwise it returns nil.
 func fatalRefusal(list []membership) *labels.RejectError {
 	var first *labels.RejectError
 	all := true

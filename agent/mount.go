@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// mounter gives the container's task its resolv.conf and hosts, and takes them back. It keeps
-// container.mounted and the files in containerShared.
+// mounter mounts and unmounts Stellar's resolv.conf and hosts in a container's task. It maintains container.mounted and
+// containerShared.files.
 type mounter struct {
 	agent *Agent
 	c     *container
@@ -22,17 +22,18 @@ type mounter struct {
 	hint  hint
 }
 
-// mountKey identifies a mount of the files, so that it is not repeated.
+// mountKey holds the inputs of a mount of resolv.conf and hosts. The agent skips the mount if the key is unchanged.
 type mountKey struct {
 	pid          int
 	ns           netsetup.NSID
 	addr         netip.Addr
 	names        string
 	foreignPeers bool
-	docker       string // its peers, its links, and a stray copy's addresses
+	docker       string // the container's Docker peers and links and, for a stray copy, its addresses
 }
 
-// mountCurrent gives the record's present process its files, if it has an endpoint or shares one.
+// mountCurrent mounts resolv.conf and hosts in the running task, if the task has an endpoint or shares another
+// container's endpoint.
 func (m *mounter) mountCurrent(ctx context.Context, rec *record) (done bool) {
 	switch {
 	case rec.shared.shown.isUp() && rec.proc != nil:
@@ -45,14 +46,14 @@ func (m *mounter) mountCurrent(ctx context.Context, rec *record) (done bool) {
 	return true
 }
 
-// mountFor gives the process the files for the owner's endpoint. It returns false where that
-// has to wait until the runtime has changed the process's root: then the hold must keep it.
+// mountFor mounts resolv.conf and hosts for the owner's endpoint in proc. It returns false if the runtime has not yet
+// switched the process to the container's root. The caller must then keep holding the container's start.
 func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner ipam.Owner, addr netip.Addr) (done bool) {
 	if m.agent.cfg.NameFiles == nil || m.c.isAttachment() || rec.config == nil {
 		return true
 	}
 	if rec.config.OwnDNS {
-		if m.c.mounted.pid != proc.PID() { // else the label came after the files
+		if m.c.mounted.pid != proc.PID() { // If the label was added after the mount, the files stay mounted.
 			m.noteFiles(nil, ResolvConf{State: ResolvConfOwn, Reason: "the container has the label " + labels.DNS + "=false"})
 		}
 		return true
@@ -62,7 +63,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 		if files := m.sharedFiles(); files != nil {
 			return m.mount(ctx, proc, files.Named)
 		}
-		n.ClientResolvConf, n.ClientHosts = false, false // they are the other container's choice
+		n.ClientResolvConf, n.ClientHosts = false, false // These files belong to the container whose network is shared.
 	}
 	if lease, ok := m.agent.cfg.Leases.Lookup(owner); ok && lease.Network != "" {
 		n.Network = lease.Network
@@ -74,7 +75,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 	return m.mount(ctx, proc, n)
 }
 
-// mount is mountFor for files that are decided.
+// mount mounts the files that n describes. Its result has the same meaning as in mountFor.
 func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) {
 	now := mountKey{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, fmt.Sprint(n.dockerPeers(), n.DockerLinks)}
 	if n.Stray && n.Docker != nil {
@@ -87,15 +88,15 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	n.PID, n.Exited = now.pid, proc.Exited
 	conf, err := mountAndReport(ctx, m.agent.cfg.NameFiles, n)
 	if conf.State == "" && err != nil {
-		// A client that waits does so in the middle of the task's creation. Without one, the event of
-		// that, or the hold, says that the runtime is done with the root.
+		// Try again later if the runtime may still be setting up the root file system. That is the case while a client
+		// waits during the task's creation, and until an event or the start hold has reported the task.
 		if client, _ := m.agent.waiting(m.c.subject); proc.Parked() && (client.pid == now.pid || m.hint.pid != now.pid) {
 			return false
 		}
 		conf = ResolvConf{State: ResolvConfFailed, Reason: err.Error()}
 	}
 	if !errors.Is(err, context.DeadlineExceeded) {
-		m.c.mounted = now // a machine that was too busy is asked again with the next pass
+		m.c.mounted = now // After a timeout the key stays unchanged, so that the next pass tries again.
 	}
 	if proc.Exited() {
 		return true

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// pass is one run of a worker over one container. It takes the steps that decide plans, and
-// leaves the rest to its parts. A method that concerns one interface takes its record as rec.
+// pass is one reconciliation of one container by a worker. It executes the steps that the function decide returns.
+// Methods that work on a single interface take that interface's record as rec.
 type pass struct {
 	agent *Agent
 	c     *container
@@ -26,10 +26,10 @@ type pass struct {
 	reporter  *reporter
 
 	failed  bool      // the steps for an earlier record have failed in this round
-	arrived []arrival // endpoints of a container with several that came up in this pass
+	arrived []arrival // the endpoints that came up in this pass, if the container has several networks
 }
 
-// newPass begins a pass over s. The queue allows one at a time for each subject.
+// newPass begins a pass over s. The queue never runs two passes over the same subject at once.
 func (a *Agent) newPass(s subject, h hint) *pass {
 	c := a.container(s)
 	c.order = c.passOrder()
@@ -46,8 +46,7 @@ func (a *Agent) newPass(s subject, h hint) *pass {
 	}
 }
 
-// work inspects a container and takes the steps that follow from the facts. It reports whether
-// the queue has to retry it.
+// work inspects a container and reconciles its leases and endpoints. It reports whether the queue must retry the container.
 func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	hint, number := a.takeHint(s)
 	defer a.endPass(s, number)
@@ -55,7 +54,7 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	defer p.task.closeNS()
 	start := a.now()
 	defer func() { a.cfg.Metrics.passTime.Observe(a.now().Sub(start).Seconds()) }()
-	first := p.c.order[0] // an attachment's only record
+	first := p.c.order[0] // handOver concerns only attachments, which have a single record.
 	before := first.shared.shown
 	err := p.converge(ctx)
 	if ctx.Err() != nil {
@@ -73,14 +72,14 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	return err != nil
 }
 
-// errUnknown ends a pass that could not find out the facts. The queue retries it with backoff.
+// errUnknown is returned when a pass cannot yet determine the container's state. The queue retries the container with backoff.
 var errUnknown = errors.New("not known yet")
 
-// maxRounds bounds how often one pass takes the steps for a container's records.
+// maxRounds limits how many times one pass reconciles a container's records.
 const maxRounds = 3
 
-// converge inspects the container once, then takes the steps for each of its records. It goes on
-// past a failure, and shows it.
+// converge inspects the container once, and then reconciles each of its records. If a record fails, converge reports
+// the failure on its endpoint and continues.
 func (p *pass) converge(ctx context.Context) error {
 	first, err := p.inspector.inspect(ctx, p.c.order[0])
 	if _, unanswered := errors.AsType[*inspectError](err); unanswered {
@@ -91,10 +90,10 @@ func (p *pass) converge(ctx context.Context) error {
 	}
 	formerErr := p.convergeFormer(ctx, first)
 	if p.inspector.blocked() {
-		return p.failAll(ctx, cmp.Or(formerErr, errUnknown)) // an attach would meet the former link
+		return p.failAll(ctx, cmp.Or(formerErr, errUnknown)) // A new endpoint would conflict with the old link.
 	}
-	// The roles depend on which endpoints come up. They settle before a waiting client or the hold
-	// lets the program start.
+	// The choice of the primary interface depends on which endpoints come up. Repeat until the roles are stable, before
+	// the container's program may start.
 	for round := range maxRounds {
 		complete, err := p.convergeRound(ctx, first, round == 0, formerErr)
 		if !complete || p.c.shared.more == 0 || first.containerd != answerPresent || ctx.Err() != nil {
@@ -109,8 +108,8 @@ func (p *pass) converge(ctx context.Context) error {
 	return errUnknown
 }
 
-// convergeRound takes the steps for each current record, and reports whether it got through them.
-// In the first round, first are still the facts of the first record.
+// convergeRound reconciles each current record, and reports whether it reached the last record. In the first round, it
+// reuses first as the facts of the first record.
 func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, formerErr error) (complete bool, result error) {
 	for i, rec := range p.c.order {
 		f, err := first, error(nil)
@@ -134,13 +133,14 @@ func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, 
 	return true, result
 }
 
-// convergeCurrent takes the steps for a current record, and shows the outcome unless it fails.
+// convergeCurrent reconciles a current record and publishes the endpoint's new state. The caller reports any returned error.
 func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error {
 	rec.addPortFacts(&f)
 	p.addReclaimFacts(rec, &f)
 	next := decide(f)
 	err := p.runPlan(ctx, rec, next)
-	if errors.Is(err, errYields) { // the bind is the last step of a container without a task
+	// No step was skipped, because allocating the address is the last step for a stopped container.
+	if errors.Is(err, errYields) {
 		rec.yields, next, err = true, plan{state: StatePending, reason: reasonReclaimed}, nil
 	}
 	if !next.backoff {
@@ -161,11 +161,11 @@ func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error 
 	return nil
 }
 
-// convergeFormer takes the steps for the records of former owners. It goes on past a failure.
+// convergeFormer reconciles the records of former owners. It continues after a failure and returns all errors.
 func (p *pass) convergeFormer(ctx context.Context, present facts) error {
 	var errs []error
 	for _, rec := range slices.Clone(p.c.former()) {
-		keepLease := present.wanted && p.c.isWanted(rec) // the next task has this address
+		keepLease := present.wanted && p.c.isWanted(rec) // The container's next task will use this address.
 		if keepLease && rec.endpoint == nil {
 			continue
 		}
@@ -183,7 +183,7 @@ func (p *pass) convergeFormer(ctx context.Context, present facts) error {
 	return errors.Join(errs...)
 }
 
-// runPlan takes the steps of a plan, up to the first that fails.
+// runPlan executes the steps of a plan, and stops at the first error.
 func (p *pass) runPlan(ctx context.Context, rec *record, next plan) error {
 	for _, s := range next.steps {
 		if err := p.runStep(ctx, rec, s); err != nil {
@@ -196,7 +196,7 @@ func (p *pass) runPlan(ctx context.Context, rec *record, next plan) error {
 	return nil
 }
 
-// fail shows err on the record, and returns it.
+// fail reports err in the state of the record's endpoint, and returns err.
 func (p *pass) fail(ctx context.Context, rec *record, err error) error {
 	if err != nil && !errors.Is(err, errUnknown) && ctx.Err() == nil {
 		p.reporter.showFailure(rec, err)
@@ -204,7 +204,7 @@ func (p *pass) fail(ctx context.Context, rec *record, err error) error {
 	return err
 }
 
-// failAll is fail for all current records.
+// failAll reports err on all current records, and returns err.
 func (p *pass) failAll(ctx context.Context, err error) error {
 	for _, rec := range p.c.order {
 		err = p.fail(ctx, rec, err)
@@ -212,8 +212,8 @@ func (p *pass) failAll(ctx context.Context, err error) error {
 	return err
 }
 
-// retryInspect queues the container at once if err is errInspectAgain, and returns nil. The
-// second time in a row it returns err.
+// retryInspect handles errInspectAgain by queuing the container immediately and returning nil. It returns any other
+// error, and also a second errInspectAgain in a row.
 func (p *pass) retryInspect(err error) error {
 	if !errors.Is(err, errInspectAgain) || p.c.reinspecting {
 		return err
@@ -227,8 +227,7 @@ func asRejection(err error) (*labels.RejectError, bool) {
 	return errors.AsType[*labels.RejectError](err)
 }
 
-// taskGone reports whether err means that the process is not (any more) the one
-// that was named.
+// taskGone reports whether err means that the process has exited or that its PID was reused.
 func taskGone(err error) bool {
 	return errors.Is(err, netsetup.ErrProcessGone) || errors.Is(err, netsetup.ErrPIDReused)
 }

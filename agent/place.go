@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// place fills in where the endpoint is, seen from the opened namespace, and whether another
-// owner's endpoint is there.
+// place records in f whether the endpoint is in the task's namespace, and whether that namespace contains another
+// container's endpoint.
 func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	switch {
 	case rec.endpoint == nil:
@@ -18,7 +18,8 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	case rec.alive() && rec.nsid == in.task.ns.ID():
 		f.endpoint = placeHere
 		f.joined = in.c.byCNI() && in.hint.pid == in.task.pid || in.routesStale(rec) || in.c.followsDocker(rec)
-		if f.switched && !in.task.claimNS() { // the namespace is without the link for a moment
+		// Switching networks removes the link briefly, so keep other containers from attaching meanwhile.
+		if f.switched && !in.task.claimNS() {
 			return errUnknown
 		}
 		return nil
@@ -28,7 +29,7 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		f.endpoint = placeOther
 	}
 	if rec.onDockerBridge() {
-		return nil // the interface is there already, whoever shares the namespace
+		return nil // Docker has already created the interface, so a shared namespace makes no difference.
 	}
 	if !in.task.claimNS() {
 		return errUnknown
@@ -39,9 +40,9 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		return err
 	}
 	if rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) && !in.hint.repair && !in.c.nsByPath && !rec.sharesNS && !left && !in.ifnamesDiffer(rec) {
-		// Most likely it is here: an earlier agent has made it. If another container's is here
-		// instead, the attach fails on the interface name. That saves a dump of all links for
-		// each adopted endpoint.
+		// An earlier agent created the endpoint, most likely in this namespace. Assuming so avoids listing all links
+		// for each adopted endpoint. If the namespace contains another container's endpoint instead, the attach fails
+		// because the interface name is taken.
 		return nil
 	}
 	all, err := endpointsIn(ctx, in.task.ns)
@@ -57,8 +58,8 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	return nil
 }
 
-// ownsNamespace reports whether the opened namespace is known to have an endpoint of the container,
-// and so none of another one. That saves a dump of all links.
+// ownsNamespace reports whether the task's namespace is known to contain an endpoint of this container. Such a
+// namespace cannot contain another container's endpoint, so the caller need not list its links.
 func (in *inspector) ownsNamespace(ctx context.Context, rec *record) (bool, error) {
 	if in.hint.repair || slices.ContainsFunc(in.c.former(), func(r *record) bool { return r.endpoint != nil }) {
 		return false, nil
@@ -72,8 +73,8 @@ func (in *inspector) ownsNamespace(ctx context.Context, rec *record) (bool, erro
 	return false, nil
 }
 
-// foreignEndpoint returns the endpoint of another container among those of the opened namespace,
-// if possible one in the record's network; nil if there is none. It notes an occupant.
+// foreignEndpoint returns an endpoint from the list that belongs to another container, or nil. It prefers an endpoint
+// in the record's network. If it finds a misplaced endpoint, it sets in.occupant.
 func (in *inspector) foreignEndpoint(rec *record, all []netsetup.Endpoint) (found *netsetup.Endpoint) {
 	for _, e := range all {
 		var former *record
@@ -83,8 +84,9 @@ func (in *inspector) foreignEndpoint(rec *record, all []netsetup.Endpoint) (foun
 		switch lease, _ := in.agent.cfg.Leases.Lookup(e.Owner); {
 		case in.c.isCurrent(e.Owner):
 		case former != nil && former.misplaced:
-			in.occupant = former // it is removed before anything is made
-		case former != nil && in.c.isOwn(former) && !rec.replaceable(former): // of another of its networks
+			in.occupant = former // This endpoint is removed before any new endpoint is created.
+		case former != nil && in.c.isOwn(former) && !rec.replaceable(former):
+			// The endpoint belongs to another network of this container.
 		case found == nil || lease.Network == rec.shared.network:
 			found = &e
 		}
@@ -92,8 +94,7 @@ func (in *inspector) foreignEndpoint(rec *record, all []netsetup.Endpoint) (foun
 	return found
 }
 
-// ifnamesDiffer reports whether an owner of another subject has another interface name than the
-// present owner.
+// ifnamesDiffer reports whether any other container or attachment uses a different interface name than rec.
 func (in *inspector) ifnamesDiffer(rec *record) bool {
 	differs := func(r *record) bool { return r.owner != (ipam.Owner{}) && r.owner.Interface != rec.owner.Interface }
 	in.agent.mu.Lock()
@@ -106,7 +107,7 @@ func (in *inspector) ifnamesDiffer(rec *record) bool {
 	return false
 }
 
-// blocked reports whether a former link is left that has to go before anything is attached.
+// blocked reports whether an old link must be removed before the container can be attached.
 func (in *inspector) blocked() bool {
 	return slices.ContainsFunc(in.c.former(), func(r *record) bool {
 		occupies := in.occupant != nil && r.misplaced && r.owner.Created == in.occupant.owner.Created

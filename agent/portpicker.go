@@ -19,31 +19,31 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// portPicker remembers the host ports that the agent has picked for dynamic mappings. A container
-// keeps them while it asks for them, also while it is stopped. The zero value is ready.
+// portPicker remembers the host ports that the agent has picked for dynamic mappings. A container keeps its ports as
+// long as it requests the mappings, even while it is stopped. The zero value is ready to use.
 type portPicker struct {
-	// turn, for the zero subject, guards the fields. It is held from the choice of a port until that
-	// is published and saved. Only containers with dynamic mappings wait for it.
+	// turn guards the other fields, and is always locked with the zero subject. A worker holds the lock from picking a
+	// port until the port is published and saved. Only containers with dynamic mappings take the lock.
 	turn    subjectLocks
-	picks   map[subject]portPick // nil: the file is not read yet
+	picks   map[subject]portPick // nil until the file has been read
 	unsaved bool
 }
 
-// portPick is the picked ports of one container.
+// portPick holds the host ports that were picked for one container.
 type portPick struct {
-	created int64 // as in ipam.Owner
+	created int64 // the container's creation time, as in ipam.Owner
 	ports   []publish.Port
 }
 
-// savedPick is a portPick in the file.
+// savedPick is the on-disk form of a portPick.
 type savedPick struct {
 	Key     events.Key `json:"key"`
 	Ifname  string     `json:"ifname,omitempty"`
 	Created int64      `json:"created"`
-	Ports   string     `json:"ports"` // as publish.Parse reads them
+	Ports   string     `json:"ports"` // in the syntax of publish.Parse
 }
 
-// hostPort is a port number of the host, at any of its addresses.
+// hostPort identifies a host port by protocol and number, regardless of the address.
 type hostPort struct {
 	protocol uint8
 	number   uint16
@@ -54,7 +54,7 @@ type portSet map[hostPort]bool
 
 func (s portSet) has(p publish.Port) bool { return s[hostPort{p.Protocol, p.HostPort}] }
 
-// add adds the fixed ones of ports.
+// add adds ports to the set, and skips dynamic mappings.
 func (s portSet) add(ports ...publish.Port) {
 	for _, p := range ports {
 		if !p.Dynamic() {
@@ -63,10 +63,9 @@ func (s portSet) add(ports ...publish.Port) {
 	}
 }
 
-// publishDynamic publishes the mappings that are asked for, and picks the host ports of the
-// dynamic ones. A container gets the ports that it had, except those that somebody else has taken
-// meanwhile. It returns a *publish.TakenError for a fixed port and a *labels.RejectError for a range
-// without a free port.
+// publishDynamic publishes the requested mappings, and picks a host port for each dynamic mapping. A container gets its
+// previous ports again if they are still free. It returns a *publish.TakenError if a fixed port is in use, and a
+// *labels.RejectError if a range has no free port.
 func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr netip.Addr, asked []publish.Port) error {
 	release, err := pub.agent.picker.turn.lock(ctx, subject{})
 	if err != nil {
@@ -78,7 +77,7 @@ func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr neti
 	}
 	taken, avoid := pub.othersPorts()
 	taken.add(asked...)
-	siblings, _ := publish.Parse(pub.c.shared.labels[nerdctlstate.AvoidPorts]) // none if the label is malformed
+	siblings, _ := publish.Parse(pub.c.shared.labels[nerdctlstate.AvoidPorts]) // A malformed label is ignored.
 	avoid.add(siblings...)
 	var kept []publish.Port
 	if pick := pub.agent.picker.picks[pub.c.subject]; pick.created == rec.owner.Created {
@@ -103,7 +102,7 @@ func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr neti
 			return err
 		}
 		if err := pub.savePicks(portPick{rec.owner.Created, picked}); err != nil {
-			rec.published.unknown = true // so that the next pass comes here again
+			rec.published.unknown = true // The next pass must publish and save the ports again.
 			return fmt.Errorf("save host ports: %w", err)
 		}
 		return nil
@@ -111,15 +110,15 @@ func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr neti
 	return ctx.Err()
 }
 
-// ownsToo reports whether the port's owner is another interface of the same container. That is
-// about to give the port up, and no reason to pick another.
+// ownsToo reports whether a taken port belongs to another interface of the same container. That interface is about to
+// release the port, so there is no need to pick a different port.
 func (pub *publisher) ownsToo(rec *record, e *publish.TakenError) bool {
 	return subjectOf(e.Owner) == pub.c.subject && e.Owner.Created == rec.owner.Created
 }
 
-// pickPorts returns a fixed port for each dynamic one of asked: one of kept if possible, else the
-// lowest that is not to be avoided, else the lowest. It returns none that is taken. In asked, as
-// publish.Merge sorts it, the range that ends first comes first, and has the first choice.
+// pickPorts chooses a host port for each dynamic mapping in asked, and never chooses a port in taken. It prefers a port
+// in kept, then the lowest port outside avoid, and then the lowest free port. asked must be sorted by publish.Merge, so
+// that the range with the lowest upper end chooses first.
 func pickPorts(asked, kept []publish.Port, taken, avoid portSet) ([]publish.Port, error) {
 	taken = maps.Clone(taken)
 	var picked, open []publish.Port
@@ -159,11 +158,12 @@ func lowestPort(p publish.Port, taken, avoid portSet) (publish.Port, bool) {
 	return publish.Port{}, false
 }
 
-// othersPorts returns the ports that are picked for other containers, and the fixed ones that
-// those ask for, running or not. It drops the picks of containers that are gone or ask for them no
-// more. The caller holds the picker's lock.
+// othersPorts returns the host ports that were picked for other containers, and the fixed host ports that any container
+// requests. Stopped containers count too. It also forgets picked ports that no container needs any more. The caller
+// holds the picker's lock.
 func (pub *publisher) othersPorts() (picked, fixed portSet) {
-	listed := chans.Closed(pub.agent.settled) // before containerd's first listing, a container may only be unknown
+	// Until the first listing from containerd is complete, an unknown container may still exist.
+	listed := chans.Closed(pub.agent.settled)
 	picked, fixed = portSet{}, portSet{}
 	pub.agent.mu.Lock()
 	defer pub.agent.mu.Unlock()
@@ -189,8 +189,8 @@ func (pub *publisher) othersPorts() (picked, fixed portSet) {
 	return picked, fixed
 }
 
-// stillAsked returns the picked ports that a dynamic mapping of the container allows; all of them
-// if its mappings are not known. c may be nil. The caller holds the agent's lock.
+// stillAsked returns the picked ports that still match a dynamic mapping of the container. If c is nil or its mappings
+// are unknown, it returns all the ports. The caller holds the agent's lock.
 func (c *container) stillAsked(picked []publish.Port) []publish.Port {
 	if c == nil || c.shared.evaluated == nil || c.shared.evaluated.invalid != nil {
 		return picked
@@ -203,11 +203,12 @@ func (c *container) stillAsked(picked []publish.Port) []publish.Port {
 	})
 }
 
-// picksPath is not directly in Config.Dir, where every JSON file is a Request.
+// picksPath returns the path of the file of picked ports. The file is in a subdirectory, because the agent reads every
+// JSON file in Config.Dir as a Request.
 func (a *Agent) picksPath() string { return filepath.Join(a.cfg.Dir, "ports", "picked.json") }
 
-// loadPicks reads the file once. A malformed one counts as empty: containers then get other ports,
-// which is better than none. The caller holds the picker's lock.
+// loadPicks reads the saved ports on its first call. It ignores malformed content, because giving containers different
+// ports is better than giving them no ports. The caller holds the picker's lock.
 func (a *Agent) loadPicks() error {
 	if a.picker.picks != nil {
 		return nil
@@ -234,8 +235,8 @@ func (a *Agent) loadPicks() error {
 	return nil
 }
 
-// savePicks stores the container's pick, and writes the file if anything has changed. The caller
-// holds the picker's lock.
+// savePicks stores the container's picked ports, and writes the file if anything has changed. The caller holds the
+// picker's lock.
 func (pub *publisher) savePicks(pick portPick) error {
 	p := &pub.agent.picker
 	if was := p.picks[pub.c.subject]; was.created != pick.created || !publish.Equal(was.ports, pick.ports) {

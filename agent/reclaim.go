@@ -11,16 +11,18 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// A container that lacks an address can get that of two kinds of owners:
-//   - a finished container: it has run, has no task and no restart pending, and did not choose its address.
-//     It gives way only in a full subnet, and gets another address when it starts again.
-//   - an owner from before this agent's start whose container containerd does not have, as after a restore.
-//     While a request for its address lasts, no more proof is needed for that address.
+// If a container cannot get an address, the agent may reclaim an address from two kinds of owners:
+//   - A finished container has exited, has no pending restart and did not request a fixed address. It loses its address
+//     only if the subnet is full, and gets a new address when it starts again.
+//   - A missing container has a lease from before the agent started, but does not exist in containerd, for example
+//     after a restore. If another container needs the address, the agent releases the lease without the usual waiting
+//     period.
 //
-// The owner's own worker releases the lease, after it has inspected the container again.
+// In both cases, the worker for the old container inspects it again before releasing the lease.
 
 const (
-	// minFinished is how long a container must have been finished, so that a restart keeps its address.
+	// minFinished is how long a container must have been stopped before its address can be reclaimed. The delay lets a
+	// restarting container keep its address.
 	minFinished = 3 * time.Second
 	// reclaimTimeout bounds the wait for other workers. The queue then retries the container.
 	reclaimTimeout = 5 * time.Second
@@ -28,10 +30,10 @@ const (
 	reasonReclaimed = "the subnet was full: the container gets an address when it starts"
 )
 
-// errYields is returned by the bind of a finished container in a full subnet.
+// errYields is returned when a finished container gets no address because the subnet is full.
 var errYields = errors.New(reasonReclaimed)
 
-// addReclaimFacts tracks since when the record's container is finished, and whether it goes without an address.
+// addReclaimFacts records when the container finished, and sets f.yields if the container must give up its address.
 func (p *pass) addReclaimFacts(rec *record, f *facts) {
 	if f.containerd != answerPresent || f.task == taskUnknown || p.c.isAttachment() {
 		return
@@ -48,7 +50,7 @@ func (p *pass) addReclaimFacts(rec *record, f *facts) {
 	case rec.ran || rec.endpoint != nil || p.c.restart.exited:
 		finished = p.agent.now()
 	case !f.lease && p.c.shared.created.Before(p.agent.started):
-		finished = p.c.shared.created // an earlier agent may have reclaimed its address
+		finished = p.c.shared.created // An earlier agent may have reclaimed this container's address.
 	}
 	p.agent.mu.Lock()
 	defer p.agent.mu.Unlock()
@@ -61,7 +63,8 @@ func (r *record) longFinished(now time.Time) bool {
 	return !r.shared.finished.IsZero() && now.Sub(r.shared.finished) >= minFinished
 }
 
-// bindReclaiming binds an address, and reclaims one if that is refused.
+// bindReclaiming allocates an address. If the subnet is full or the requested address is taken, it tries to reclaim an
+// address from another container.
 func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindRequest) (holder.Lease, error) {
 	lease, err := p.bindPreferring(ctx, r, p.identityOf(rec))
 	if errors.Is(err, ipam.ErrNoAvailableIP) && !rec.shared.finished.IsZero() {
@@ -83,8 +86,8 @@ func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindReq
 	return lease, err
 }
 
-// pickReclaimable returns the lease to reclaim for a request, and marks it. Of several it takes that of
-// an absent container, then that of the one that finished first. The caller must call reclaim.
+// pickReclaimable chooses a lease to reclaim for a request, and adds its owner to a.reclaiming. It prefers missing
+// containers, and then the container that finished first. If it finds a lease, the caller must call reclaim.
 func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool) (found holder.Lease, ok bool) {
 	leases, now := a.cfg.Leases.All(), a.now()
 	a.mu.Lock()
@@ -108,14 +111,15 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 	return found, ok
 }
 
-// reclaimable reports whether a lease may be reclaimed for a container that wants an address (zero: any).
-// finished is zero for a container that may be absent. The caller holds the agent's lock.
+// reclaimable reports whether a lease may be reclaimed for a container that requests the address want. The zero want
+// means any address. finished is the time at which the lease's container finished, or zero if that container may be
+// missing. The caller holds the agent's lock.
 func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (finished time.Time, ok bool) {
 	c := a.containers[subjectOf(l.Owner)]
 	if c == nil || c.isAttachment() {
 		return time.Time{}, false
 	}
-	if c.shared.created.IsZero() { // containerd has never returned it to this agent
+	if c.shared.created.IsZero() { // This agent has never seen the container in containerd.
 		return time.Time{}, want.IsValid() || c.shared.gone
 	}
 	for _, r := range c.current() {
@@ -126,7 +130,8 @@ func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (fin
 	return time.Time{}, false
 }
 
-// reclaim waits for a pass over a marked owner's container, which may keep its lease, and removes the mark.
+// reclaim waits for one pass over the owner's container, and then removes the owner from a.reclaiming. The pass may
+// decide that the container keeps its lease.
 func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
 	s := subjectOf(o)
 	_, err := a.workUntil(ctx, s, func(h *hint) { h.record = true }, firstEndpoint, once)
@@ -146,7 +151,7 @@ func (a *Agent) isReclaiming(o ipam.Owner) bool {
 	return a.reclaiming[o]
 }
 
-// Reclaimable counts the addresses of a network that new containers get once the subnet is full.
+// Reclaimable returns how many addresses in a network can be reclaimed for new containers when the subnet is full.
 func (a *Agent) Reclaimable(network string) (n int) {
 	leases, now := a.cfg.Leases.All(), a.now()
 	a.mu.Lock()

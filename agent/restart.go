@@ -13,48 +13,48 @@ import (
 )
 
 const (
-	// restartDelay precedes a restart, and doubles up to maxRestartDelay while the sidecar keeps ending.
-	// It also lets `nerdctl rm --force` delete a container whose task it has killed.
+	// restartDelay is the wait before a restart. It doubles up to maxRestartDelay while the sidecar keeps exiting. The
+	// wait also gives `nerdctl rm --force` time to delete a container after killing its task.
 	restartDelay    = 2 * time.Second
 	maxRestartDelay = time.Minute
-	// stableRun is how long a sidecar must run for the delay to start anew.
+	// stableRun is how long a sidecar must run before its restart delay is reset.
 	stableRun = 10 * time.Second
 	// restartTimeout bounds one restart, including the sidecar's own stop timeout.
 	restartTimeout = 10 * time.Minute
 )
 
-// sidecarRestarter is an optional part of Containers.
+// sidecarRestarter is an optional interface of Containers.
 type sidecarRestarter interface {
 	RestartSidecar(ctx context.Context, r events.SidecarRestart) error
 }
 
-// restartState belongs to the container's worker.
+// restartState tracks a container's exits and restarts. Only the container's worker accesses it.
 type restartState struct {
 	policy   labels.RestartPolicy
-	ended    bool      // it has no live task, as of the last inspection
-	failed   bool      // and its exit status is not 0
-	exited   bool      // containerd still has its ended task
-	pending  bool      // containerd is to restart it
-	due      time.Time // of the next restart; zero: none is needed
-	last     time.Time // of the previous one
-	attempts int       // since the last stable run
-	failures int       // restarts after an exit
+	ended    bool      // the container had no live task at the last inspection
+	failed   bool      // the task's exit status is not 0
+	exited   bool      // the task has exited, but containerd has not deleted it
+	pending  bool      // containerd will restart the container
+	due      time.Time // the time of the next restart, or zero if no restart is needed
+	last     time.Time // the time of the previous restart
+	attempts int       // the number of restarts since the last stable run
+	failures int       // the number of restarts that followed an exit
 }
 
-// inspected takes containerd's latest answer.
+// inspected updates the state from containerd's latest description of the container.
 func (s *restartState) inspected(c *events.Container) {
 	s.policy, s.ended, s.failed = labels.RestartPolicyOf(c), stateOf(c.Task) == taskNone, c.ExitStatus != 0
 	s.exited, s.pending = s.ended && c.Task != nil, labels.RestartedByContainerd(c)
 }
 
-// restarter applies the policy in labels.SidecarRestart. It restarts a sidecar that has ended, as after
-// a reboot, and one that is left in the namespace of its owner's previous task.
+// restarter applies the policy in labels.SidecarRestart. It restarts a sidecar that has stopped, for example at a
+// reboot. It also restarts a sidecar that was left in an old network namespace when the main container restarted.
 type restarter struct {
 	agent *Agent
 	c     *container
 }
 
-// update follows a pass that has inspected the container.
+// update schedules or starts a restart if the sidecar needs it. It runs after each pass that has inspected the container.
 func (r *restarter) update(ctx context.Context) {
 	runtime, ok := r.agent.cfg.Containers.(sidecarRestarter)
 	if !ok || r.c.choice.networkOf == "" {
@@ -93,14 +93,15 @@ func (r *restarter) update(ctx context.Context) {
 	})
 }
 
-// endedForRestart reports whether the sidecar has ended in a way that its policy covers. A reboot leaves no
-// task and no exit status; as in Docker, on-failure does not cover that.
+// endedForRestart reports whether the sidecar has stopped and its policy requires a restart. As in Docker, on-failure
+// does not restart a container after a reboot, which leaves no exit status.
 func (r *restarter) endedForRestart() bool {
 	s := r.c.restart
 	return s.ended && (!s.policy.OnFailure || s.failed && (s.policy.MaxRetries == 0 || s.failures < s.policy.MaxRetries))
 }
 
-// start restarts the sidecar beside the workers, one of which has to release the new task from the hold.
+// start restarts the sidecar in a separate goroutine, because a worker must be free to release the new task from the
+// start hold.
 func (r *restarter) start(ctx context.Context, runtime sidecarRestarter, request events.SidecarRestart) {
 	r.agent.mu.Lock()
 	r.c.shared.restarting = true
@@ -125,8 +126,8 @@ func (r *restarter) finish(err error) {
 	r.c.shared.restarting, r.c.shared.restartErr = false, err
 }
 
-// runningTask returns the PID of a container, which may be nil, and whether it has all its endpoints.
-// The caller holds the agent's lock.
+// runningTask returns the container's PID, and reports whether all its endpoints are up. c may be nil. The caller holds
+// the agent's lock.
 func (c *container) runningTask() (pid int, connected bool) {
 	if c == nil {
 		return 0, false
@@ -148,21 +149,22 @@ func (a *Agent) inOtherNamespaces(pid, other int) bool {
 			return false
 		}
 		ids = append(ids, proc.ID())
-		_ = proc.Close() // nothing is written
+		_ = proc.Close() // The handle is read-only, so Close cannot lose data.
 	}
 	return ids[0] != ids[1]
 }
 
-// DetachedSidecar is a container that should be in another's network, and is not.
+// DetachedSidecar is a container that is configured to share another container's network namespace, but is no longer in
+// that namespace.
 type DetachedSidecar struct {
 	Key        events.Key
 	Name       string
-	Owner      string // the other container's name; "": it was removed
+	Owner      string // the other container's name, or "" if that container was removed
 	Docker     bool
-	RestartErr error // why the agent cannot restart it; nil: it does not try
+	RestartErr error // the error of the agent's last attempt to restart the sidecar, if any
 }
 
-// DetachedSidecars returns those that the agent is not about to repair, sorted.
+// DetachedSidecars returns the detached sidecars that the agent cannot repair by itself, sorted by key.
 func (a *Agent) DetachedSidecars() (list []DetachedSidecar) {
 	type candidate struct {
 		DetachedSidecar

@@ -2,15 +2,15 @@ package agent
 
 import "slices"
 
-// role is the part of one interface among those of its container.
+// role describes how an interface relates to the other interfaces of its container.
 type role struct {
 	position   int
-	multihomed bool // there are others
-	primary    bool // it has the default route and the published ports
+	multihomed bool // the container has several Stellar interfaces
+	primary    bool // this interface has the default route and the published ports
 }
 
-// primaryOf returns the index of the first usable network that is not internal; without one,
-// that of the first usable one, or 0.
+// primaryOf returns the index of the first usable network that is not internal. It falls back to the first usable
+// internal network, and then to 0.
 func (a *Agent) primaryOf(networks []string, usable func(int) bool) int {
 	fallback := -1
 	for i, network := range networks {
@@ -25,8 +25,8 @@ func (a *Agent) primaryOf(networks []string, usable func(int) bool) int {
 	return max(fallback, 0)
 }
 
-// assignRoles gives each current record its role, and the ports to the primary one. It reports
-// whether a role has changed.
+// assignRoles sets the role of each current record, and assigns the published ports to the primary record. It reports
+// whether any role has changed.
 func (s *assigner) assignRoles() (changed bool) {
 	records := s.c.current()
 	primary := s.choosePrimary(records)
@@ -46,13 +46,14 @@ func (s *assigner) assignRoles() (changed bool) {
 	return changed
 }
 
-// choosePrimary returns the index of the record that gets the default route and the ports. While
-// the container has an endpoint, they move only to a record that has one: its attach may fail.
+// choosePrimary returns the index of the record that gets the default route and the published ports. If the container
+// already has an endpoint, the role never moves to a record without an endpoint, because attaching that record may
+// fail.
 func (s *assigner) choosePrimary(records []*record) int {
 	if len(records) == 1 {
 		return 0
 	}
-	allowed := func(r *record) bool { // an endpoint that outlives a refusal keeps its role
+	allowed := func(r *record) bool { // A rejected record keeps its role as long as its endpoint exists.
 		return !r.down() && (r.refused == nil || r.endpoint != nil && !s.agent.networkGone(r)) && (!r.unavailable || r.alive())
 	}
 	linked := func(r *record) bool { return allowed(r) && r.endpoint != nil && (r.proc == nil || r.alive()) }
@@ -67,9 +68,9 @@ func (s *assigner) choosePrimary(records []*record) int {
 	})
 }
 
-// noteAvailability records whether the outcome of the record's steps rules out its network. A
-// port that cannot be published does not: it would fail in any network. A strict container needs
-// all its networks, so its roles stay.
+// noteAvailability records whether err makes the record's network unusable as the primary network. A failure to publish
+// a port does not count, because it would occur in any network. A strict container keeps its roles, because it needs
+// all its networks anyway.
 func (p *pass) noteAvailability(rec *record, err error) {
 	refused, rejected := asRejection(err)
 	switch {
@@ -83,14 +84,14 @@ func (p *pass) noteAvailability(rec *record, err error) {
 	}
 }
 
-// routesStale reports whether the endpoint's routes may not be those for its role and the node's
-// networks. A default route alone never needs a change.
+// routesStale reports whether the endpoint's routes need an update because its role or the node's networks have
+// changed. Changes to the networks do not affect an endpoint that has only a default route.
 func (in *inspector) routesStale(rec *record) bool {
 	return rec.routesFor != rec.role || (rec.role.multihomed || !rec.routed) && rec.routesVersion != in.agent.networkVersion(rec.shared.network)
 }
 
-// passOrder returns the current records in the order of a pass. Those that may have to give up
-// the default route and the ports come before the primary one.
+// passOrder returns the current records in the order in which a pass handles them. Records that may still hold the
+// default route or the ports come first, so that they release both before the primary record needs them.
 func (c *container) passOrder() []*record {
 	var first, rest []*record
 	for _, r := range c.current() {

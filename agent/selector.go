@@ -2,11 +2,11 @@ package agent
 
 import "stellar.io/stellar/agent/labels"
 
-// selector returns the one of a container's endpoints that a caller is interested in, the zero
-// Endpoint if there is none. It is called with the agent's lock held.
+// selector picks one endpoint of a container, or returns the zero Endpoint if none matches. It is called with the
+// agent's lock held.
 type selector func(*container) Endpoint
 
-// shownOf returns an endpoint of s as users see it, the zero Endpoint if they do not.
+// shownOf returns the user-visible state of the selected endpoint of s, or the zero Endpoint if there is no such endpoint.
 func (a *Agent) shownOf(s subject, pick selector) Endpoint {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -16,7 +16,7 @@ func (a *Agent) shownOf(s subject, pick selector) Endpoint {
 	return Endpoint{}
 }
 
-// refusalOf returns why a container was rejected as a whole at the last look, nil if it was not.
+// refusalOf returns the reason why the last inspection rejected the whole container, or nil.
 func (a *Agent) refusalOf(s subject) *labels.RejectError {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -59,7 +59,7 @@ func endpointFor(req Request) selector {
 	}
 }
 
-// endpointLeftIn selects an endpoint that is still in a network; "": in any.
+// endpointLeftIn selects an endpoint that is still in the given network. An empty name matches any network.
 func endpointLeftIn(network string) selector {
 	return func(c *container) Endpoint {
 		return firstMatch(c.shared.records, func(r *record) bool {
@@ -68,8 +68,8 @@ func endpointLeftIn(network string) selector {
 	}
 }
 
-// leastReady selects an endpoint that is not yet up in the namespace ino, else a rejected one,
-// else the first.
+// leastReady selects an endpoint that is not yet up in the namespace with inode number ino. It falls back to a rejected
+// endpoint, and then to the first endpoint.
 func leastReady(ino uint64) selector {
 	ready := up(ino, "")
 	return func(c *container) Endpoint {

@@ -10,17 +10,17 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// shimChecker is an optional part of a Network.
+// shimChecker is an optional interface of Network.
 type shimChecker interface {
-	// childOfShim reports whether the parent of process pid is the containerd shim of the
-	// container key. False proves nothing: the containers of a pod share one shim.
+	// childOfShim reports whether the parent of process pid is the container's containerd shim. It can return false for
+	// a genuine task, because the containers of a pod share one shim.
 	childOfShim(pid int, key events.Key) bool
 }
 
 func (kernel) childOfShim(pid int, key events.Key) bool { return childOfShim("/proc", pid, key) }
 
-// childOfShim reads the procfs that is mounted at mount. Any process can choose its command line,
-// so the parent must also run as root and in the PID namespace of that procfs.
+// childOfShim implements shimChecker with the procfs at the path mount. Any process can fake a shim's command line, so
+// the parent must also run as root and in the PID namespace of that procfs.
 func childOfShim(mount string, pid int, key events.Key) bool {
 	parent, err := parentOf(mount, pid)
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A CNI client puts a namespace without a container of containerd into several networks by
-// several attachments with one container id. Each is a subject of its own; they are siblings.
+// A CNI client can attach a namespace that has no containerd container. To join several networks, the client creates
+// several attachments with the same container ID. These attachments are called siblings, and the agent queues each of
+// them separately.
 
-// siblings returns the attachments in r's namespace, by interface name, at most one for each network.
-// r is among them if it is stored and up.
+// siblings returns the attachments in r's namespace, sorted by interface name, with at most one attachment per network.
+// The list includes r if r is stored and up.
 func (a *Agent) siblings(r Request) (list []Request) {
 	if !r.subject().isAttachment() || r.idle() != "" {
 		return nil
@@ -28,7 +29,7 @@ func (a *Agent) siblings(r Request) (list []Request) {
 	return list
 }
 
-// otherSiblings returns the subjects of r's siblings, without its own.
+// otherSiblings returns the queue subjects of r's siblings, excluding r itself.
 func (a *Agent) otherSiblings(r Request) (others []subject) {
 	for _, o := range a.siblings(r) {
 		if o.subject() != r.subject() {
@@ -38,8 +39,8 @@ func (a *Agent) otherSiblings(r Request) (others []subject) {
 	return others
 }
 
-// attachmentRole returns the role of an attachment, and the ports that it publishes. Clients pass
-// a container's ports to each of its networks.
+// attachmentRole returns the role of an attachment and the ports that it publishes. CNI clients pass the same ports for
+// every network, but only the primary attachment publishes them.
 func (a *Agent) attachmentRole(r Request) (_ role, ports string) {
 	list := a.siblings(r)
 	position := slices.IndexFunc(list, func(o Request) bool { return o.subject() == r.subject() })
@@ -59,8 +60,7 @@ func (a *Agent) attachmentRole(r Request) (_ role, ports string) {
 	return role{position: position, multihomed: true, primary: position == primary}, ports
 }
 
-// updateSiblings waits for one pass over each sibling of r, which has come or gone. A pass that
-// fails is repeated by the queue.
+// updateSiblings waits for one pass over each sibling after r was added or removed. The queue retries any pass that fails.
 func (a *Agent) updateSiblings(ctx context.Context, r Request) {
 	for _, s := range a.otherSiblings(r) {
 		_, _ = a.workUntil(ctx, s, recordChanged, firstEndpoint, once) // the sibling may be gone by now

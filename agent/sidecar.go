@@ -5,11 +5,11 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// A sidecar is a container of `nerdctl run --network container:ID` that asks for no network of
-// its own. nerdctl mounts that container's resolv.conf and hosts in it, but the agent's mounts
-// over them exist in one mount namespace only, so the sidecar needs the same ones.
+// A sidecar is a container that was started with `nerdctl run --network container:ID` and requests no network of its
+// own. nerdctl gives it the main container's original resolv.conf and hosts. The agent's replacements are visible only
+// in the main container's mount namespace, so the agent must mount them in the sidecar too.
 
-// mountedFiles describes the files of a container, without its process. It is immutable.
+// mountedFiles describes the resolv.conf and hosts that are mounted in a container. It refers to no process, and is immutable.
 type mountedFiles struct {
 	Named
 	ns netsetup.NSID
@@ -31,13 +31,13 @@ func (a *Agent) addSidecarsOf(owner *container) {
 	a.addEach(func(c *container) bool { return c.shared.networkOf == owner.ID && c.Namespace == owner.Namespace })
 }
 
-// networkOwner returns the container whose network c joins, nil if it is not known. The
-// caller holds the agent's lock.
+// networkOwner returns the container whose network c shares, or nil if that container is unknown. The caller holds the
+// agent's lock.
 func (a *Agent) networkOwner(c *container) *container {
 	return a.containers[subject{Key: events.Key{Namespace: c.Namespace, ID: c.shared.networkOf}}]
 }
 
-// sharedWithdrawal returns what the container whose network this one joins has lost of its files.
+// sharedWithdrawal returns the withdrawal that was applied to this sidecar's main container.
 func (m *mounter) sharedWithdrawal() withdrawal {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()
@@ -47,8 +47,8 @@ func (m *mounter) sharedWithdrawal() withdrawal {
 	return withdrawNothing
 }
 
-// sharedFiles returns the files of the container whose network this one joins, adjusted to this
-// one's mounts; nil if that container has none of ours.
+// sharedFiles returns the resolv.conf and hosts of this sidecar's main container, adjusted to the sidecar's mounts. It
+// returns nil if the agent has mounted no files in the main container.
 func (m *mounter) sharedFiles() *mountedFiles {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()

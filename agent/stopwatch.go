@@ -6,8 +6,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// stopwatch measures one pass over a container, phase by phase. Its zero is the
-// event that led to the pass, or the pass's own start.
+// stopwatch times the phases of one pass over a container. It counts from the event that triggered the pass or, without
+// an event, from the start of the pass.
 type stopwatch struct {
 	now        func() time.Time
 	zero, last time.Time
@@ -20,7 +20,7 @@ func (s *stopwatch) start(h hint) {
 	if h.pid == 0 || h.created.IsZero() {
 		return
 	}
-	// The event's timestamp is another process's wall clock on the same machine.
+	// containerd runs on this machine, so the event's timestamp is comparable with the agent's clock.
 	s.zero = h.created
 	s.phases = append(s.phases, Phase{"event", h.received.Sub(h.created)}, Phase{"queue", now.Sub(h.received)})
 }
@@ -31,7 +31,7 @@ func (s *stopwatch) lap(name string) {
 	s.last = now
 }
 
-// attach takes over what the attach measured itself.
+// attach appends the phases that netsetup measured during an attach.
 func (s *stopwatch) attach(t netsetup.Timing) {
 	if !t.Adopted {
 		s.phases = append(s.phases, Phase{"netns", t.Open}, Phase{"link", t.Link}, Phase{"host", t.Host}, Phase{"guest", t.Guest})

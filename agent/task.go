@@ -9,30 +9,31 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// task is the container's present task, as one pass has found it.
+// task holds the state of a container's task during one pass.
 type task struct {
 	agent *Agent
 	c     *container
 	clock *stopwatch
 
-	pid     int // of its init process, 0 for none
+	pid     int // the PID of the init process, or 0
 	state   taskState
-	since   time.Time     // a time at which that process existed
+	since   time.Time     // a time at which the init process existed
 	ns      Process       // nil until opened; for an attachment, the namespace of its request
-	claimed netsetup.NSID // by claimNS
+	claimed netsetup.NSID // the namespace that claimNS has reserved
 }
 
-// open opens the namespace of the task that containerd reports. The kernel overrules
-// containerd: a process that has exited is not the task. Nor is one that started after before,
-// unless the container's own shim is its parent: then it is a new task with the pid of the
-// previous one, and the events of both were lost.
+// open opens the network namespace of the task that containerd reports. It fails if the process has exited, or if the
+// process is younger than the time before, which indicates PID reuse.
+//
+// A younger process is accepted if its parent is the container's own shim. In that case the container restarted with
+// the same PID, and the agent missed the events.
 func (t *task) open(before time.Time) error {
 	err := t.openAt(before)
 	shims, ok := t.agent.cfg.Network.(shimChecker)
 	if !ok || !errors.Is(err, netsetup.ErrPIDReused) {
 		return err
 	}
-	now := t.agent.now() // before the check, so that openAt refuses a process that started after it
+	now := t.agent.now() // Read the clock first, so that openAt refuses a process that starts after the shim check.
 	if !shims.childOfShim(t.pid, t.c.Key) {
 		return err
 	}
@@ -40,7 +41,7 @@ func (t *task) open(before time.Time) error {
 	return t.openAt(now)
 }
 
-// openAt opens the task's namespace, unless its process started after before.
+// openAt opens the task's network namespace. It fails if the process started later than the given time.
 func (t *task) openAt(before time.Time) error {
 	t.closeNS()
 	ns, err := t.agent.cfg.Network.OpenPID(t.pid, before)
@@ -55,8 +56,8 @@ func (t *task) openAt(before time.Time) error {
 	return nil
 }
 
-// claimNS reserves the opened namespace for this container until closeNS: of two containers that
-// share it, only one may make an endpoint there. It returns false if another one has the claim.
+// claimNS reserves the task's namespace for this container until closeNS, so that two containers that share a namespace
+// do not both create an endpoint in it. It returns false if another container holds the reservation.
 func (t *task) claimNS() bool {
 	t.agent.mu.Lock()
 	defer t.agent.mu.Unlock()

@@ -5,29 +5,29 @@ import (
 	"slices"
 )
 
-// nameFilesWithdrawer is an optional part of NameFiles.
+// nameFilesWithdrawer is an optional interface of NameFiles.
 type nameFilesWithdrawer interface {
-	// Withdraw removes the process's own line from hosts; with unmount, it gets its own resolv.conf
-	// back. The caller sets only n.PID, n.Exited, n.Sidecar, n.Docker and n.Key; n.Key is zero for a sidecar. Withdraw is
-	// idempotent and blocks for a few seconds at most.
+	// Withdraw removes the container's own entry from its hosts file. If unmount is true, it also restores the
+	// container's original resolv.conf. The caller sets only n.PID, n.Exited, n.Sidecar, n.Docker and, except for a
+	// sidecar, n.Key. Withdraw is idempotent and blocks for a few seconds at most.
 	Withdraw(ctx context.Context, n Named, unmount bool) error
 }
 
-// withdrawal is what a running container loses of its files with its last endpoint.
+// withdrawal says how a running container's resolv.conf and hosts change when its last endpoint is removed.
 type withdrawal uint8
 
 const (
 	withdrawNothing withdrawal = iota
-	// withdrawOwnLine: the address in hosts may become another container's. resolv.conf stays for the
-	// next endpoint, because some programs read it only once.
+	// withdrawOwnLine removes the container's own entry from hosts, because another container may get the address.
+	// resolv.conf stays mounted for a later endpoint, because some programs read it only once.
 	withdrawOwnLine
-	// withdrawResolvConf also unmounts resolv.conf. The container has another network, from which
-	// Stellar's DNS server answers no queries.
+	// withdrawResolvConf also unmounts resolv.conf. It applies to a container that still has a network outside Stellar,
+	// because Stellar's DNS server does not answer queries from that network.
 	withdrawResolvConf
 )
 
-// beforeDetach prepares the files of the container and its sidecars for the removal of the record's
-// endpoint, if that is the last one of a running task.
+// beforeDetach updates resolv.conf and hosts in a running container and its sidecars if the container is about to lose
+// its last endpoint.
 func (m *mounter) beforeDetach(ctx context.Context, rec *record) {
 	others := slices.ContainsFunc(m.c.shared.records, func(r *record) bool { return r != rec && r.endpoint != nil && m.c.isOwn(r) })
 	if others || m.task.pid == 0 || !m.c.isOwn(rec) {
@@ -46,8 +46,8 @@ func (m *mounter) beforeDetach(ctx context.Context, rec *record) {
 	m.queueSidecars()
 }
 
-// withdraw changes the files of the present task, and reports whether there is one. A failure is
-// only logged: it must not keep the container in a network.
+// withdraw applies a withdrawal to the running task, and reports whether it made the attempt. It only logs a failure,
+// because a failure must not prevent the detach.
 func (m *mounter) withdraw(ctx context.Context, what withdrawal) bool {
 	files, ok := m.agent.cfg.NameFiles.(nameFilesWithdrawer)
 	if !ok || what == withdrawNothing || m.task.pid == 0 {

@@ -1,8 +1,8 @@
 package api
 
-// RestoreSpec are the options of restoring a server from a cluster backup.
+// RestoreSpec holds the options for restoring a server from a cluster backup.
 type RestoreSpec struct {
-	DataDir string // if set, an agent with another data directory refuses
+	DataDir string // if set, the restore fails unless the agent uses this data directory
 	Force   bool   // restore although another server leads the cluster
 }
 
@@ -10,10 +10,10 @@ type RestoreSpec struct {
 type RestoredServer struct {
 	Cluster    string   `json:"cluster"`
 	Node       string   `json:"node"`
-	Address    string   `json:"address"` // node-to-node
+	Address    string   `json:"address"` // the address at which other nodes reach the server
 	Generation uint64   `json:"generation"`
 	Warnings   []string `json:"warnings"`
-	// Leader, if set, is the server that still leads the cluster. Nothing was changed then:
-	// that takes RestoreSpec.Force.
+	// Leader is set if the restore was refused because this other server still leads the cluster. RestoreSpec.Force
+	// overrides the refusal.
 	Leader string `json:"leader,omitempty"`
 }

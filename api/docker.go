@@ -2,28 +2,30 @@ package api
 
 import "net/netip"
 
-// DockerNetworkSpec asks for a network of a node's Docker to be that node's part of a network.
+// DockerNetworkSpec requests that a Docker network on a node belong to a Stellar network.
 type DockerNetworkSpec struct {
-	Name    string `json:"name"` // Docker's
+	Name    string `json:"name"` // the name of the Docker network
 	Network string `json:"network"`
-	// Labels and Options are those of Docker's network besides Stellar's own.
+	// Labels and Options are set on the Docker network in addition to Stellar's own labels and options.
 	Labels  map[string]string `json:"labels,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
-	// Obstacle says why it cannot be a part; "": the caller knows of none.
+	// Obstacle says why Stellar cannot manage the Docker network. It is empty if the caller knows of no such reason.
 	Obstacle string `json:"obstacle,omitempty"`
-	// External: the caller only uses the network, so a part that exists stays as it is.
+	// External means that the caller uses the network but does not define it. An existing managed network is then left
+	// unchanged.
 	External bool `json:"external,omitempty"`
 }
 
 // DockerNetworkStatus is the answer to a DockerNetworkSpec.
 type DockerNetworkStatus struct {
-	// Obstacle says why Docker's network is no part; "": it is, or will be. With an obstacle, containers need labels.
+	// Obstacle says why Stellar cannot manage the Docker network, in which case the containers need labels. It is empty
+	// if the network is or will be managed.
 	Obstacle string
-	// Outdated: Docker has a network of this name that the caller has to remove. Then it repeats the call.
+	// Outdated means that the caller must remove the existing Docker network with this name, and then repeat the call.
 	Outdated bool
-	// Changed: the call has created Docker's network, or recorded another obstacle.
+	// Changed means that the call has created the Docker network or recorded a different obstacle.
 	Changed bool
-	Subnet  netip.Prefix // of Docker's network, if there is no obstacle
+	Subnet  netip.Prefix // the Docker network's subnet, if there is no obstacle
 }
 
 // DockerAction says what a DockerConversion does to its networks.
@@ -43,10 +45,11 @@ const (
 type DockerConversion struct {
 	Action   DockerAction
 	Networks []DockerNetworkSpec
-	// Declared has, by name, the networks as their compose file declares them, in the JSON of Docker's POST /networks/create.
+	// Declared maps each network's name to its definition in the compose file, encoded as the JSON body of Docker's
+	// POST /networks/create.
 	Declared map[string]string
-	// HostNetworkID is the ID of the network "host" of the caller's Docker, which differs between daemons. If it is
-	// set and the agent uses another daemon, the call fails.
+	// HostNetworkID identifies the caller's Docker daemon by the ID of its "host" network. If it is set and the agent
+	// uses a different daemon, the call fails.
 	HostNetworkID string
 	// DryRun predicts the result, and changes nothing.
 	DryRun bool
@@ -69,20 +72,20 @@ type DockerNetworkOutcome struct {
 	Managed bool   `json:"managed"`
 	// Changed means that the call has created, replaced or removed the network, or that the obstacle differs from the recorded one.
 	Changed bool `json:"changed"`
-	// Obstacle says why the network is plain.
+	// Obstacle says why Stellar cannot manage the network.
 	Obstacle string `json:"obstacle,omitempty"`
-	// Blocked says why the network has stayed as it was, although the call needed its replacement.
+	// Blocked says why a network that needed to be replaced was left unchanged.
 	Blocked string `json:"blocked,omitempty"`
 	// Subnet is the network's subnet after the call, FormerSubnet before the call, and OriginalSubnet before Stellar
 	// converted the network. Each is invalid if it is not known.
 	Subnet         netip.Prefix `json:"subnet,omitzero"`
 	FormerSubnet   netip.Prefix `json:"formerSubnet,omitzero"`
 	OriginalSubnet netip.Prefix `json:"originalSubnet,omitzero"`
-	// Restarts are the containers that the network's replacement stops and starts.
+	// Restarts are the containers that are restarted in order to replace the network.
 	Restarts []DockerContainer `json:"restarts,omitempty"`
-	// OldRange and NewRange are set by a dry run that gives a network addresses of Stellar. OldRange is the subnet that
-	// Docker has given the network, or else the pool from which Docker would pick it. NewRange is Subnet, or else the
-	// range from which that subnet will come.
+	// OldRange and NewRange are set by a dry run that would convert the network to Stellar's addresses. OldRange is the
+	// network's current subnet, or Docker's address pool if there is no subnet yet. NewRange is the future subnet, or
+	// the range from which it will be allocated.
 	OldRange netip.Prefix `json:"oldRange,omitzero"`
 	NewRange netip.Prefix `json:"newRange,omitzero"`
 	// FirewallRules describe the host's rules that cover OldRange and not NewRange.
@@ -93,8 +96,8 @@ type DockerNetworkOutcome struct {
 	UncertainMACs map[string]string `json:"uncertainMACs,omitempty"`
 }
 
-// DockerContainer names a container of Docker.
+// DockerContainer identifies a Docker container.
 type DockerContainer struct {
 	Name    string `json:"name"`
-	Project string `json:"project,omitempty"` // its compose project
+	Project string `json:"project,omitempty"` // the container's compose project
 }

@@ -12,9 +12,9 @@ const (
 	DockerManaged DockerNetworkState = "managed"
 )
 
-// DockerNetwork describes a network of a node's Docker.
+// DockerNetwork describes a Docker network on one node.
 type DockerNetwork struct {
-	Name    string             `json:"name"` // Docker's name
+	Name    string             `json:"name"` // the name of the Docker network
 	State   DockerNetworkState `json:"state"`
 	Network string             `json:"network,omitempty"` // the name of the Stellar network
 	// Missing means that Docker has no network with this name at present. A connection outlasts its Docker network.
@@ -57,7 +57,7 @@ type DockerDisconnection struct {
 // DockerConnectionResult is the answer to a DockerConnection or a DockerDisconnection.
 type DockerConnectionResult struct {
 	Networks []DockerConnectionOutcome `json:"networks"`
-	// Notices tell the user of consequences that the request did not name.
+	// Notices tell the user about side effects of the request.
 	Notices []string `json:"notices,omitempty"`
 }
 

@@ -5,22 +5,23 @@ import (
 	"strconv"
 )
 
-// PortForward is a port of one node, or a range, that leads to a container on any node. It serves IPv4 clients.
+// PortForward forwards a port or a port range of one node to a container on any node. It serves only IPv4 clients.
 type PortForward struct {
-	Node string `json:"node"` // that listens
+	Node string `json:"node"` // the node that listens
 	PublishedPort
 	Network string `json:"network"`
-	Target  string `json:"target"` // a name in Network
-	// TargetNode, Container and Address say where the port leads at present. They are zero if it leads nowhere.
+	Target  string `json:"target"` // the target's DNS name in Network
+	// TargetNode, Container and Address identify the container that currently receives the traffic. They are zero if
+	// there is no such container.
 	TargetNode string     `json:"targetNode"`
 	Container  string     `json:"container"` // NAMESPACE/CONTAINER
 	Address    netip.Addr `json:"address"`
-	Path       string     `json:"path"` // direct or tunnel; "": the container is on Node
-	// Problem is why the port does not answer; nil: nothing is known against it.
+	Path       string     `json:"path"` // "direct" or "tunnel", or empty if the container is on Node
+	// Problem explains why the port does not answer. It is nil if no problem is known.
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 
-// Listen returns the node's port as PortForwardSpec.Port takes it.
+// Listen returns the listening port in the syntax of PortForwardSpec.Port.
 func (f PortForward) Listen() string {
 	at := ""
 	if f.HostAddress.IsValid() {
@@ -31,7 +32,7 @@ func (f PortForward) Listen() string {
 	return at + portSpan(f.HostPort, f.Count) + "/" + f.Protocol
 }
 
-// Destination returns the target and its port as PortForwardSpec.Target takes them.
+// Destination returns the target and its port in the syntax of PortForwardSpec.Target.
 func (f PortForward) Destination() string { return f.Target + ":" + portSpan(f.ContainerPort, f.Count) }
 
 func portSpan(first, count int) string {
@@ -41,21 +42,21 @@ func portSpan(first, count int) string {
 	return strconv.Itoa(first)
 }
 
-// PortForwardSpec asks for a PortForward.
+// PortForwardSpec describes a port forward to create.
 type PortForwardSpec struct {
-	Node    string // "": the node that is asked
+	Node    string // defaults to the node that receives the request
 	Port    string // [ADDRESS:|private:]PORT[-PORT][/udp]
-	Target  string // NAME[:PORT[-PORT]][/udp]; without a port, the same as Port
-	Network string // "": the only one that has the name
-	DryRun  bool   // only check whether it would be accepted
+	Target  string // NAME[:PORT[-PORT]][/udp]; the port defaults to the listening port
+	Network string // may be empty if the target's name exists in only one network
+	DryRun  bool   // validate the request without applying it
 }
 
-// PortForwardQuery says how closely forwarded ports are inspected.
+// PortForwardQuery selects the checks to run when listing forwarded ports.
 type PortForwardQuery struct {
-	// Probe opens a TCP connection to each port, which the target's program does not see.
+	// Probe tests each port with a TCP connection. The target's program does not see that connection.
 	Probe bool
-	// Client gives a Problem to the ports that do not admit this address.
+	// Client is an optional client address. A port that would refuse this client is reported with a Problem.
 	Client netip.Addr
-	// Index has the node wait until its kernel follows the log up to there.
+	// Index makes the node wait until its kernel rules reflect the Raft log up to this index.
 	Index uint64
 }

@@ -8,9 +8,9 @@ import (
 
 // ProjectSpec asks for the networks of a compose project on this node.
 type ProjectSpec struct {
-	Name      string // as compose spells it: lower-case letters, digits, dashes and underscores
-	Namespace string // the containerd namespace of its containers; empty: "default"
-	Join      bool   // take part in a project that runs on another node
+	Name      string // the compose project name: lower-case letters, digits, dashes and underscores
+	Namespace string // the containerd namespace of the containers; defaults to "default"
+	Join      bool   // allow joining a project that already runs on another node
 	Networks  []ProjectNetwork
 	// Docker is true if Docker runs the project's containers on this node. New networks then get ipam.AllowNone,
 	// unless the cluster has an infrastructure router.
@@ -21,16 +21,17 @@ type ProjectSpec struct {
 type ProjectNetwork struct {
 	Name     string // a valid network name, unique in the cluster
 	Internal bool
-	// Subnet makes the network belong wholly to this node. Zero: the cluster picks prefixes.
+	// Subnet is an optional fixed subnet, which restricts the network to this node. If it is zero, the cluster picks
+	// the addresses.
 	Subnet  netip.Prefix
-	Gateway netip.Addr   // optional, in Subnet: no container gets this address
-	IPRange netip.Prefix // optional, in Subnet: containers without a fixed address get theirs from it
+	Gateway netip.Addr   // an optional address in Subnet that is never given to a container
+	IPRange netip.Prefix // an optional range in Subnet from which dynamic addresses are allocated
 }
 
 // ProjectUp is the result of bringing up a project's networks.
 type ProjectUp struct {
-	Added   []string `json:"added"`   // networks in which this node took no part before the call
-	Notices []string `json:"notices"` // for the user: consequences that the request did not name
+	Added   []string `json:"added"`   // the networks that this node has newly joined
+	Notices []string `json:"notices"` // side effects to report to the user
 }
 
 // ProjectDown is the result of leaving a project's networks.
@@ -41,37 +42,39 @@ type ProjectDown struct {
 	DockerAllowFrom ipam.AllowFrom `json:"dockerAllowFrom,omitempty"`
 }
 
-// Placement is one node's share of a compose project. Its lists are sorted.
+// Placement describes the services of a compose project on one node. Its lists are sorted.
 type Placement struct {
 	Project string `json:"project"`
 	Node    string `json:"node,omitempty"`
-	Local   bool   `json:"local,omitempty"` // Node is the one that answers
-	// Recorded is false for a project of an earlier release. Services are then those in Running.
+	Local   bool   `json:"local,omitempty"` // Node is the node that answered the request
+	// Recorded is false if the node has no record of the project, for example because an earlier release started it.
+	// Services is then inferred from Running.
 	Recorded bool `json:"recorded,omitempty"`
 	Joined   bool `json:"joined,omitempty"` // the project is, or was, on other nodes too
 	Up       bool `json:"up,omitempty"`     // the node holds a subnet of one of the project's networks
 
-	Services []string `json:"services,omitempty"` // that the node has, whether or not they run
-	Named    []string `json:"named,omitempty"`    // those of Services that the user has named
-	Volumes  []string `json:"volumes,omitempty"`  // those of Services that keep data in a volume
+	Services []string `json:"services,omitempty"` // the services assigned to the node, running or not
+	Named    []string `json:"named,omitempty"`    // the services that the user named explicitly
+	Volumes  []string `json:"volumes,omitempty"`  // the services that keep data in a volume
 	Running  []string `json:"running,omitempty"`  // services whose containers have an address
-	Networks []string `json:"networks,omitempty"` // of those addresses
-	Uses     []string `json:"uses,omitempty"`     // other projects whose networks this one uses
-	Removed  []string `json:"removed,omitempty"`  // if Local: services that the user has removed from the node
+	Networks []string `json:"networks,omitempty"` // the networks of the running services
+	Uses     []string `json:"uses,omitempty"`     // other projects whose networks this project uses
+	Removed  []string `json:"removed,omitempty"`  // services that the user has removed from the node; set only if Local
 
-	// Source is set only if Local. It is nil until `stellar compose` has recorded it.
+	// Source is set only for the local node, and only after `stellar compose` has recorded it.
 	Source *ProjectSource `json:"source,omitempty"`
 }
 
 // ProjectSource describes the compose files from which `stellar compose` last started a project. It is not replicated to
 // other nodes.
 type ProjectSource struct {
-	// Storage maps the project's writable volumes and host paths to a service that mounts each. The key is the
-	// engine's name of a volume, or an absolute path. By that key the agent recognizes a service that was renamed.
+	// Storage maps each writable volume name and absolute host path of the project to a service that mounts it. The
+	// agent uses the map to recognize a renamed service by its data.
 	Storage map[string]string `json:"storage,omitempty"`
-	// Hazards are the warnings about the split that the user has accepted. `up` repeats them without asking again.
+	// Hazards are the warnings about splitting the project that the user has already accepted. `up` prints them again,
+	// but does not ask for confirmation.
 	Hazards []string `json:"hazards,omitempty"`
-	// Docker is nil if nerdctl runs the project, or a file has come from a pipe.
+	// Docker is nil if nerdctl runs the project, or if a compose file was read from a pipe.
 	Docker *ComposeFiles `json:"docker,omitempty"`
 }
 
@@ -88,12 +91,13 @@ type ComposeFiles struct {
 // PlacementChange changes this node's Placement of a project.
 type PlacementChange struct {
 	Project string
-	Replace bool // forget the earlier services first
-	Joined  bool // false: unchanged
-	// Add are services to add. Named and Volumes are those of them that belong into these lists.
+	Replace bool // clear the recorded services before applying Add
+	Joined  bool // mark the project as joined; false leaves the mark unchanged
+	// Add lists the services to add. Named and Volumes are the subsets of Add that also go into Placement.Named and
+	// Placement.Volumes.
 	Add, Named, Volumes []string
 	Remove              []string
-	Uses                []string       // to add
+	Uses                []string       // projects to add to Placement.Uses
 	Source              *ProjectSource // replaces the recorded source, unless it is nil
 	// Forget deletes the node's whole record of the project. All other fields except Project are then ignored.
 	Forget bool

@@ -2,22 +2,22 @@ package api
 
 // RestoreOptions say how a snapshot is restored.
 type RestoreOptions struct {
-	DryRun bool `json:"dryRun"` // change nothing
-	// Exact takes the snapshot's grants, records, settings and network attributes even where the
-	// cluster's are newer.
+	DryRun bool `json:"dryRun"` // report the differences without restoring
+	// Exact restores the snapshot's grants, DNS records, settings and network attributes even if the cluster has newer
+	// versions.
 	Exact bool `json:"exact"`
 }
 
-// RestoreReport is what a restore did, or would do.
+// RestoreReport describes the effect of a restore or of a dry run.
 type RestoreReport struct {
 	Restored
 	RestoreOptions
-	Differences []RestoreDifference `json:"differences"`       // by kind and name
-	Omitted     int                 `json:"omitted,omitempty"` // differences that did not fit the answer
+	Differences []RestoreDifference `json:"differences"`       // sorted by kind and name
+	Omitted     int                 `json:"omitted,omitempty"` // the number of differences that did not fit into the response
 }
 
-// RestoreDifference is an object that is not the same in the snapshot, before the restore and
-// after it. An empty value means that the object does not exist.
+// RestoreDifference shows an object's value in the snapshot, before the restore and after the restore, if these differ.
+// An empty value means that the object does not exist.
 type RestoreDifference struct {
 	Kind     string `json:"kind"` // client, grant, network, node, port, record, reservation, setting or token
 	Name     string `json:"name"`

@@ -2,8 +2,8 @@ package events
 
 import "context"
 
-// LookTask returns the container's task, or nil if it has none. Errors are those of Look:
-// ErrNotFound means that the container's record is missing.
+// LookTask returns the container's task, or nil if it has none. It returns the same errors as Look, including
+// ErrNotFound if the container does not exist.
 //
 // Deprecated: Use Look and Container.Task.
 func (c *Client) LookTask(ctx context.Context, key Key) (*Task, error) {

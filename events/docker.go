@@ -17,11 +17,11 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// dockerBundle is the one label that dockerd puts on each of its records.
+// dockerBundle is the only containerd label that dockerd sets on its containers.
 const dockerBundle = "com.docker/engine.bundle.path"
 
-// readDocker fills in Docker for a record of dockerd. The label alone proves nothing, since ctr
-// copies an image's: the spec must mount Docker's files too.
+// readDocker sets ctr.Docker if dockerd created the container. Docker's label is not sufficient proof, because the ctr
+// command copies labels from images. The container's spec must also mount Docker's files.
 func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersapi.Container) {
 	var s spec
 	if _, ok := r.GetLabels()[dockerBundle]; !ok || json.Unmarshal(r.GetSpec().GetValue(), &s) != nil {
@@ -34,7 +34,7 @@ func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersap
 		}
 	}
 	if dir := mounts.Dir(ctr.ID); dir != "" {
-		c.dockerChanges.Add(ctr.Namespace, dir) // before the files are read
+		c.dockerChanges.Add(ctr.Namespace, dir) // Start watching before reading the files, so that no change is missed.
 	}
 	d := c.docker.Read(ctr.ID, mounts, func(digest string, container map[string]string) (map[string]string, error) {
 		return c.dockerImageLabels(ctx, ctr.Namespace, digest, container)
@@ -50,14 +50,16 @@ func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersap
 	ctr.Labels = labels
 }
 
-// watchDocker turns the changes that only Docker knows of into hints, until stop is called.
+// watchDocker sends a hint to sink whenever Docker's files for a container change, until stop is called. containerd has
+// no events for these changes.
 func (c *Client) watchDocker(sink Sink) (stop func()) {
 	return c.dockerChanges.Start(func(namespace, id string) {
 		sink.Hint(Hint{Key: Key{namespace, id}, Topic: ContainerUpdate, Received: time.Now()})
 	})
 }
 
-// dockerImageLabels implements dockerstate.ImageStore. The image's name may have moved on to a newer one.
+// dockerImageLabels implements dockerstate.ImageStore. It finds the image by digest, because the image's tag may now
+// point to a newer image.
 func (c *Client) dockerImageLabels(ctx context.Context, namespace, digest string, container map[string]string) (map[string]string, error) {
 	resp, err := c.images.List(ctx, &imagesapi.ListImagesRequest{Filters: []string{"target.digest==" + strconv.Quote(digest)}})
 	if err != nil {
@@ -73,8 +75,8 @@ func (c *Client) dockerImageLabels(ctx context.Context, namespace, digest string
 	return sets.merge(container), nil
 }
 
-// DockerContainers returns the records in Docker's namespaces with their specs, without
-// tasks, even if those namespaces are ignored. dockerd has records of its running containers only.
+// DockerContainers returns the containers in Docker's containerd namespaces, even if the configuration ignores those
+// namespaces. The result includes specs but no tasks. dockerd registers only running containers with containerd.
 func (c *Client) DockerContainers(ctx context.Context) (all []Container, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 	defer cancel()

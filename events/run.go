@@ -14,15 +14,16 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Streams connect a task without a terminal to its caller.
+// Streams holds the standard streams and signals for a task that has no terminal.
 type Streams struct {
-	Stdin          io.Reader // nil: empty. RunTask may return while a read is pending.
+	Stdin          io.Reader // Stdin may be nil for empty input. RunTask may return while a read from Stdin is still pending.
 	Stdout, Stderr io.Writer
-	Signals        <-chan os.Signal // are sent to the init process
+	Signals        <-chan os.Signal // forwarded to the init process
 }
 
-// RunTask starts a container that has no task, and returns its exit status when it has ended and all its
-// output is written. The stopped task stays. It needs no Run.
+// RunTask starts a stopped container, waits until it has exited and all its output is written, and returns its exit
+// status. The container must not have a task, and the new task is not deleted afterwards. Client.Run does not have to
+// be running.
 func (c *Client) RunTask(ctx context.Context, key Key, s Streams) (int, error) {
 	ctx = inNamespace(ctx, key.Namespace)
 	resp, err := c.containers.Get(ctx, &containersapi.GetContainerRequest{ID: key.ID})
@@ -43,7 +44,7 @@ func (c *Client) RunTask(ctx context.Context, key Key, s Streams) (int, error) {
 	}
 	go func() {
 		if s.Stdin != nil {
-			_, _ = io.Copy(pipes.stdin, s.Stdin) // the program need not read it all
+			_, _ = io.Copy(pipes.stdin, s.Stdin) // The program may exit without reading all its input.
 		}
 		_ = pipes.stdin.Close()
 		_, _ = c.tasks.CloseIO(ctx, &tasksapi.CloseIORequest{ContainerID: key.ID, Stdin: true}) // the task may have ended
@@ -64,7 +65,7 @@ func (c *Client) RunTask(ctx context.Context, key Key, s Streams) (int, error) {
 		select {
 		case sig := <-s.Signals:
 			if number, ok := sig.(syscall.Signal); ok {
-				_ = c.signal(ctx, key.ID, number) // the sender can repeat it
+				_ = c.signal(ctx, key.ID, number) // If this fails, the user can send the signal again.
 			}
 		case err := <-ended:
 			return int(exit.GetExitStatus()), err
@@ -72,25 +73,26 @@ func (c *Client) RunTask(ctx context.Context, key Key, s Streams) (int, error) {
 	}
 }
 
-// copyOutput kills the task if its output cannot be written, as to a closed pipe or a full disk.
+// copyOutput copies one output stream of a task. It kills the task if a write fails, for example because of a closed
+// pipe or a full disk.
 func (c *Client) copyOutput(ctx context.Context, key Key, to io.Writer, from *os.File) error {
 	if _, err := io.Copy(to, from); err != nil {
-		_ = c.signal(ctx, key.ID, syscall.SIGKILL) // the first error is the cause
+		_ = c.signal(ctx, key.ID, syscall.SIGKILL) // The write error is the error worth reporting.
 		_, _ = io.Copy(io.Discard, from)
 		return fmt.Errorf("write the container's output: %w", err)
 	}
 	return nil
 }
 
-// fifos are the caller's ends of a task's standard streams. Read the outputs only after the task's
-// creation: without a writer they are at their end.
+// fifos holds the caller's ends of a task's standard streams. Read stdout and stderr only after creating the task,
+// because a FIFO without a writer returns EOF.
 type fifos struct {
 	dir                   string
 	stdin, stdout, stderr *os.File
 }
 
 func openFIFOs() (*fifos, error) {
-	dir, err := os.MkdirTemp("/run", "stellar-task-") // the shim may have a private /tmp
+	dir, err := os.MkdirTemp("/run", "stellar-task-") // Use /run, because the shim may have a private /tmp.
 	if err != nil {
 		return nil, err
 	}
@@ -110,6 +112,6 @@ func openFIFOs() (*fifos, error) {
 }
 
 func (f *fifos) close() {
-	_, _, _ = f.stdin.Close(), f.stdout.Close(), f.stderr.Close() // they may be closed or nil
-	_ = os.RemoveAll(f.dir)                                       // a reboot empties /run
+	_, _, _ = f.stdin.Close(), f.stdout.Close(), f.stderr.Close() // The files may be nil or already closed.
+	_ = os.RemoveAll(f.dir)                                       // If this fails, the next reboot empties /run.
 }

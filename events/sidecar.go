@@ -23,22 +23,23 @@ const (
 	defaultStopTimeout = 10 // seconds
 )
 
-// SidecarRestart describes the restart of a container of nerdctl in the network namespace of another.
+// SidecarRestart describes the restart of a nerdctl container that shares another container's network namespace.
 type SidecarRestart struct {
 	Key
-	PID      int    // of the task that is to be stopped; 0: none runs
-	Owner    string // the other container's id
+	PID      int    // the PID of the task to stop, or 0 if no task is running
+	Owner    string // the ID of the container that owns the namespace
 	OwnerPID int
-	// Wanted is asked before the new task is created, and again before its program starts.
+	// Wanted reports whether the restart should proceed. It is called before the new task is created, and again before
+	// the program starts.
 	Wanted func(*Container) bool
 }
 
-// errWithdrawn ends a restart whose reason is gone.
+// errWithdrawn is returned when a restart is no longer needed.
 var errWithdrawn = errors.New("the restart is no longer wanted")
 
-// RestartSidecar stops the sidecar as nerdctl would, and starts a new task. Its program runs only if
-// OwnerPID was the owner's from before the task's creation until after it, so it never runs in another
-// process's namespace. It is no error if the container is gone, unwanted or restarted by somebody else.
+// RestartSidecar stops the sidecar as nerdctl would, and starts a new task. It verifies OwnerPID both before and after
+// creating the task, so that the program never runs in an unrelated process's namespace. It returns nil if the
+// container was removed, no longer needs a restart, or was restarted by someone else.
 func (c *Client) RestartSidecar(ctx context.Context, r SidecarRestart) error {
 	err := c.restartSidecar(inNamespace(ctx, r.Namespace), r)
 	if err == nil || errors.Is(err, errWithdrawn) || errors.Is(err, ErrNotFound) {
@@ -78,7 +79,8 @@ func (c *Client) restartSidecar(ctx context.Context, r SidecarRestart) error {
 	return c.startTask(ctx, r.ID, c.stillWanted(ctx, r))
 }
 
-// stillWanted returns errWithdrawn if the sidecar is not to run, or its owner has another task.
+// stillWanted returns errWithdrawn if the sidecar should no longer run, or if the main container is no longer running
+// as r.OwnerPID.
 func (c *Client) stillWanted(ctx context.Context, r SidecarRestart) error {
 	record, err := c.record(ctx, r.Key)
 	if err != nil {
@@ -91,7 +93,7 @@ func (c *Client) stillWanted(ctx context.Context, r SidecarRestart) error {
 	return err
 }
 
-// endTask stops the task r.PID, and deletes a task that has stopped.
+// endTask stops the sidecar's task if it is still running as r.PID, and then deletes the stopped task.
 func (c *Client) endTask(ctx context.Context, r SidecarRestart, labels map[string]string) error {
 	task, err := c.task(ctx, r.Key)
 	switch {
@@ -105,7 +107,8 @@ func (c *Client) endTask(ctx context.Context, r SidecarRestart, labels map[strin
 		if err != nil {
 			seconds = defaultStopTimeout
 		}
-		kill := time.AfterFunc(time.Duration(seconds)*time.Second, func() { _ = c.Kill(ctx, r.Key, r.PID) }) // after a failure, Wait ends with ctx
+		// If Kill fails, the Wait below still returns when ctx ends.
+		kill := time.AfterFunc(time.Duration(seconds)*time.Second, func() { _ = c.Kill(ctx, r.Key, r.PID) })
 		defer kill.Stop()
 		if err := c.signal(ctx, r.ID, stopSignal(labels[stopSignalLabel])); err != nil {
 			return fmt.Errorf("stop task: %w", err)
@@ -113,7 +116,8 @@ func (c *Client) endTask(ctx context.Context, r SidecarRestart, labels map[strin
 		if _, err := c.tasks.Wait(ctx, &tasksapi.WaitRequest{ContainerID: r.ID}); ignoreNotFound(err) != nil {
 			return fmt.Errorf("stop task: %w", err)
 		}
-		if err := c.stillWanted(ctx, r); err != nil { // `nerdctl stop` keeps the task, for its exit code
+		// If the user ran `nerdctl stop` meanwhile, keep the task, which holds the exit code.
+		if err := c.stillWanted(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -121,8 +125,8 @@ func (c *Client) endTask(ctx context.Context, r SidecarRestart, labels map[strin
 	return ignoreNotFound(err)
 }
 
-// stopSignal reads a name such as SIGQUIT or QUIT, or a number.
+// stopSignal parses a signal number, or a name such as SIGQUIT or QUIT. It defaults to SIGTERM.
 func stopSignal(text string) syscall.Signal {
-	number, _ := strconv.Atoi(text) // 0 for a name
+	number, _ := strconv.Atoi(text) // number is 0 if text is a name.
 	return cmp.Or(syscall.Signal(number), unix.SignalNum("SIG"+strings.TrimPrefix(strings.ToUpper(text), "SIG")), syscall.SIGTERM)
 }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// The calls in this file take a context with the container's namespace.
+// The functions in this file require a context that carries the container's containerd namespace.
 
 // createTask creates a task for a container, with the request's standard streams. Its program does
 // not run before startTask.
@@ -38,7 +38,7 @@ func (c *Client) createTask(ctx context.Context, r *containersapi.Container, req
 	return nil
 }
 
-// startTask starts a created task unless refusal is an error. After an error the task is gone.
+// startTask starts a created task. If refusal is non-nil or the start fails, it deletes the task and returns the error.
 func (c *Client) startTask(ctx context.Context, id string, refusal error) error {
 	err := refusal
 	if err == nil {
@@ -49,7 +49,8 @@ func (c *Client) startTask(ctx context.Context, id string, refusal error) error 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.CallTimeout)
 	defer cancel()
-	_, deleteErr := c.tasks.Delete(ctx, &tasksapi.DeleteTaskRequest{ContainerID: id}) // which kills a created task
+	// Deleting a task that has not started also kills it.
+	_, deleteErr := c.tasks.Delete(ctx, &tasksapi.DeleteTaskRequest{ContainerID: id})
 	return fmt.Errorf("start task: %w", errors.Join(err, ignoreNotFound(deleteErr)))
 }
 

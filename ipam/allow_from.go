@@ -8,9 +8,9 @@ import (
 	"unicode"
 )
 
-// AllowFrom names the sources outside the cluster that may open connections to the container
-// addresses of a network. Its canonical form, which ParseAllowFrom returns, is one of the
-// constants, or sorted and merged IPv4 prefixes joined by commas, optionally after AllowPrivate.
+// AllowFrom lists the sources outside the cluster that may connect to a network's containers. ParseAllowFrom returns
+// the canonical form, which is either a keyword or a comma-separated list of sorted, merged IPv4 prefixes. The list may
+// begin with AllowPrivate.
 type AllowFrom string
 
 // The keywords of an AllowFrom.
@@ -20,7 +20,7 @@ const (
 	AllowNone    AllowFrom = "none"
 )
 
-// DefaultAllowFrom returns the allowed sources of a new network for which none are named.
+// DefaultAllowFrom returns the allowed sources for a network that is created without --allow-from.
 func DefaultAllowFrom(internal bool) AllowFrom {
 	if internal {
 		return AllowNone
@@ -47,7 +47,7 @@ func privatePrefixes() []netip.Prefix {
 // ParseAllowFrom returns the canonical form of a list of keywords, IPv4 prefixes and IPv4
 // addresses, separated by commas or spaces. Case does not matter. An error wraps ErrInvalid.
 //
-// Log entries and snapshots are validated with it: the canonical form must never change.
+// The canonical form must never change, because stored log entries and snapshots are validated against it.
 func ParseAllowFrom(text string) (AllowFrom, error) {
 	if len(text) > maxAllowFromText {
 		return "", fmt.Errorf("%w: list of sources is too long: %d bytes (maximum %d)", ErrInvalid, len(text), maxAllowFromText)
@@ -190,14 +190,15 @@ func (s *State) AllowFrom(network string) AllowFrom {
 	return AllowAny
 }
 
-// sameAllowFrom reports whether a command that creates an existing network again agrees with
-// its allowed sources. A command that names none agrees.
+// sameAllowFrom reports whether a is empty or equals the network's allowed sources. It is used when a command creates a
+// network that already exists.
 func (s *State) sameAllowFrom(network string, a AllowFrom) bool {
 	return a == "" || a == s.AllowFrom(network)
 }
 
-// putAllowFrom stores a unless it is empty, and reports whether that changed the state. The
-// caller emits NetworkPut. AllowAny is stored too, so that a restore can tell it from "never set".
+// putAllowFrom stores a network's allowed sources, and reports whether they changed. It ignores an empty value. It
+// stores AllowAny explicitly, so that a restore can distinguish that value from "never set". The caller emits
+// NetworkPut.
 func (t *tx) putAllowFrom(network string, a AllowFrom) bool {
 	if old, _ := t.allowFrom.get(network); a == "" || a == old {
 		return false

@@ -2,9 +2,9 @@ package ipam
 
 import "stellar.io/stellar/ipam/ipampb"
 
-// DownProject frees a node's subnets in networks of a compose project. It passes over a network
-// that is not the project's, in which the node takes no part, or in which it has bound addresses.
-// A network is removed with its last subnet, unless its project is still up on one of several nodes.
+// DownProject frees a node's subnets in the given networks of a compose project. It skips networks outside the project,
+// and subnets with addresses in use. A network is deleted when its last subnet is freed, unless the project spans
+// several nodes and is still up on any of them.
 type DownProject struct {
 	Node     NodeID
 	Project  string

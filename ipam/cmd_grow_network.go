@@ -9,12 +9,11 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// GrowNetwork adds an operator's Prefix to a network, and gives a subnet to each member that lacks
-// one, unless the network is a project's. The same prefix again changes nothing. It is refused with
-// ErrPrefixInUse and ErrReclaiming, as CreateNetwork is.
+// GrowNetwork adds Prefix to a network. Unless the network belongs to a compose project, every member without a subnet
+// then gets a subnet. The command is idempotent. Like CreateNetwork, it can fail with ErrPrefixInUse or ErrReclaiming.
 //
-// Without a Prefix it is Node's ClaimSubnet in an entry of growthLevel, so that a full network
-// grows although the cluster has not used that level before.
+// If Prefix is zero, the command acts like ClaimSubnet for Node. Its log entry has growthLevel, which lets a full
+// network grow even in a cluster that has not used that level yet.
 type GrowNetwork struct {
 	Node    NodeID
 	Network string

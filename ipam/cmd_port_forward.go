@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// AddPortForward adds a forward, and assigns its TransitPort. The same forward again changes nothing. It is
-// refused with ErrNodeNotFound, and with ErrInvalid if another forward has one of the ports.
+// AddPortForward adds a forward and assigns its TransitPort. It is idempotent. It fails with ErrNodeNotFound if the
+// node is unknown, and with ErrInvalid if another forward uses any of the ports.
 type AddPortForward struct {
 	ListenPort
 	Network, Target string
@@ -79,7 +79,7 @@ func (c RemovePortForward) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_RemovePortForward{RemovePortForward: &ipampb.RemovePortForward{Listen: listenPortToPB(c.ListenPort)}}}, nil
 }
 
-// removePortForwards removes the forwards of the node with a name.
+// removePortForwards removes all forwards that listen on the named node.
 func (t *tx) removePortForwards(node string) {
 	for _, f := range t.portForwards() {
 		if f.Node == node {
@@ -98,12 +98,12 @@ func listenPortToPB(l ListenPort) *ipampb.ListenPort {
 func listenPortFromPB(m *ipampb.ListenPort) ListenPort {
 	l := ListenPort{m.GetNode(), narrow[uint8](m.GetProtocol()), addrFromPB(m.GetAddress()), m.GetPrivate(), narrow[uint16](m.GetPort()), narrow[uint16](m.GetCount())}
 	if len(m.GetAddress()) > 0 && !l.Address.IsValid() {
-		l.Count = 0 // refused: an unreadable address must not open the port at all addresses
+		l.Count = 0 // Make validation fail, because a malformed address must not open the port on all addresses.
 	}
 	return l
 }
 
-// narrow returns 0, which validation refuses, for a number that does not fit.
+// narrow converts v to a smaller integer type. If v does not fit, it returns 0, which fails validation.
 func narrow[T uint8 | uint16](v uint32) T {
 	if uint32(T(v)) != v {
 		return 0

@@ -18,12 +18,12 @@ type HeldNetwork struct {
 	Internal   bool         `json:"internal,omitempty"`
 	Namespaces string       `json:"namespaces"`
 	Created    Revision     `json:"created"`
-	Holders    []Fence      `json:"holders"` // of its subnets, by address; at most MaxNodes
+	Holders    []Fence      `json:"holders"` // the holders of the subnets, sorted by address; at most MaxNodes
 	Added      PrefixList   `json:"added,omitempty"`
 	Project    Project      `json:"project,omitzero"`
 }
 
-// Held returns the network as a node that holds a subnet of it reports it.
+// Held converts the network to the form in which a node reports it after a recovery.
 func (n Network) Held(a Access, created Revision, holders ...Fence) HeldNetwork {
 	return HeldNetwork{
 		Name: n.Name, ID: n.ID, Prefix: n.Prefix, SubnetBits: n.SubnetBits, Added: n.Added, Project: n.Project,
@@ -35,25 +35,25 @@ func (h HeldNetwork) network() Network {
 	return Network{Name: h.Name, ID: h.ID, Prefix: h.Prefix, SubnetBits: h.SubnetBits, Added: h.Added, Project: h.Project}
 }
 
-// Conflicts reports whether the two networks cannot be in one state.
+// Conflicts reports whether two networks have the same name, the same ID or overlapping addresses.
 func (n Network) Conflicts(o Network) bool {
 	return n.Name == o.Name || n.ID == o.ID || n.overlaps(o)
 }
 
-// Same reports whether the two are one network, whatever has changed since its creation.
+// Same reports whether n and o are the same network. It ignores the fields that can change after creation.
 func (n Network) Same(o Network) bool {
 	n.NextSubnet, n.Added, n.Project.Gateway, n.Project.IPRange = o.NextSubnet, o.Added, o.Project.Gateway, o.Project.IPRange
 	return n == o
 }
 
-// Lost reports whether a network of an earlier generation is missing, or lacks prefixes, because the
-// state is older than it, and not because it was removed or replaced since.
+// Lost reports whether a recovery from an older state has lost the network n or some of its prefixes. It returns false
+// if the network was deliberately removed or replaced after the revision created.
 func (s *State) Lost(n Network, created Revision) bool {
 	if removed := s.age(networkObject(n), false); n.First() || removed != (Revision{}) && !created.after(removed) {
 		return false
 	}
 	for _, o := range s.networks.all() {
-		// An ID is the index of the entry that created the network.
+		// If the revisions are equal, the higher ID is newer, because an ID is the log index at which the network was created.
 		order := created.Compare(s.Created(o))
 		if o.Same(n) && order > 0 && o.extendedBy(n) != o {
 			continue
@@ -65,7 +65,7 @@ func (s *State) Lost(n Network, created Revision) bool {
 	return true
 }
 
-// extendedBy returns the network with those prefixes of o that it lacks and has room for.
+// extendedBy returns a copy of n with the missing prefixes of o added, up to MaxPrefixes.
 func (n Network) extendedBy(o Network) Network {
 	for _, p := range n.lacks(o) {
 		if len(n.Prefixes()) < MaxPrefixes {
@@ -75,14 +75,15 @@ func (n Network) extendedBy(o Network) Network {
 	return n
 }
 
-// ReclaimNetwork brings back a network that Node knows and a recovered state has lost (see
-// State.Lost), with the subnets of all known members. The network gets no grants and AllowNone,
-// and is marked as State.Reclaimed. Older networks with its name or addresses are removed: they
-// had been, or it could not have been created. A network that has only lost prefixes gets them
-// back and keeps its access. A network that is not lost changes nothing.
+// ReclaimNetwork restores a network that was lost in a recovery (see State.Lost), together with the subnets of all
+// known members. The restored network has no grants, has AllowNone, and is marked as State.Reclaimed.
 //
-// It is refused with ErrStaleGeneration outside a reclaim, and with ErrPrefixInUse when a subnet
-// of the first network or a reservation is in the way.
+// Older networks with the same name or addresses are removed, because they must have been removed before this network
+// was created. If only prefixes were lost, the command restores them and leaves the access settings alone. If nothing
+// was lost, the command has no effect.
+//
+// It fails with ErrStaleGeneration outside the reclaim phase of a recovery. It fails with ErrPrefixInUse if the
+// addresses overlap a reservation or a subnet of the default network.
 type ReclaimNetwork struct {
 	Node NodeID
 	HeldNetwork
@@ -129,7 +130,7 @@ func (c ReclaimNetwork) apply(t *tx) Result {
 	if known.Same(n) {
 		t.putNetwork(known.extendedBy(n))
 	} else {
-		// The attributes get no revision: those of any snapshot that has the network are newer.
+		// Store the attributes without a revision, so that restoring any snapshot that has this network overrides them.
 		t.allowFrom.set(n.Name, AllowNone)
 		t.putNetwork(n)
 		t.touch(Access{Network: n.Name, Internal: c.Internal, Namespaces: c.Namespaces})
@@ -138,13 +139,14 @@ func (c ReclaimNetwork) apply(t *tx) Result {
 	t.setRevision(networkObject(n), c.Created)
 	for _, f := range c.Holders {
 		if f.Subnet.Network == n.Name {
-			ClaimHeld{f}.apply(t) // refused for a node that is not known yet, which claims for itself
+			ClaimHeld{f}.apply(t) // This fails for a node that is not known yet. That node claims its subnet later.
 		}
 	}
 	return Result{}
 }
 
-// reporter returns the member that reports something of an earlier generation during a reclaim.
+// reporter returns the member that is reporting state from before a recovery. It fails unless the cluster is in the
+// reclaim phase and seen belongs to an earlier generation.
 func (t *tx) reporter(id NodeID, seen Revision) (Node, error) {
 	n, err := t.member(id)
 	switch {

@@ -7,16 +7,16 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// Revocation is the end of one credential or grant, as a node saw it before a recovery. Exactly
-// one of Client, Grant, Port, Token and Member is set.
+// Revocation records that a credential, grant or port was removed before a recovery. Exactly one of Client, Grant,
+// Port, Token and Member is set.
 type Revocation struct {
 	At     Revision   `json:"at"`
 	Client [32]byte   `json:"client,omitzero"` // public key of a removed client
-	Grant  Grant      `json:"grant,omitzero"`  // an ended grant
-	Port   ListenPort `json:"port,omitzero"`   // of a removed PortForward
+	Grant  Grant      `json:"grant,omitzero"`  // a removed grant
+	Port   ListenPort `json:"port,omitzero"`   // the ports of a removed PortForward
 	Token  string     `json:"token,omitempty"` // ID of a revoked or used join token
 	Member NodeID     `json:"member,omitempty"`
-	Name   string     `json:"name,omitempty"` // of the removed Member
+	Name   string     `json:"name,omitempty"` // the name of the removed Member
 }
 
 func (r Revocation) validate() error {
@@ -41,10 +41,12 @@ func (r Revocation) validate() error {
 	return fmt.Errorf("%w: a revocation names one client, grant, port, token or member, and a revision", ErrInvalid)
 }
 
-// ReportRevoked repeats a revocation that a recovered state has lost. It only ever takes rights
-// away. It changes nothing if the client, grant or port is newer than the revocation, if the member is
-// Node itself, or if the member is a server and Node is none. A removed member's subnets are
-// quarantined. It is refused with ErrStaleGeneration outside a reclaim.
+// ReportRevoked reapplies a revocation that was lost in a recovery. It never grants access. The subnets of a removed
+// member are quarantined.
+//
+// The command has no effect on a client, grant or port that is newer than the revocation. A node cannot report its own
+// removal, and only a server can report the removal of a server. The command fails with ErrStaleGeneration outside the
+// reclaim phase.
 type ReportRevoked struct {
 	Node NodeID
 	Revocation

@@ -10,7 +10,8 @@ import (
 // IPv6Level is the Level that introduced IPv6.
 const IPv6Level = 3
 
-// The settings of IPv6. Only SetIPv6 changes them, because Set is of a lower level.
+// These settings configure IPv6. Only SetIPv6 changes them, because the generic Set command is also applied by releases
+// without IPv6.
 const (
 	settingIPv6       = "ipv6" // ipv6On, or absent
 	settingIPv6Prefix = "ipv6-prefix"
@@ -18,7 +19,7 @@ const (
 	ipv6On = "on"
 )
 
-// IPv6 returns the prefix from which containers get IPv6 addresses; zero while IPv6 is off.
+// IPv6 returns the prefix from which containers get IPv6 addresses, or the zero prefix if IPv6 is disabled.
 func (s *State) IPv6() netip.Prefix {
 	if s.Setting(settingIPv6) == "" {
 		return netip.Prefix{}
@@ -26,18 +27,18 @@ func (s *State) IPv6() netip.Prefix {
 	return s.IPv6Prefix()
 }
 
-// IPv6Prefix returns the cluster's unique local /96, also while IPv6 is off; zero if it has none.
+// IPv6Prefix returns the cluster's unique local /96, even while IPv6 is disabled. The result is zero if no prefix was ever set.
 func (s *State) IPv6Prefix() netip.Prefix {
 	p, _ := netip.ParsePrefix(s.Setting(settingIPv6Prefix)) // zero if absent
 	return p
 }
 
-// SetIPv6 switches IPv6 or changes its prefix. It is refused with ErrInvalid for a prefix that is
-// no unique local /96, and if it would leave IPv6 on without a prefix.
+// SetIPv6 enables or disables IPv6, or changes its prefix. It fails with ErrInvalid if the prefix is not a unique local
+// /96, or if IPv6 would be enabled without a prefix.
 type SetIPv6 struct {
-	On *bool // nil: unchanged
-	// Prefix replaces the cluster's if On is nil. Otherwise it counts only for a cluster that has
-	// none, so that a proposer with a stale state cannot renumber the containers.
+	On *bool // nil leaves the setting unchanged
+	// Prefix replaces the cluster's prefix if On is nil. If On is set, Prefix is used only if the cluster has no prefix
+	// yet, so that a node with stale state cannot renumber the containers.
 	Prefix netip.Prefix
 }
 
@@ -77,7 +78,7 @@ func (c SetIPv6) apply(t *tx) Result {
 	return Result{}
 }
 
-// checkIPv6Setting validates a stored value; "" is an absent one.
+// checkIPv6Setting validates a stored IPv6 setting. An empty value means that the setting is absent.
 func (t *tables) checkIPv6Setting(key, value string) error {
 	switch p, _ := netip.ParsePrefix(value); {
 	case value == "":

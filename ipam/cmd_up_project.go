@@ -9,37 +9,36 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// UpProject makes a node take part in networks of a compose project, all or nothing. It creates
-// those that do not exist, and brings changed ones up to date: one whose Subnet has changed is
-// created anew. The same command again changes nothing. It is refused with
-//   - ErrProjectElsewhere when only other nodes take part in the project, unless Join is set;
-//   - ErrNetworkExists when a name is an operator's, another project's or another namespace's;
-//   - ErrNetworkInUse when a change would disturb containers or other nodes;
-//   - ErrSubnetInUse when a fixed subnet is another node's, or quarantined;
-//   - ErrPrefixInUse, ErrNoAvailableSubnets and ErrReclaiming, as CreateNetwork is.
+// UpProject atomically gives a node a subnet in each network of a compose project. It creates missing networks, updates
+// changed networks, and recreates a network whose Subnet has changed. It is idempotent. It fails with:
+//   - ErrProjectElsewhere if the project is up only on other nodes and Join is false;
+//   - ErrNetworkExists if a network belongs to an operator, another project or another namespace;
+//   - ErrNetworkInUse if a change would disturb containers or other nodes;
+//   - ErrSubnetInUse if a fixed subnet is quarantined or belongs to another node;
+//   - ErrPrefixInUse, ErrNoAvailableSubnets or ErrReclaiming, like CreateNetwork.
 type UpProject struct {
 	Node      NodeID
 	Project   string
-	Namespace string // of containerd
+	Namespace string // the containerd namespace
 	Join      bool
 	// Outside allows new subnets outside the cluster's range. Only a server may propose that.
 	Outside    bool
 	Networks   []ProjectNetwork
-	HostRanges []netip.Prefix // no prefix is picked from them
-	// Former has, by network, the subnet that the node gets again if it is free. It needs level 4.
+	HostRanges []netip.Prefix // ranges to avoid when picking prefixes
+	// Former maps network names to the node's previous subnets, which are reused if they are free. The field requires Level 4.
 	Former map[string]netip.Prefix
-	// Closed gives the networks that the command creates AllowNone instead of DefaultAllowFrom. It needs level 5.
+	// Closed makes new networks start with AllowNone instead of DefaultAllowFrom. The field requires Level 5.
 	Closed bool
 }
 
 // closedProjectLevel is the Level that introduced UpProject.Closed.
 const closedProjectLevel = 5
 
-// projectStep is what an UpProject is going to do about one network.
+// projectStep is the change that UpProject plans for one network.
 type projectStep struct {
-	Network  // as it will be
+	Network  // the network after the change
 	internal bool
-	create   bool // in place of the network of that name, if there is one
+	create   bool // create the network, replacing any network with the same name
 }
 
 func (c UpProject) validate() error {
@@ -74,7 +73,7 @@ func (c UpProject) apply(t *tx) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	hadDiscovery := map[string]bool{} // The switch outlasts a change of the network's addresses.
+	hadDiscovery := map[string]bool{} // A recreated network keeps its discovery setting.
 	for _, s := range steps {
 		if _, exists := t.networks.get(s.Name); exists && s.create {
 			hadDiscovery[s.Name] = t.Discovery(s.Name)
@@ -101,13 +100,13 @@ func (c UpProject) apply(t *tx) Result {
 		}
 		t.claimFormer(SubnetKey{s.Name, c.Former[s.Name]}, node)
 		if _, err := t.claim(s.Name, node); err != nil {
-			return Result{Err: err} // never: plan has made room
+			return Result{Err: err} // This cannot happen, because plan has checked that a subnet is available.
 		}
 	}
 	return Result{}
 }
 
-// claimFormer hands a subnet out to a node that has none in the network, if it is free.
+// claimFormer gives the subnet k to a node, if k is free and the node has no subnet in that network.
 func (t *tx) claimFormer(k SubnetKey, node Node) {
 	n, _ := t.networks.get(k.Network)
 	if _, held := t.SubnetIn(k.Network, node.ID); held || k.Prefix.Bits() != n.SubnetBits || k.Prefix != k.Prefix.Masked() || !n.covers(k.Prefix) {
@@ -119,7 +118,7 @@ func (t *tx) claimFormer(k SubnetKey, node Node) {
 	}
 }
 
-// plan decides about all networks before anything changes.
+// plan validates the command and computes a step for each network, without changing the state.
 func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -183,14 +182,15 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 		return step, refusal(ErrNetworkInUse, "the subnet of network %s cannot change while containers are in it", d.Name)
 	case changed:
 		return step, nil
-	case d.Internal != was.Internal && others != "" && (was.Internal || !takesPart): // an outdated file must not open it
+	case d.Internal != was.Internal && others != "" && (was.Internal || !takesPart):
+		// An outdated compose file on one node must not open an internal network.
 		return step, refusal(ErrNetworkInUse, "network %s has internal: %t on %s", d.Name, was.Internal, others)
 	}
 	n.Project = step.Project
 	return projectStep{Network: n, internal: d.Internal}, nil
 }
 
-// place returns the step's network with room for the node.
+// place returns the step's network with prefixes that contain a subnet for the node. It picks a new prefix if necessary.
 func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
 	n = s.Network
 	switch _, takesPart := t.SubnetIn(n.Name, c.Node); {
@@ -222,7 +222,7 @@ func (c UpProject) checkSizes() error {
 	return errors.Join(checkProjectSizes(c.Node, c.Project, c.names()), checkSize("containerd namespace", c.Namespace, maxNamespace))
 }
 
-// joins counts the networks that do not exist, and those in which the node takes no part.
+// joins returns how many networks the command would create, and how many the node would newly join.
 func (c UpProject) joins(s *State) (created, joined int) {
 	for _, d := range c.Networks {
 		if _, exists := s.networks.get(d.Name); !exists {

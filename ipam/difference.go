@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// Difference is an object that is not the same in a snapshot, before its restore and after it.
-// The values are for people; an empty one means that the object does not exist.
+// Difference shows an object's value in a snapshot, before the restore and after the restore, if these differ. The
+// values are human-readable. An empty value means that the object does not exist.
 type Difference struct {
 	Kind                    string // client, grant, network, node, port, record, reservation, setting or token
 	Name                    string
 	Snapshot, Before, After string
 }
 
-// Differences compares what operators manage in the three states of a restore. The result is
-// sorted by kind and name. Of tokens it has only those that the snapshot would admit.
+// Differences compares the operator-managed objects in a snapshot with the states before and after its restore. The
+// result is sorted by kind and name. It includes a join token only if the token is unused in the snapshot.
 func Differences(snapshot, before, after *State) (out []Difference) {
 	s, b, a := snapshot.describe(), before.describe(), after.describe()
 	all := maps.Clone(s)
@@ -31,8 +31,8 @@ func Differences(snapshot, before, after *State) (out []Difference) {
 		if k.kind == "token" && s[k] != tokenUnused || s[k] == a[k] && b[k] == a[k] {
 			continue
 		}
-		// The attributes of a network that comes or goes are left out, except for the allowed
-		// sources and the discovery of one that comes.
+		// If a whole network is added or removed, omit its attributes. Do show --allow-from and --discovery of an added
+		// network, because they grant access.
 		network, flag, attribute := strings.Cut(k.name, " ")
 		n := label{k.kind, network}
 		opens := (flag == "--allow-from" || flag == "--discovery") && b[n] == "" && a[n] != ""

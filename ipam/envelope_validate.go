@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Validate returns ErrInvalid for an envelope that must not reach the log, whatever the state
-// is: one with a text over its limit, or with a malformed command of an operator. Its error
-// never quotes an oversized text. Apply does not call it.
+// Validate makes the checks that do not depend on the state, before an envelope is written to the log. It returns
+// ErrInvalid if a string is too long or an operator's command is malformed. The error never quotes an oversized string.
+// Apply does not call Validate.
 //
-// The commands that nodes send in batches, those about leases and services, are checked for
-// size only, so that one bad container cannot hold back the others in its batch.
+// Commands for leases and services are checked only for size. Nodes send them in batches, and one bad container must
+// not block the rest of its batch.
 func (e Envelope) Validate() error {
 	if err := checkSize("node id", string(e.Request.Node), maxID); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (c RegisterNode) checkSizes() error {
 		checkSize("node address", c.Address, maxText), checkSize("version", string(c.Version), maxText))
 }
 
-// checkSizes bounds every text of a command. A test fails for a text that is missing here.
+// checkSizes checks the length of every string in a command. A test fails if a string field is not covered here.
 func checkSizes(c Command) error {
 	switch c := c.(type) {
 	case BindLease:
@@ -140,7 +140,7 @@ func checkSizes(c Command) error {
 	return nil
 }
 
-// checkContent makes those checks of apply that need no state.
+// checkContent runs the part of a command's validation that does not depend on the state.
 func checkContent(c Command) error {
 	switch c := c.(type) {
 	case CreateNetwork:
@@ -194,7 +194,7 @@ func checkContent(c Command) error {
 	return nil
 }
 
-// asInvalid wraps err in ErrInvalid; nil stays nil.
+// asInvalid wraps err in ErrInvalid. It returns nil if err is nil.
 func asInvalid(err error) error {
 	if err == nil {
 		return nil

@@ -2,21 +2,22 @@ package ipam
 
 import "slices"
 
-// Holdings is what a node keeps of its state when a recovery replaces that state, until the
-// recovered one has all of it. Leases, names and ports are not in it: they follow from the node's
-// journal and containers once it holds its subnets again.
+// Holdings is the data that a node saves when a recovery replaces its state. The node keeps the data until the
+// recovered state contains all of it. Leases, names and ports are omitted, because the node rebuilds them from its
+// journal and its containers.
 type Holdings struct {
 	Node     NodeID        `json:"node"`
-	At       Revision      `json:"at"`       // of the replaced state
-	Networks []HeldNetwork `json:"networks"` // in which the node holds a subnet
+	At       Revision      `json:"at"`       // the revision of the replaced state
+	Networks []HeldNetwork `json:"networks"` // the networks in which the node holds a subnet
 	Revoked  []Revocation  `json:"revoked"`
-	// Members, Clients and Grants were in force. They are compared, never added.
-	Members map[NodeID]string   `json:"members"` // names, without routers
-	Clients map[string][32]byte `json:"clients"` // keys by name
+	// Members, Clients and Grants existed in the replaced state. They are used only for comparison, and are never added
+	// to the recovered state.
+	Members map[NodeID]string   `json:"members"` // node names, excluding routers
+	Clients map[string][32]byte `json:"clients"` // public keys by client name
 	Grants  []Grant             `json:"grants"`
 }
 
-// Holdings returns what the state says of a node and of all that was revoked.
+// Holdings extracts a node's networks and all revocations from the state.
 func (s *State) Holdings(node NodeID) Holdings {
 	h := Holdings{
 		Node: node, At: Revision{s.cluster.Generation, s.index},
@@ -62,8 +63,8 @@ func (s *State) Holdings(node NodeID) Holdings {
 	return h
 }
 
-// Reclaim returns the commands that give a recovered state what it lacks of h, in the order in
-// which to propose them: revocations first. It returns none when all is back.
+// Reclaim returns the commands that add the missing parts of h to a recovered state. The caller must propose them in
+// order, so that revocations come first. The result is empty if nothing is missing.
 func (h Holdings) Reclaim(s *State) (commands []Command) {
 	for _, r := range slices.Concat(h.Revoked, h.unrecorded(s)) {
 		if c := (ReportRevoked{h.Node, r}); c.missing(s) {
@@ -87,16 +88,16 @@ func (h Holdings) Reclaim(s *State) (commands []Command) {
 	return commands
 }
 
-// Claimable reports whether the state has nothing as new as f about its subnet, so that the
-// holder is to claim it.
+// Claimable reports whether the holder of f should claim its subnet again. That is the case if the state has an older
+// epoch for the subnet, or has quarantined the holder's subnet in the same epoch.
 func (s *State) Claimable(f Fence) bool {
 	sub, _ := s.subnets.get(f.Subnet)
 	order := f.Epoch.Compare(sub.Epoch)
 	return order > 0 || order == 0 && sub.State == Quarantined && sub.Node == f.Node
 }
 
-// unrecorded returns the removals that left no tombstone because the cluster was below
-// revisionLevel: of clients and grants which the node's state had seen and no longer had.
+// unrecorded infers removals of clients and grants from before revisionLevel, when removals left no tombstone. An
+// object counts as removed if it is older than h but missing from h.
 func (h Holdings) unrecorded(s *State) (revoked []Revocation) {
 	for c, l := range s.Clients() {
 		if s.revision(clientObject(c.Key)) == (Revision{}) && l.Since < h.At.Index && h.Clients[c.Name] != c.Key {
@@ -112,7 +113,7 @@ func (h Holdings) unrecorded(s *State) (revoked []Revocation) {
 	return revoked
 }
 
-// UnknownMembers returns the sorted names of the members that the state has never heard of.
+// UnknownMembers returns the sorted names of the members in h that s does not know.
 func (h Holdings) UnknownMembers(s *State) (names []string) {
 	for id, name := range h.Members {
 		if _, known := s.nodes.get(id); !known {
@@ -123,7 +124,7 @@ func (h Holdings) UnknownMembers(s *State) (names []string) {
 	return names
 }
 
-// MissingClients returns the sorted names of the clients that the state lacks and has not removed.
+// MissingClients returns the sorted names of the clients in h that are missing from s without having been removed.
 func (h Holdings) MissingClients(s *State) (names []string) {
 	for name, key := range h.Clients {
 		if c, _ := s.clients.get(name); c.Key != key && s.tombstone(clientObject(key)) == (Revision{}) {

@@ -15,18 +15,18 @@ const leaseNamesLevel = 3
 // MaxNameList is the maximum length of a list in LeaseNames, in bytes.
 const MaxNameList = 1024
 
-// LeaseNames are the DNS names of a lease's owner besides its id, its service and the Hostname
-// it was bound with. They end with the lease.
+// LeaseNames holds the additional DNS names of a lease's owner, beyond its ID, its service and Lease.Hostname. The
+// names are deleted with the lease.
 type LeaseNames struct {
-	Primary    string // replaces Lease.Hostname, unless it is empty
+	Primary    string // if set, overrides Lease.Hostname
 	Secondary  string // the owner's other names, joined by commas
-	Aliases    string // names that it may share with others, joined by commas
-	Project    string // its compose project
-	CNINetwork string // the name of its network in the CNI configuration
-	AAAA       bool   // its names also have AAAA records; snapshots keep that in a record of its own (tagAAAA)
+	Aliases    string // names that several containers may share, joined by commas
+	Project    string // the owner's compose project
+	CNINetwork string // the network's name in the CNI configuration
+	AAAA       bool   // AAAA is true if the names also have AAAA records. Snapshots store this field separately, under tagAAAA.
 }
 
-// SplitNames returns the names of a list in LeaseNames.
+// SplitNames splits a comma-separated list of names.
 func SplitNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }
@@ -97,7 +97,7 @@ func setLeaseNamesFromPB(m *ipampb.SetLeaseNames) Command {
 	}
 }
 
-// LeaseNames returns the names of a lease; the zero LeaseNames if none were set.
+// LeaseNames returns the names of a lease, or the zero value if no names were set.
 func (s *State) LeaseNames(l Lease) LeaseNames {
 	if !l.Addr.Is4() {
 		return LeaseNames{}
@@ -120,7 +120,7 @@ func (d *decoder) leaseNames() (leaseKey, LeaseNames) {
 	return k, LeaseNames{Primary: d.text(), Secondary: d.text(), Aliases: d.text(), Project: d.text(), CNINetwork: d.text()}
 }
 
-// checkLeaseNames requires an active lease for each row.
+// checkLeaseNames verifies that all stored names are valid and belong to an active lease.
 func (t *tables) checkLeaseNames() error {
 	for k, n := range t.leaseNames.all() {
 		if r, _ := t.leases.get(k); !r.State.active() || n == (LeaseNames{}) || n.validate() != nil || t.cluster.Level < leaseNamesLevel {

@@ -5,27 +5,27 @@ import (
 	"strings"
 )
 
-// Limits of the replicated tables; docs/internals/limits.md lists them. They are checked before a
-// command is proposed (State.Admit) and never when it is applied: a log or a snapshot that is
-// over a limit loads whole, and its tables can shrink.
+// These constants limit the replicated tables, and are documented in docs/internals/limits.md. State.Admit checks them before a
+// command is proposed. Applying a command never checks them, so a log or snapshot that exceeds a limit still loads
+// completely.
 const (
-	MaxNetworks         = 1_000   // besides the first
-	MaxProjectNetworks  = 256     // in which one node takes part
-	MaxPlacements       = 512     // of one node
-	MaxGrants           = 10_000  // between networks
-	MaxSourcePrefixes   = 10_000  // in the AllowFrom of all networks
-	MaxRecords          = 10_000  // names set with SettingName
+	MaxNetworks         = 1_000   // networks other than the default network
+	MaxProjectNetworks  = 256     // project networks per node
+	MaxPlacements       = 512     // compose projects per node
+	MaxGrants           = 10_000  // grants between networks
+	MaxSourcePrefixes   = 10_000  // AllowFrom prefixes, summed over all networks
+	MaxRecords          = 10_000  // DNS records (see SettingName)
 	MaxRecordValues     = 50_000  // addresses and targets in all records
-	MaxPortForwards     = 256     // in the cluster; a range counts once
-	MaxClients          = 1_000   // in the cluster
+	MaxPortForwards     = 256     // forwards per cluster; a port range counts as one forward
+	MaxClients          = 1_000   // WireGuard clients per cluster
 	MaxNodes            = 4_096   // members, routers included
-	MaxNodeIncarnations = 100_000 // members and tombstones
-	MaxSubnets          = 32_768  // held or quarantined, in all networks
-	MaxReservations     = 10_000  // of kind ReservedOperator
-	MaxTokens           = 10_000  // until a day after they expire
+	MaxNodeIncarnations = 100_000 // current and removed members
+	MaxSubnets          = 32_768  // held or quarantined subnets, summed over all networks
+	MaxReservations     = 10_000  // reservations of kind ReservedOperator
+	MaxTokens           = 10_000  // join tokens; a token counts until a day after it expires
 )
 
-// limit is the bound of one table.
+// limit describes the maximum size of one table.
 type limit struct {
 	what   string
 	max    int
@@ -55,10 +55,10 @@ type growth struct {
 	rows  int
 }
 
-// grower is a command that can add rows to a table with a limit. ClaimHeld is none: what a
-// node holds is never refused for a limit.
+// grower is a command that can add rows to a table with a limit. ClaimHeld deliberately does not implement it, because
+// a limit must never cost a node a subnet that it already uses.
 type grower interface {
-	// growth returns what applying the command to s would add. It changes nothing.
+	// growth returns how many rows the command would add to each table of s. It does not modify s.
 	growth(s *State) []growth
 }
 
@@ -99,7 +99,7 @@ func (s *State) Admit(commands ...Command) error {
 	if err := s.admitProjects(commands); err != nil {
 		return err
 	}
-	added[subnetLimit] += added[networkLimit] * added[nodeLimit] // of new nodes in new networks
+	added[subnetLimit] += added[networkLimit] * added[nodeLimit] // Each new node also needs a subnet in each new network.
 	for _, l := range order {
 		if added[l] == 0 {
 			continue
@@ -115,7 +115,8 @@ func (s *State) Admit(commands ...Command) error {
 	return nil
 }
 
-// admitProjects checks MaxProjectNetworks, which keeps one node from using up MaxNetworks, and MaxPlacements.
+// admitProjects checks the per-node limits MaxProjectNetworks and MaxPlacements. The first limit keeps a single node
+// from exhausting MaxNetworks.
 func (s *State) admitProjects(commands []Command) error {
 	added, placed := map[NodeID]int{}, map[NodeID]int{}
 	for _, c := range commands {
@@ -159,7 +160,7 @@ func (c AllowNetwork) growth(s *State) []growth {
 
 func (c Set) growth(s *State) []growth {
 	if !strings.HasPrefix(c.Key, SettingName) || c.Value == "" {
-		return nil // the other settings are one per cluster or one per node
+		return nil // Other settings need no limit, because they exist once per cluster or per node.
 	}
 	old := s.Setting(c.Key)
 	values := growth{valueLimit, countFields(c.Value) - countFields(old)}
@@ -190,7 +191,7 @@ func (c ReserveAddress) growth(s *State) []growth {
 	return []growth{{reservationLimit, 1}}
 }
 
-// growth is also that of JoinRouter.
+// growth implements grower, also for JoinRouter, which embeds RegisterNode.
 func (c RegisterNode) growth(s *State) []growth {
 	if _, known := s.nodes.get(c.Node); known {
 		return nil
@@ -211,7 +212,8 @@ func (c JoinNode) growth(s *State) []growth {
 	return append(c.RegisterNode.growth(s), growth{subnetLimit, s.countOperatorNetworks()}, growth{reservationLimit, len(p.blocks)})
 }
 
-// growth exempts the first network: a member cannot start without a subnet of it.
+// growth implements grower. Subnets of the default network are exempt from the limit, because a member needs such a
+// subnet to start.
 func (c ClaimSubnet) growth(s *State) []growth {
 	n, exists := s.networks.get(c.Network)
 	if _, holds := s.SubnetIn(c.Network, c.Node); holds || !exists || n.First() {
@@ -220,7 +222,7 @@ func (c ClaimSubnet) growth(s *State) []growth {
 	return []growth{{subnetLimit, 1}}
 }
 
-// prunedBy counts the expired tokens that the first new token among commands drops.
+// prunedBy returns how many expired tokens the commands would delete. Expired tokens are deleted when a new token is created.
 func (s *State) prunedBy(commands []Command) int {
 	for _, c := range commands {
 		if c, ok := c.(CreateToken); ok && len(c.growth(s)) > 0 {
@@ -230,7 +232,8 @@ func (s *State) prunedBy(commands []Command) int {
 	return 0
 }
 
-// countPrefixes does not count keywords, so a network can always be closed.
+// countPrefixes returns the number of explicit prefixes in a. Keywords do not count, so the limit never prevents
+// setting "none" or "private".
 func (a AllowFrom) countPrefixes() int { return strings.Count(string(a), "/") }
 
 func (s *State) countSourcePrefixes() (n int) {

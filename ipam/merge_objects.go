@@ -2,9 +2,9 @@ package ipam
 
 import "strings"
 
-// newer returns the side with the later history, and the other one. It decides about objects
-// without revisions. A later generation is no proof of a later history: it may have been
-// recovered from an old copy, and then the backup has entries that it never saw.
+// newer orders the backup and the live state by age. The newer state wins for objects that have no revision. A higher
+// generation does not prove that the live state is newer, because it may have been recovered from a copy that is older
+// than the backup.
 func (m *merger) newer() (newer, older *State) {
 	b, l := m.backup, m.live
 	if b.cluster.Generation > l.cluster.Generation || b.index > l.index {
@@ -19,15 +19,15 @@ func (m *merger) newer() (newer, older *State) {
 	return l, b
 }
 
-// versions says how the two sides have one object.
+// versions compares one object in the backup and in the live state.
 type versions struct {
 	inBackup, inLive bool
-	differ           bool // both have it, with different values
-	undo             bool // the backup's version wins even if it is the older one
+	differ           bool // the object exists in both states, with different values
+	undo             bool // the backup's version wins even if it is older
 }
 
-// pick returns the side whose version of an object is kept, and records its revision. A restore
-// that overrules a newer version is itself the last change of the object.
+// pick returns the state whose version of an object wins, and records the object's revision. If the restore overrides a
+// newer version, the object gets the revision of the restore itself.
 func (m *merger) pick(o object, v versions) *State {
 	b, l := m.backup.age(o, v.inBackup), m.live.age(o, v.inLive)
 	from, at, exists := m.live, l, v.inLive
@@ -47,10 +47,11 @@ func (m *merger) pick(o object, v versions) *State {
 	return from
 }
 
-// now returns the revision of the restore; zero below revisionLevel.
+// now returns the revision of the restore, or zero if the cluster is below revisionLevel.
 func (m *merger) now() Revision { return (&tx{State: m.out}).now() }
 
-// tombstones keeps those of both sides. The later steps drop those of objects that exist.
+// tombstones merges the tombstones of the backup and the live state. Later steps delete the tombstone of each object
+// that they keep.
 func (m *merger) tombstones() error {
 	for _, s := range m.both() {
 		for _, tables := range [...][2]*tree[object, Revision]{{&m.out.tombstones, &s.tombstones}, {&m.out.removedClients, &s.removedClients}} {
@@ -65,15 +66,15 @@ func (m *merger) tombstones() error {
 	return nil
 }
 
-// settings keeps the newer version of each record and setting. One that was deleted since the
-// backup comes back: it opens nothing. The exception is opensPorts. The relay is
-// the leader's choice, not an operator's.
+// settings keeps the newer version of each DNS record and setting. It also restores entries that were deleted after the
+// backup, unless that would open ports. It prefers the live state's relay, because the leader chooses the relay
+// automatically.
 func (m *merger) settings() error {
 	for i, s := range m.both() {
 		for key := range s.settings.all() {
 			b, l := m.backup.Setting(key), m.live.Setting(key)
 			if i > 0 && b != "" || m.out.checkStoredSetting(key, "") != nil {
-				continue // done already, or about a removed node
+				continue // The key is already merged, or refers to a removed node.
 			}
 			if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
 				m.discovery(network)
@@ -101,8 +102,9 @@ func (m *merger) settings() error {
 // opensPorts reports whether a setting lets clients in, so that a restore must not undo its removal.
 func opensPorts(key string) bool { return key == settingIPv6 || strings.HasPrefix(key, settingPort) }
 
-// clients keeps those of both sides, each with its lease, unless the other side has removed it
-// since. An exact restore does the same: it neither revives nor revokes a credential.
+// clients merges the WireGuard clients of both states, with their leases. It drops a client that either state has
+// removed since the client was added. An exact restore follows the same rule, so that it never revives or revokes a
+// credential.
 func (m *merger) clients() error {
 	leases, lengths := map[string]leaseKey{}, m.out.reservationLengths()
 	for k, r := range m.out.leases.all() {
@@ -138,7 +140,7 @@ func (m *merger) clients() error {
 	return nil
 }
 
-// revoked reports whether the other side has, or may have, removed a client of s.
+// revoked reports whether a client from the state s may have been removed in the other state.
 func (m *merger) revoked(s *State, c Client, l Lease) bool {
 	o := clientObject(c.Key)
 	added := s.revision(o)
@@ -148,12 +150,13 @@ func (m *merger) revoked(s *State, c Client, l Lease) bool {
 	if m.live.age(o, false).after(added) {
 		return true
 	}
-	// Below revisionLevel a removal leaves no trace: only a client that live never saw is safe.
+	// Below revisionLevel, removals leave no tombstone. A client is then safe to restore only if it is newer than the
+	// live state.
 	return added == Revision{} && l.Since <= m.live.index
 }
 
-// freeClientAddress reports whether a client of s can keep its address. What only the backup has
-// there gives way to a live client.
+// freeClientAddress reports whether a client from the state s can keep its address. A client from the live state takes
+// precedence over the backup's leases and reservations, and such reservations are deleted.
 func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCounts) bool {
 	was, _ := s.subnets.get(l.Subnet)
 	sub, _ := m.out.subnets.get(l.Subnet)
@@ -178,7 +181,7 @@ func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCo
 	return true
 }
 
-// clientOrContainer is false for the lease of a client that does not exist.
+// clientOrContainer reports whether a lease belongs to a container or to a client that still exists.
 func (t *tables) clientOrContainer(l Lease) bool {
 	_, exists := t.clients.get(l.Owner.ID)
 	return exists || l.Owner.Kind != OwnerClient

@@ -29,8 +29,8 @@ func checkNetworkName(name string) error {
 	return nil
 }
 
-// ReservedNetworkName returns why no new network may have the name, in any case; "" if one
-// may. Earlier versions created such networks, and those stay.
+// ReservedNetworkName returns the reason why a name is reserved, or "" if a new network may use it. The comparison
+// ignores case. Networks that earlier versions created with a reserved name remain valid.
 func ReservedNetworkName(name string) (reason string) {
 	switch strings.ToLower(name) {
 	case "node":

@@ -15,16 +15,16 @@ const placementLevel = 4
 // maxServiceList is the maximum length of a list in a Placement, in bytes.
 const maxServiceList = 8192
 
-// Placement says which services of a compose project a node has, whether or not they run. The
-// node's user has chosen them. Its lists are joined by commas. It ends with the node.
+// Placement lists the services of a compose project that the user has assigned to a node, whether or not they are
+// running. The lists are comma-separated. Removing the node deletes its placements.
 type Placement struct {
 	Node     NodeID `json:"node"`
 	Project  string `json:"project"`
 	Joined   bool   `json:"joined,omitempty"` // the project is, or was, on other nodes too
 	Services string `json:"services,omitempty"`
-	Named    string `json:"named,omitempty"`   // those of Services that the user has named, and that did not come as dependencies
-	Volumes  string `json:"volumes,omitempty"` // those of Services that keep data in a volume
-	Uses     string `json:"uses,omitempty"`    // other projects, whose networks this one uses on the node
+	Named    string `json:"named,omitempty"`   // the services that the user named explicitly, without their dependencies
+	Volumes  string `json:"volumes,omitempty"` // the services that keep data in a volume
+	Uses     string `json:"uses,omitempty"`    // other projects whose networks this project uses on the node
 }
 
 type placementKey struct {
@@ -51,7 +51,7 @@ func (p Placement) validate() error {
 	return checkProjectName(p.Project)
 }
 
-// Placements returns those of all nodes, by node and project.
+// Placements returns the placements of all nodes, sorted by node and project.
 func (s *State) Placements() iter.Seq[Placement] {
 	return func(yield func(Placement) bool) {
 		for _, p := range s.placements.all() {
@@ -62,7 +62,7 @@ func (s *State) Placements() iter.Seq[Placement] {
 	}
 }
 
-// placementsOf returns those of one node.
+// placementsOf returns the placements of one node.
 func (t *tables) placementsOf(id NodeID) (list []Placement) {
 	for k, p := range t.placements.from(placementKey{Node: id}) {
 		if k.Node != id {
@@ -73,7 +73,7 @@ func (t *tables) placementsOf(id NodeID) (list []Placement) {
 	return list
 }
 
-// SetPlacement replaces a node's Placement of a project. One with only Node and Project removes it.
+// SetPlacement replaces a node's Placement for a project. If only Node and Project are set, it deletes the placement.
 type SetPlacement struct{ Placement }
 
 func (c SetPlacement) apply(t *tx) Result {
@@ -104,7 +104,8 @@ func (c SetPlacement) checkSizes() error {
 	return errors.Join(errs...)
 }
 
-// growth returns nothing: the limit is for each node, and State.Admit checks it.
+// growth implements grower, so that the command passes through State.Admit. It returns nil, because Admit checks the
+// per-node limit separately.
 func (c SetPlacement) growth(*State) []growth { return nil }
 
 func (c SetPlacement) pb() (*ipampb.Command, error) {
@@ -131,7 +132,7 @@ func (d *decoder) placement() (placementKey, Placement) {
 	return p.key(), p
 }
 
-// checkPlacements requires a member for each row.
+// checkPlacements verifies that each placement is valid and belongs to a current member.
 func (t *tables) checkPlacements() error {
 	for _, p := range t.placements.all() {
 		if n, ok := t.nodes.get(p.Node); !ok || n.Removed || p.empty() || p.validate() != nil || t.cluster.Level < placementLevel {

@@ -12,8 +12,9 @@ import (
 // portForwardLevel is the Level that introduced PortForward.
 const portForwardLevel = 4
 
-// settingPort begins the settings that store port forwards, which gives them revisions and tombstones. The rest of
-// the key is the ListenPort. Only the commands of portForwardLevel write them.
+// settingPort is the key prefix of the settings that store port forwards. The rest of the key encodes the ListenPort.
+// Storing forwards as settings gives them revisions and tombstones. Only commands of portForwardLevel write these
+// settings.
 const settingPort = "port/"
 
 // maxForwardedRange is the maximum of ListenPort.Count.
@@ -21,27 +22,27 @@ const maxForwardedRange = 1024
 
 // ListenPort is a range of ports of one node.
 type ListenPort struct {
-	Node     string     `json:"node"` // its name, so that a replacement takes the ports over
+	Node     string     `json:"node"` // Node is a name instead of an ID, so that a replacement node inherits the ports.
 	Protocol uint8      `json:"protocol"`
-	Address  netip.Addr `json:"address,omitzero"`  // an IPv4 address of the node; zero: all of them
-	Private  bool       `json:"private,omitempty"` // for clients with private addresses; Address is zero then
-	Port     uint16     `json:"port"`              // the first
+	Address  netip.Addr `json:"address,omitzero"`  // an IPv4 address of the node, or zero for all addresses
+	Private  bool       `json:"private,omitempty"` // accept only clients with private addresses; Address must be zero
+	Port     uint16     `json:"port"`              // the first port of the range
 	Count    uint16     `json:"count"`
 }
 
-// PortForward leads the ports of a node to a container on any node. It ends when the node is removed.
+// PortForward forwards ports of one node to a container on any node. Removing the listening node deletes the forward.
 type PortForward struct {
 	ListenPort
 	// Network and Target name the container. Neither needs to exist.
 	Network    string `json:"network"`
 	Target     string `json:"target"`
 	TargetPort uint16 `json:"targetPort"`
-	// TransitPort is the first port that the packets have between the two nodes. The state assigns it, and
-	// no two forwards of a protocol share one.
+	// TransitPort is the start of the port range that forwarded packets use between the two nodes. AddPortForward
+	// assigns it, so that the ranges of one protocol never overlap.
 	TransitPort uint16 `json:"transitPort"`
 }
 
-// Overlaps reports whether a packet could be for both ranges.
+// Overlaps reports whether one packet could match both ranges.
 func (l ListenPort) Overlaps(o ListenPort) bool {
 	return l.Node == o.Node && l.Protocol == o.Protocol && rangesOverlap(l.Port, l.Count, o.Port, o.Count) &&
 		(l.Address == o.Address || !l.Address.IsValid() || !o.Address.IsValid())
@@ -96,7 +97,7 @@ func (f PortForward) value() string {
 func parseListenPort(key string) (l ListenPort, ok bool) {
 	var at string
 	_, err := fmt.Sscanf(key, portKeyFormat, &l.Node, &l.Protocol, &at, &l.Private, &l.Port, &l.Count)
-	if a, _ := netip.ParseAddr(at); !a.IsUnspecified() { // the comparison below finds an invalid address
+	if a, _ := netip.ParseAddr(at); !a.IsUnspecified() { // An invalid address fails the comparison with key below.
 		l.Address = a
 	}
 	return l, err == nil && l.validate() == nil && l.key() == key
@@ -116,7 +117,7 @@ func (t *tables) portForwards() (all []PortForward) {
 		if !strings.HasPrefix(key, settingPort) {
 			break
 		}
-		f, _ := parsePortForward(key, value) // checkSettings has validated it
+		f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
 		all = append(all, f)
 	}
 	revision := func(f PortForward) Revision { return t.revision(object{kindSetting, f.key()}) }
@@ -124,7 +125,7 @@ func (t *tables) portForwards() (all []PortForward) {
 	return all
 }
 
-// checkPortSetting accepts the empty value for each valid key.
+// checkPortSetting validates a stored port forward. If value is empty, it checks only the key.
 func (t *tables) checkPortSetting(key, value string) error {
 	_, validKey := parseListenPort(key)
 	if _, valid := parsePortForward(key, value); !validKey || value != "" && (!valid || t.cluster.Level < portForwardLevel) {
@@ -133,7 +134,8 @@ func (t *tables) checkPortSetting(key, value string) error {
 	return nil
 }
 
-// freeTransitPort returns the first free range from the wanted port on, wrapping around; 0 if there is none.
+// freeTransitPort returns the start of a free transit port range for l, or 0 if no range is free. The search begins at
+// wanted and wraps around.
 func freeTransitPort(others []PortForward, l ListenPort, wanted uint16) uint16 {
 	for _, from := range [...]int{int(wanted), 1} {
 		for port := from; port+int(l.Count)-1 <= math.MaxUint16; {
@@ -149,8 +151,8 @@ func freeTransitPort(others []PortForward, l ListenPort, wanted uint16) uint16 {
 	return 0
 }
 
-// portForwards runs after settings. Two histories may have given away the same ports: the forward that
-// changed last keeps them. The forwards of a node that is no member any more are dropped.
+// portForwards resolves conflicts between the merged forwards, and must run after m.settings. If the backup and the
+// live state use the same port, the most recently changed forward wins. Forwards of removed nodes are dropped.
 func (m *merger) portForwards() error {
 	members := map[string]bool{}
 	for _, n := range m.out.nodes.all() {

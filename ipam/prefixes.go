@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// growthLevel is the Level from which networks grow and projects exist.
+// growthLevel is the Level that introduced compose projects and networks with several prefixes.
 const growthLevel = 3
 
 // MaxPrefixes bounds the prefixes of one network.
@@ -17,7 +17,7 @@ const MaxPrefixes = 16
 // maxPrefixListText bounds a PrefixList, in bytes.
 const maxPrefixListText = MaxPrefixes * len("255.255.255.255/32 ")
 
-// PrefixList is IPv4 prefixes with a space between two. It is text so that Network is comparable.
+// PrefixList is a space-separated list of IPv4 prefixes. It is a string so that Network stays comparable.
 type PrefixList string
 
 // Prefixes returns all prefixes of the network: Prefix, then those that were added, in order.
@@ -31,7 +31,7 @@ func (n Network) prefixes() iter.Seq[netip.Prefix] {
 		for rest := string(n.Added); rest != ""; {
 			var text string
 			text, rest, _ = strings.Cut(rest, " ")
-			p, _ := netip.ParsePrefix(text) // Network.validate refuses the zero prefix
+			p, _ := netip.ParsePrefix(text) // A parse error yields the zero prefix, which Network.validate rejects.
 			if !yield(p) {
 				return
 			}
@@ -64,8 +64,8 @@ func (n Network) overlap(p netip.Prefix) (netip.Prefix, bool) {
 	return netip.Prefix{}, false
 }
 
-// overlaps reports whether an address would belong to both networks. A prefix inside the first
-// network's is not the first network's.
+// overlaps reports whether any address would belong to both networks. A prefix that was carved out of the default
+// network's range does not overlap the default network.
 func (n Network) overlaps(o Network) bool {
 	for p := range n.prefixes() {
 		for q := range o.prefixes() {
@@ -78,7 +78,7 @@ func (n Network) overlaps(o Network) bool {
 	return false
 }
 
-// lacks returns the prefixes of o that touch none of the network's.
+// lacks returns the prefixes of o that do not overlap any prefix of n.
 func (n Network) lacks(o Network) []netip.Prefix {
 	return slices.DeleteFunc(o.Prefixes(), func(p netip.Prefix) bool {
 		_, overlaps := n.overlap(p)
@@ -118,14 +118,14 @@ func (n Network) validate() error {
 	return nil
 }
 
-// putPrefixes stores a network that is new or has grown. That is its revision: of two networks
-// with the same addresses, the one that took addresses last is the one that exists.
+// putPrefixes stores a network that is new or has gained a prefix, and updates its revision. If two networks have the
+// same addresses after a recovery, the network with the newer revision wins.
 func (t *tx) putPrefixes(n Network) {
 	t.putNetwork(n)
 	t.changed(networkObject(n))
 }
 
-// extension is what a snapshot has of a network beyond the record of level 1.
+// extension encodes the network fields that were added after the level 1 snapshot format.
 func (e *encoder) extension(n Network) {
 	e.text(n.Name)
 	e.text(string(n.Added))

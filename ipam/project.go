@@ -8,26 +8,26 @@ import (
 	"strings"
 )
 
-// Project says that a network belongs to a compose project. Only the nodes that take part in such
-// a network hold a subnet of it, and it is removed with the last of them. The zero value is that
-// of an operator's network.
+// Project marks a network as belonging to a compose project. Only nodes that run the project have a subnet in such a
+// network, and the network is deleted when the last node leaves. Project is zero for a network that an operator
+// created.
 type Project struct {
 	Name    string       `json:"name"`
-	Fixed   bool         `json:"fixed,omitempty"`  // the project named the prefix, which is one node's subnet
-	Gateway netip.Addr   `json:"gateway,omitzero"` // if Fixed: no container gets this address
-	IPRange netip.Prefix `json:"ipRange,omitzero"` // if Fixed: the holder picks addresses from it
+	Fixed   bool         `json:"fixed,omitempty"`  // the compose file sets the subnet, so the network exists on one node only
+	Gateway netip.Addr   `json:"gateway,omitzero"` // an address that is never given to a container; requires Fixed
+	IPRange netip.Prefix `json:"ipRange,omitzero"` // the range for dynamic addresses; requires Fixed
 }
 
 // ProjectNetwork is a network as its project defines it.
 type ProjectNetwork struct {
 	Name     string
 	Internal bool
-	Subnet   netip.Prefix // zero: the cluster picks prefixes
-	Gateway  netip.Addr   // as in Project
-	IPRange  netip.Prefix // as in Project
+	Subnet   netip.Prefix // if zero, the cluster picks the addresses
+	Gateway  netip.Addr   // see Project.Gateway
+	IPRange  netip.Prefix // see Project.IPRange
 }
 
-// Definition returns a project's network as the project would define it.
+// Definition converts a stored project network back to its ProjectNetwork form.
 func (n Network) Definition(a Access) ProjectNetwork {
 	d := ProjectNetwork{Name: n.Name, Internal: a.Internal, Gateway: n.Project.Gateway, IPRange: n.Project.IPRange}
 	if n.Project.Fixed {
@@ -36,7 +36,7 @@ func (n Network) Definition(a Access) ProjectNetwork {
 	return d
 }
 
-// network returns the network without an ID; without a prefix, too, unless it is fixed.
+// network converts the definition to a Network without an ID. The prefix is set only if the definition has a fixed subnet.
 func (d ProjectNetwork) network(project string) Network {
 	return Network{
 		Name: d.Name, Prefix: d.Subnet, SubnetBits: d.Subnet.Bits(),
@@ -51,7 +51,7 @@ func checkProjectName(name string) error {
 	return nil
 }
 
-// validate checks the project of n, and n's prefix if it is fixed.
+// validate checks the project settings of network n, including its subnet if the subnet is fixed.
 func (p Project) validate(n Network) error {
 	if err := checkProjectName(p.Name); err != nil {
 		return err
@@ -92,7 +92,7 @@ func checkProjectSizes(node NodeID, project string, networks []string) error {
 	return errors.Join(checkNodeSize(node), checkSize("project name", project, maxText))
 }
 
-// projectNetworksOf returns the networks of projects in which a node takes part.
+// projectNetworksOf returns the project networks in which a node has a subnet.
 func (s *State) projectNetworksOf(id NodeID) (out []Network) {
 	for sub := range s.SubnetsOf(id) {
 		if n, _ := s.networks.get(sub.Network); n.Project.Name != "" {
@@ -116,9 +116,9 @@ func (t *tx) otherHolders(self NodeID, networks ...Network) string {
 	return strings.Join(slices.Compact(names), ", ")
 }
 
-// removeAbandoned removes the networks of projects in which no subnet is held or quarantined. A project
-// on several nodes keeps all its networks, and so their grants, while one of those nodes holds any.
-// During a reclaim the state may not know all holders, so they stay until it ends.
+// removeAbandoned deletes project networks that have no held or quarantined subnet. A project that spans several nodes
+// keeps all its networks and their grants as long as it is up on any of those nodes. Nothing is deleted during the
+// reclaim phase, because some nodes may not have reported their subnets yet.
 func (t *tx) removeAbandoned() {
 	if t.cluster.Reclaim {
 		return

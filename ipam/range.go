@@ -2,8 +2,8 @@ package ipam
 
 import "net/netip"
 
-// Ranges returns the prefixes that hold all container addresses: the cluster's range, then the
-// prefixes outside it, by network. It is empty before the cluster is initialized.
+// Ranges returns the prefixes that cover all container addresses. The cluster's range comes first, followed by the
+// network prefixes outside that range. The result is empty before the cluster is initialized.
 func (s *State) Ranges() []netip.Prefix {
 	first := s.Default().Prefix
 	if !first.IsValid() {

@@ -7,19 +7,19 @@ import (
 	"slices"
 )
 
-// From revisionLevel on, the state records when each object of an operator last changed, and
-// keeps a tombstone of each removed one. A restore and a reclaim compare these revisions, so
-// that recovering an old copy does not make its objects newer.
+// From revisionLevel on, the state records when each operator-managed object last changed, and keeps a tombstone for
+// each removed object. Restores and reclaims compare these revisions, so that objects from an old backup do not
+// override newer changes.
 
 // revisionLevel is the Level that introduced revisions.
 const revisionLevel = 3
 
-// MaxTombstones bounds the tombstones of clients, and separately those of all other objects.
-// Beyond it the oldest quarter is dropped.
+// MaxTombstones is the maximum size of each of the two tombstone tables, which are for clients and for all other
+// objects. When a table overflows, its oldest quarter is dropped.
 const MaxTombstones = 4096
 
-// Revision is the log entry that last changed an object. The zero Revision is that of an
-// object which last changed before the cluster had level 3.
+// Revision identifies the log entry that last changed an object. It is zero if the object has not changed since the
+// cluster reached Level 3.
 type Revision struct {
 	Generation uint64 `json:"generation"`
 	Index      uint64 `json:"index"`
@@ -32,7 +32,7 @@ func (r Revision) Compare(o Revision) int {
 
 func (r Revision) after(o Revision) bool { return r.Compare(o) > 0 }
 
-// objectKind values are stored in snapshots.
+// objectKind is the type of an object. Its values are stored in snapshots, and must not change.
 type objectKind uint8
 
 const (
@@ -43,24 +43,25 @@ const (
 	kindGrant
 	kindSetting
 	kindClient
-	kindReclaimed // marks a network that a node brought back and no operator has confirmed
+	kindReclaimed // marks a network that ReclaimNetwork restored, until an operator confirms it
 )
 
-// object is the key of a revision. In a table of tombstones the zero object holds the horizon:
-// the newest tombstone that was dropped.
+// object is the key in the tables of revisions and tombstones. A tombstone table uses the zero key for its horizon,
+// which is the revision of the newest pruned tombstone.
 type object struct {
 	Kind objectKind
 	ID   string
 }
 
-// maxObjectID bounds object.ID; the key of a record is the longest.
+// maxObjectID is the maximum length of object.ID. DNS records have the longest IDs.
 const maxObjectID = len(SettingName) + maxHostname
 
 func compareObjects(a, b object) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID))
 }
 
-// networkObject includes the ID: a network that is created again is another one.
+// networkObject returns a network's revision key. The key includes the ID, so that a recreated network counts as a
+// different object.
 func networkObject(n Network) object { return object{kindNetwork, fmt.Sprint(n.Name, " ", n.ID)} }
 
 const grantID = "%s %s %d %d"
@@ -74,7 +75,8 @@ func (o object) grant() (g Grant, ok bool) {
 	return g, o.Kind == kindGrant && err == nil
 }
 
-// clientObject names the credential: the name of a removed client may be given to another key.
+// clientObject returns a client's revision key. It uses the public key, because a new client may reuse the name of a
+// removed client.
 func clientObject(key [32]byte) object { return object{kindClient, hex.EncodeToString(key[:])} }
 
 func (o object) clientKey() (key [32]byte, ok bool) {
@@ -82,12 +84,14 @@ func (o object) clientKey() (key [32]byte, ok bool) {
 	return key, copy(key[:], raw) == len(key) && o.Kind == kindClient && err == nil
 }
 
-// networkAttributes are the objects that end with their network and leave no tombstone.
+// networkAttributes returns the revision keys of a network's attributes. They are deleted with the network, and leave
+// no tombstones.
 func networkAttributes(name string) [4]object {
 	return [...]object{{kindInternal, name}, {kindNamespaces, name}, {kindAllowFrom, name}, {kindReclaimed, name}}
 }
 
-// tombstonesOf keeps clients apart, so that changes of records cannot push out a revocation.
+// tombstonesOf returns the tombstone table for an object. Clients have a separate table, so that deleting many DNS
+// records cannot evict a client's revocation.
 func (t *tables) tombstonesOf(o object) *tree[object, Revision] {
 	if o.Kind == kindClient {
 		return &t.removedClients
@@ -101,14 +105,14 @@ func (t *tables) revision(o object) Revision {
 	return r
 }
 
-// tombstone returns when an object was removed; zero if that is not recorded.
+// tombstone returns the revision at which an object was removed, or zero if no removal is recorded.
 func (t *tables) tombstone(o object) Revision {
 	r, _ := t.tombstonesOf(o).get(o)
 	return r
 }
 
-// age returns the last change of an object. An absent one without a tombstone may have been
-// removed as late as the horizon.
+// age returns the revision at which an object was last changed or removed. If a missing object has no tombstone, its
+// tombstone may have been pruned, so age returns the newest pruned revision.
 func (t *tables) age(o object, exists bool) Revision {
 	if exists {
 		return t.revision(o)
@@ -120,7 +124,7 @@ func (t *tables) age(o object, exists bool) Revision {
 	return r
 }
 
-// setRevision records that an object exists since r.
+// setRevision records that an object last changed at r, and deletes its tombstone.
 func (t *tables) setRevision(o object, r Revision) {
 	t.tombstonesOf(o).delete(o)
 	if r == (Revision{}) {
@@ -163,7 +167,7 @@ func pruneTombstones(table *tree[object, Revision]) {
 	}
 }
 
-// now returns the revision of the entry being applied; zero below revisionLevel.
+// now returns the revision of the entry being applied, or zero if the cluster is below revisionLevel.
 func (t *tx) now() Revision {
 	if !t.atLevel(revisionLevel) {
 		return Revision{}
@@ -177,8 +181,8 @@ func (t *tx) removed(o object) { t.setTombstone(o, t.now()) }
 // Created returns the revision at which a network was created, last grew, or was brought back by a restore.
 func (s *State) Created(n Network) Revision { return s.revision(networkObject(n)) }
 
-// Reclaimed reports whether a node brought the network back after a recovery, and no operator
-// has set its access or given it a grant since.
+// Reclaimed reports whether ReclaimNetwork restored the network and no operator has confirmed it yet. Setting the
+// network's access or adding a grant confirms it.
 func (s *State) Reclaimed(network string) bool {
 	_, marked := s.revisions.get(object{kindReclaimed, network})
 	return marked
@@ -195,7 +199,8 @@ func (d *decoder) revision() (object, Revision) {
 	return object{objectKind(d.byte()), d.text()}, Revision{d.uint(), d.uint()}
 }
 
-// checkRevisions does not bound indexes: a member may report one of a history that was lost.
+// checkRevisions validates all revisions and tombstones. It accepts any log index, because a member may report an index
+// from a log that was lost in a recovery.
 func (t *tables) checkRevisions() error {
 	for _, table := range [...]*tree[object, Revision]{&t.revisions, &t.tombstones, &t.removedClients} {
 		for o, r := range table.all() {

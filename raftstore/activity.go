@@ -10,14 +10,14 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 )
 
-// activity wakes the goroutines that sleep while Raft is idle. It is signalled after an append to
-// the log, after a change of state, leader or members, and when a peer is late.
+// activity wakes the goroutines that sleep while Raft is idle. It is signalled when the log grows, when the Raft state,
+// leader or membership changes, and when a peer answers late.
 type activity struct {
 	mu      sync.Mutex    // guards waiting
-	waiting chan struct{} // nil: nobody has called next since the last signal
+	waiting chan struct{} // nil until next is called, and again after each signal
 }
 
-// next returns a channel that is closed at the next signal. Take it before reading the state.
+// next returns a channel that is closed at the next signal. Call it before reading the state, so that no change is missed.
 func (a *activity) next() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -27,7 +27,7 @@ func (a *activity) next() <-chan struct{} {
 	return a.waiting
 }
 
-// signal does not block.
+// signal wakes all waiting goroutines. It does not block.
 func (a *activity) signal() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -37,7 +37,8 @@ func (a *activity) signal() {
 	}
 }
 
-// observe signals each observation of the library. The observer has no channel, so it drops none.
+// observe signals on every observation from hashicorp/raft. It uses the observer's filter function instead of a
+// channel, because a full channel would drop observations.
 func (a *activity) observe(r *raft.Raft) {
 	r.RegisterObserver(raft.NewObserver(nil, false, func(*raft.Observation) bool {
 		a.signal()
@@ -45,9 +46,9 @@ func (a *activity) observe(r *raft.Raft) {
 	}))
 }
 
-// watch calls check until ctx ends: at once, then when the channel that it has returned receives
-// (nil: never), and within delay of each signal. The delay batches signals, and lets the library
-// finish the change that it has announced.
+// watch calls check repeatedly until ctx ends. After each call, it waits for the timer that check returned, which may
+// be nil, or for a signal. After a signal it sleeps for delay, to batch signals and to let hashicorp/raft finish the
+// change.
 func (a *activity) watch(ctx context.Context, delay time.Duration, check func() <-chan time.Time) {
 	for ctx.Err() == nil {
 		signalled := a.next()

@@ -16,19 +16,19 @@ import (
 // limitsLevel is the first level whose leaders enforce the limits of package ipam.
 const limitsLevel = 3
 
-// admission makes the limits exact under concurrent proposals: the leader counts the commands
-// in flight as if they were applied. Leases do not pass through it.
+// admission enforces the table limits under concurrent proposals, by counting the commands in flight as if they were
+// already applied. Lease commands bypass it.
 type admission struct {
-	term atomic.Uint64 // in which the state is known to hold all entries of earlier leaders
+	term atomic.Uint64 // the last term in which this leader had applied all earlier entries
 
-	mu       sync.Mutex                  // guards what follows; taken before the state's lock
-	inFlight map[*ipam.Envelope]struct{} // admitted, and not yet answered by Raft
-	landed   chan struct{}               // closed when one of them is answered; nil: nobody waits
+	mu       sync.Mutex                  // guards the fields below; acquired before the state's lock
+	inFlight map[*ipam.Envelope]struct{} // admitted envelopes that Raft has not completed yet
+	landed   chan struct{}               // closed when any envelope in flight completes; nil if nobody is waiting
 }
 
-// admit checks an envelope against the limits, on the leader. If only commands in flight stand
-// in its way it waits for them, since they may be refused. Unless it returns an error, the
-// caller calls release once the entry is applied or has failed.
+// admit checks an envelope against the table limits on the leader. If the envelope exceeds a limit only together with
+// commands in flight, admit waits for those commands, because they may fail. After a successful call, the caller must
+// call release once the entry is applied or has failed.
 func (s *Store) admit(ctx context.Context, r *raft.Raft, env ipam.Envelope) (release func(), err error) {
 	if !env.Grows() {
 		return func() {}, nil
@@ -50,7 +50,8 @@ func (s *Store) admit(ctx context.Context, r *raft.Raft, env ipam.Envelope) (rel
 	}
 }
 
-// tryAdmit refuses env, or puts it in flight, or returns a channel to wait for before another try.
+// tryAdmit registers env as in flight if it fits within the limits, and returns an error if it cannot fit. If the
+// outcome depends on other commands in flight, it returns a channel to wait on before retrying.
 func (s *Store) tryAdmit(env *ipam.Envelope) (landed <-chan struct{}, err error) {
 	a := &s.admission
 	a.mu.Lock()
@@ -61,7 +62,8 @@ func (s *Store) tryAdmit(env *ipam.Envelope) (landed <-chan struct{}, err error)
 	}
 	fits := false
 	s.View(func(st *ipam.State) {
-		if fits = st.Admit(all...) == nil; !fits { // a command that is applied already adds nothing
+		// A command in flight that is already applied adds no rows, so it is not counted twice.
+		if fits = st.Admit(all...) == nil; !fits {
 			err = st.Admit(env.Commands...)
 		}
 	})
@@ -110,8 +112,7 @@ func (s *Store) catchUpInTerm(ctx context.Context, r *raft.Raft) error {
 	return err
 }
 
-// admitForOldLeader checks the limits against this node's replica if the leader's program
-// has none.
+// admitForOldLeader checks the limits against this node's replica if the leader runs a release that does not enforce them.
 func (s *Store) admitForOldLeader(r *raft.Raft, env ipam.Envelope) (err error) {
 	if !env.Grows() {
 		return nil
@@ -125,8 +126,8 @@ func (s *Store) admitForOldLeader(r *raft.Raft, env ipam.Envelope) (err error) {
 	return err
 }
 
-// validateForwarded validates another node's envelope, which came in size bytes. Those bytes
-// go into the log, so they may hold nothing that decoding dropped, such as an oversized key.
+// validateForwarded validates an envelope that another node sent as size bytes. The original bytes go into the log, so
+// it rejects them if they contain data that decoding discarded, such as an oversized key.
 func validateForwarded(env ipam.Envelope, size int) error {
 	if err := env.Validate(); err != nil {
 		return err

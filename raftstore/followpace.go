@@ -9,16 +9,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Beats every second cost 440 MB a month. They let a follower leave a silent server quickly, which
-// gains nothing while a single voter decides everything. So a follower behind a NAT, whose line may
-// be metered, then asks for fewer. A server of an earlier release reads no request and keeps its
-// pace, and a follower of one sends none.
+// One heartbeat per second costs 440 MB of traffic a month. Frequent heartbeats let a follower switch servers quickly,
+// but that is useless if the cluster has only one voter. In such a cluster, a follower behind a NAT asks for slower
+// heartbeats, because its connection may be metered. Earlier releases neither send nor read this request.
 const (
 	slowBeat = 4 * time.Second
 	maxBeat  = 10 * time.Second
 )
 
-// wantedBeat returns the interval between beats that suits this follower.
+// wantedBeat returns the heartbeat interval that this follower should request.
 func (f *follower) wantedBeat() time.Duration {
 	f.mu.Lock()
 	single := f.standing != nil && f.standing.leader != "" && len(voters(f.standing.members)) == 1
@@ -33,7 +32,7 @@ func (f *follower) wantedBeat() time.Duration {
 	return beatEvery
 }
 
-// beatSlack returns how much longer than at the usual pace the server may be silent.
+// beatSlack returns the time to add to the follower's timeout when heartbeats arrive at the given interval.
 func beatSlack(beat time.Duration) time.Duration {
 	if beat == beatEvery {
 		return 0
@@ -41,7 +40,7 @@ func beatSlack(beat time.Duration) time.Duration {
 	return beat
 }
 
-// pace asks the server for another interval if this follower wants one.
+// pace sends the desired heartbeat interval to the server if that interval has changed.
 func (in *inbound) pace() error {
 	beat := in.f.wantedBeat()
 	if beatSlack(beat) == in.slack {
@@ -64,13 +63,13 @@ func (s *stream) exchange(ctx context.Context) error {
 	var reader sync.WaitGroup
 	reader.Go(func() { cancel(s.readPace()) })
 	cancel(s.run(ctx))
-	s.f.ring.leave(s) // Close may wait for the follower
+	s.f.ring.leave(s) // Leave the ring first, because Close may block on the follower.
 	_ = s.conn.Close()
 	reader.Wait()
 	return context.Cause(ctx)
 }
 
-// readPace passes the follower's requests to run until the connection ends.
+// readPace reads the heartbeat intervals that the follower requests, and passes them to s.run until the connection ends.
 func (s *stream) readPace() error {
 	if err := s.conn.SetReadDeadline(time.Time{}); err != nil {
 		return err
@@ -80,7 +79,7 @@ func (s *stream) readPace() error {
 			return err
 		}
 		select {
-		case <-s.pace: // outdated
+		case <-s.pace: // Discard an older request that s.run has not read yet.
 		default:
 		}
 		s.pace <- min(max(time.Duration(b[0])*time.Second, beatEvery), maxBeat)

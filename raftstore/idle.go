@@ -8,18 +8,18 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 )
 
-// Besides its heartbeats, the library sends each peer an empty AppendEntries with the commit index
-// one to two CommitTimeouts after the last, for ever. The pipeline delays such a message while the
-// peer has acknowledged the same one. To Raft that is a slow network, so it is safe.
+// In addition to heartbeats, hashicorp/raft sends each peer an empty AppendEntries with the commit index every one to
+// two CommitTimeouts, even when idle. The pipeline delays such a message if the peer has already acknowledged that
+// commit index. This is safe, because Raft tolerates a slow network.
 //
-// On a slow or lossy line these messages also keep the leader's lease and the peer's election
-// timer fresh: they are pipelined, whereas each heartbeat waits for the answer to the last one. So
-// nothing is delayed while a peer's heartbeats are late.
+// On a slow or lossy connection, these messages also renew the leader's lease and reset the peer's election timer. They
+// help because they are pipelined, whereas each heartbeat waits for the previous reply. The pipeline therefore delays
+// nothing while a peer's heartbeats are late.
 
 const (
 	// maxIdleDelay bounds the delay of a redundant message.
 	maxIdleDelay = 2 * time.Second
-	// lateMemory is for how long after a late or failed message to a peer none is delayed.
+	// lateMemory is how long the pipeline stops delaying messages to a peer after a message was late or failed.
 	lateMemory = 10 * time.Second
 )
 
@@ -41,12 +41,13 @@ func (t *transport) late(id raft.ServerID) {
 	}
 }
 
-// commitsAll reports whether a request has no entries, and commits all that precede it.
+// commitsAll reports whether a request carries no entries and marks all earlier entries as committed.
 func commitsAll(req *raft.AppendEntriesRequest) bool {
 	return len(req.Entries) == 0 && req.LeaderCommitIndex > 0 && req.LeaderCommitIndex == req.PrevLogEntry
 }
 
-// delayRedundant blocks while req tells the peer nothing new, and the library has nothing else to send.
+// delayRedundant delays a request that tells the peer nothing new. It returns after maxIdleDelay, or as soon as Raft
+// has other work.
 func (p *pipeline) delayRedundant(req *raft.AppendEntriesRequest) {
 	if !p.t.heartbeatsSuffice || !commitsAll(req) || p.committed.Load() != req.LeaderCommitIndex {
 		return
@@ -77,7 +78,7 @@ func (s *Store) loneVoter(r *raft.Raft) bool {
 	return own
 }
 
-// reload changes the configuration of the running library.
+// reload changes the configuration of the running Raft instance.
 func (s *Store) reload(r *raft.Raft, change func(*raft.ReloadableConfig)) error {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()

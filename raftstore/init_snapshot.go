@@ -8,12 +8,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ReadSnapshot returns the state in a snapshot file. Its errors are those of SnapshotInspect.
+// ReadSnapshot returns the state in a snapshot file. It returns the same errors as SnapshotInspect.
 func ReadSnapshot(r io.Reader) (*ipam.State, SnapshotInfo, error) { return readBackup(r) }
 
-// RecoverFromSnapshot is Recover for a node that has no store: it makes one from the state and
-// term of a snapshot file, with this node as the only voter. Like Init it leaves a whole store or
-// none, and returns ErrExists where there is one.
+// RecoverFromSnapshot creates a new store from a snapshot's state and term, with this node as the only voter. Like
+// Init, it creates the store atomically, and returns ErrExists if a store already exists. Use Recover for an existing
+// store.
 func RecoverFromSnapshot(ctx context.Context, cfg Config, st *ipam.State, term uint64, opts RecoverOptions) error {
 	cfg = cfg.withDefaults()
 	err := cfg.Validate()
@@ -29,7 +29,7 @@ func RecoverFromSnapshot(ctx context.Context, cfg Config, st *ipam.State, term u
 	return nil
 }
 
-// makeRecovered writes a store that holds st as its snapshot into the empty directory dir.
+// makeRecovered creates a store in the empty directory dir, with st as its snapshot.
 func makeRecovered(cfg Config, dir string, st *ipam.State, term uint64) error {
 	return writeStore(cfg, dir, identity{Format: format, Node: cfg.NodeID}, func(f files) error {
 		if err := f.bolt.SetUint64([]byte(keyCurrentTerm), term); err != nil {

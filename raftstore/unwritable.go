@@ -11,12 +11,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// This file is about a member of Raft whose disk is full or read-only; see Config.AwaitDisk.
+// This file keeps a Raft member's view of the state current while its disk is full or read-only; see Config.AwaitDisk.
 
-// refetchInterval is between two fetches of another server's state.
+// refetchInterval is how often the node fetches another server's state while its own disk is unwritable.
 const refetchInterval = 2 * time.Second
 
-// openFiles sets files, or else unopened.
+// openFiles opens the store's files and sets s.files. If that fails, it saves the error in s.unopened.
 func (s *Store) openFiles(id identity) error {
 	f, err := openFiles(s.cfg, s.cfg.Dir, false)
 	if err == nil {
@@ -32,14 +32,14 @@ func (s *Store) openFiles(id identity) error {
 	return err
 }
 
-// openError returns why the files are not open yet. Once it returns nil, files does not change.
+// openError returns the error that has prevented opening the store's files. Once it returns nil, s.files never changes.
 func (s *Store) openError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.unopened
 }
 
-// awaitFiles returns when the files are open, which takes a disk that can be written.
+// awaitFiles retries opening the store's files until the disk is writable.
 func (s *Store) awaitFiles(ctx context.Context) error {
 	err := s.openError()
 	if err != nil {
@@ -57,8 +57,8 @@ func (s *Store) awaitFiles(ctx context.Context) error {
 	return err
 }
 
-// showWithoutRaft lets View show a state while the disk keeps Raft from applying its log: first the
-// log's own, then that of another server. It returns when Raft has applied an entry on a disk that works.
+// showWithoutRaft supplies View with a state while a disk error keeps Raft from applying its log. It first replays the
+// local log, and then fetches the state from other servers. It returns when the disk works and Raft has caught up.
 func (s *Store) showWithoutRaft(ctx context.Context) {
 	var replayed bool
 	for pause := time.Duration(0); chans.Sleep(ctx, pause); {
@@ -93,8 +93,8 @@ func (s *Store) fetchWhileUnwritable(ctx context.Context) {
 	}
 }
 
-// fetchFromAny shows the state of the first other server that sends one. It asks the leader first, if one is known, because
-// another server may be behind as well.
+// fetchFromAny fetches the state for View from the first server that answers. It asks the leader first, because other
+// servers may be behind.
 func (s *Store) fetchFromAny(ctx context.Context, leader ipam.NodeID) {
 	var servers []ipam.NodeID
 	s.View(func(st *ipam.State) {

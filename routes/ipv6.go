@@ -11,18 +11,18 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// ipv6Metric is what the kernel makes of metric 0 in an IPv6 route.
+// ipv6Metric is the metric that the kernel assigns to an IPv6 route that is added with metric 0.
 const ipv6Metric = 1024
 
-// IPv6Path is how IPv6 packets reach a peer. They always take the path of encrypt=always, so they
-// need neither IPv6 on the uplinks nor routes in routers.
+// IPv6Path describes how IPv6 packets reach a peer. They always use the tunnel, as with encrypt=always, so uplinks and
+// routers need no IPv6 configuration.
 type IPv6Path struct {
-	Path Path   // Tunnel, Relay or NoPath; "": IPv6 is off, or the peer is a client
-	Why  string // it is that path
-	MTU  int    // 0: that of the device
+	Path Path   // Tunnel, Relay or NoPath; empty if IPv6 is disabled or the peer is a client
+	Why  string // the reason for choosing this path
+	MTU  int    // 0 means the MTU of the tunnel device
 }
 
-// ipv6Between is Between for IPv6.
+// ipv6Between chooses the IPv6 path between two nodes.
 func (policy Policy) ipv6Between(a, b Side) IPv6Path {
 	if !policy.IPv6.IsValid() {
 		return IPv6Path{}
@@ -44,7 +44,7 @@ func (policy Policy) ipv6Between(a, b Side) IPv6Path {
 	return IPv6Path{Path: path, Why: why}
 }
 
-// ipv6Subnets returns the IPv6 prefixes of IPv4 ones; none while IPv6 is off.
+// ipv6Subnets maps IPv4 subnets to their IPv6 prefixes. It returns nil if IPv6 is disabled.
 func ipv6Subnets(prefix netip.Prefix, subnets ...netip.Prefix) (out []netip.Prefix) {
 	for _, s := range subnets {
 		if mapped := ula.From(prefix).Subnet(s); mapped.IsValid() {
@@ -59,8 +59,9 @@ func (w Wants) ownIPv6() []netip.Prefix {
 	return ipv6Subnets(w.IPv6, append([]netip.Prefix{w.Subnet}, w.Own...)...)
 }
 
-// withIPv6 adds the IPv6 routes to goals, which are desired(w). From here on the prefix counts as
-// one more network of w. Its last resort answers for peers without a path.
+// withIPv6 adds the IPv6 routes to goals, which must be the result of desired(w). The returned Wants includes the IPv6
+// prefix as an additional network. An unreachable route for the whole prefix rejects packets to peers that have no
+// path.
 func withIPv6(w Wants, goals []goal) (Wants, []goal) {
 	prefix := ula.From(w.IPv6)
 	if !prefix.IsValid() {
@@ -75,7 +76,7 @@ func withIPv6(w Wants, goals []goal) (Wants, []goal) {
 		obeyed[claim{g.Node, g.Destination}] = g.state != Conflict
 	}
 	end := w.Tunnel
-	end.Source = prefix.Addr(end.Source) // package netsetup has put it on lo
+	end.Source = prefix.Addr(end.Source) // Package netsetup has assigned this address to the loopback interface.
 	goals = append(goals, goal{Route: Route{Kind: Unreachable, Destination: w.IPv6, Metric: worstMetric}})
 	for _, p := range w.Peers {
 		if p.IPv6.Path == "" || p.Quarantined || !obeyed[claim{p.Node, p.Subnet}] {
@@ -94,8 +95,8 @@ func withIPv6(w Wants, goals []goal) (Wants, []goal) {
 	return w, goals
 }
 
-// ipv6Routes lists the kernel's IPv6 routes while IPv6 is on, and until those of an earlier
-// prefix are gone.
+// ipv6Routes lists the kernel's IPv6 routes. It skips the query once IPv6 is disabled and all of Stellar's IPv6 routes
+// have been removed.
 func (r *round) ipv6Routes(w Wants) ([]nlx.Route, error) {
 	if !w.IPv6.IsValid() && r.noIPv6Left {
 		return nil, nil
@@ -104,7 +105,7 @@ func (r *round) ipv6Routes(w Wants) ([]nlx.Route, error) {
 	if err != nil && w.IPv6.IsValid() {
 		return nil, fmt.Errorf("IPv6: %w", err)
 	}
-	// A kernel without IPv6 answers with other families, or fails.
+	// A kernel without IPv6 either fails the query or returns routes of other address families.
 	list = slices.DeleteFunc(list, func(f nlx.Route) bool { return !f.Dst.Addr().Is6() })
 	r.noIPv6Left = err == nil && !w.IPv6.IsValid() && !slices.ContainsFunc(list, lastResort)
 	return list, nil

@@ -11,17 +11,16 @@ import (
 	"stellar.io/stellar/internal/linux/nsx"
 )
 
-// A router that sends a packet out by the link that it came in by tells its sender of a
-// shorter way (ICMP redirect). A sender that took it would leave the router out in one
-// direction, and what the router tracks of connections would break. So routers of a cluster
-// are silent about that, and nodes do not listen.
+// A router sends an ICMP redirect when it forwards a packet out of the interface on which the packet arrived. A node
+// that followed the redirect would bypass the router in one direction, which breaks the router's connection tracking.
+// Stellar therefore disables sending redirects on routers, and accepting them on nodes.
 const (
 	acceptRedirects = "accept_redirects"
 	sendRedirects   = "send_redirects"
 )
 
-// noRedirects switches one of the two off for a device; "all" is for what the kernel sends by
-// any device, where it is on if either is.
+// noRedirects disables the sysctl acceptRedirects or sendRedirects for a device. To stop sending redirects, also call
+// it for the device "all", because the kernel sends them if either value is enabled.
 func (k *kernel) noRedirects(device, what string) error {
 	path := confPath(device, what)
 	return k.inNamespace(func() error {
@@ -39,8 +38,8 @@ func (k *kernel) noRedirects(device, what string) error {
 	})
 }
 
-// rpFilter returns the rp_filter in force on a device (0 off, 1 strict, 2 loose): the larger of
-// its own and that of "all".
+// rpFilter returns the effective rp_filter of a device (0 off, 1 strict, 2 loose). The kernel uses the maximum of the
+// device's value and the value for "all".
 func (k *kernel) rpFilter(device string) (value int, err error) {
 	err = k.inNamespace(func() error {
 		for _, name := range []string{"all", device} {
@@ -59,8 +58,8 @@ func (k *kernel) rpFilter(device string) (value int, err error) {
 	return value, err
 }
 
-// enableIPv6 enables IPv6 on the tunnel device, which inherits conf/default/disable_ipv6, and
-// reports whether it did. It respects a host that has IPv6 disabled on lo.
+// enableIPv6 enables IPv6 on the tunnel device, which may have inherited disable_ipv6 from the host's defaults. It
+// reports whether it succeeded. It does nothing if the host has disabled IPv6 on the loopback interface.
 func (k *kernel) enableIPv6(device string) (done bool) {
 	path := func(device string) string { return "/proc/sys/net/ipv6/conf/" + device + "/disable_ipv6" }
 	err := k.inNamespace(func() error {

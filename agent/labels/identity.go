@@ -8,12 +8,13 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// Identity returns what a container has in common with the one that replaces it, within its containerd
-// namespace: its compose project, service and replica number, or else its name.
+// Identity returns a name that stays the same when a container is recreated in its containerd namespace. For a compose
+// container, the name consists of the project, the service and the replica number. Otherwise it is the container's
+// name.
 func Identity(c *events.Container, t Trust) string {
 	name := cmp.Or(Name(c, t), c.ID)
 	project, service := OfUser(c, t, composeProject), OfUser(c, t, composeService)
-	replica := strings.TrimPrefix(name, project+"-"+service+"-") // nerdctl has no label for it
+	replica := strings.TrimPrefix(name, project+"-"+service+"-") // nerdctl has no label for the replica number.
 	if d := c.Docker; d != nil {
 		project, service, replica = d.Project, d.Service, d.Replica
 	}
@@ -21,7 +22,7 @@ func Identity(c *events.Container, t Trust) string {
 		return name
 	}
 	if _, err := strconv.Atoi(replica); err != nil {
-		replica = "1" // it has a container_name
+		replica = "1" // A service that sets container_name has only one replica.
 	}
 	return project + "/" + service + "/" + replica
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Link is an item of stellar.io/links: for one container, Alias resolves as Name does.
+// Link is an item of stellar.io/links. Inside the labelled container, Alias resolves to the same addresses as Name.
 type Link struct{ Name, Alias string }
 
 // setLinks parses the value of stellar.io/links. It ignores spaces around a name, empty items,

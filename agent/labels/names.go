@@ -34,8 +34,8 @@ func (w *Wish) setAliases(value string) *RejectError {
 	return nil
 }
 
-// addNames fills in the names that the container's client has given it. Labels from the image
-// and malformed values do not count.
+// addNames adds the DNS names that Docker, nerdctl or ctr gave the container. It ignores malformed values and labels
+// that come from the image.
 func (w *Wish) addNames(c *events.Container, t Trust) {
 	w.addName(w.Hostname)
 	w.addName(Name(c, t))
@@ -43,10 +43,11 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 		w.addDockerNames(c)
 		return
 	}
-	// nerdctl's default is the short id. A container in another's network has that one's host name.
+	// nerdctl's default host name is the short ID. A sidecar inherits the host name of the container whose network it shares.
 	hostname := OfUser(c, t, nerdctlstate.Hostname)
 	if _, nerdctl := c.Labels[nerdctlstate.Networks]; !nerdctl && c.NetNS == events.NetNSNew {
-		// ctr run --hostname, which no image can set. The id is the client's name and comes first.
+		// This host name comes from `ctr run --hostname`, so an image cannot have set it. ctr users name a container by
+		// its ID, so add the ID first.
 		if hostname = c.Hostname; hostname != "" {
 			w.addName(c.ID)
 		}
@@ -55,18 +56,19 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 	w.addCompose(OfUser(c, t, composeService), OfUser(c, t, composeProject))
 }
 
-// addDockerNames is the rest of addNames for a container of Docker.
+// addDockerNames adds the host name and the compose names of a Docker container.
 func (w *Wish) addDockerNames(c *events.Container) {
 	if w.Hostname == "" && ValidName(c.Docker.Name) {
 		w.Hostname = c.Docker.Name
 	}
-	if c.NetNS == events.NetNSNew { // else the host name is another container's
+	if c.NetNS == events.NetNSNew { // A sidecar's host name belongs to another container.
 		w.addHostname(c.ID, c.Hostname, c.Docker.Domainname)
 	}
 	w.addCompose(c.Docker.Service, c.Docker.Project)
 }
 
-// addHostname adds a host name, also with its domain, unless it is the clients' default.
+// addHostname adds a host name, both with and without its domain. It skips the default host name, which is the short
+// container ID.
 func (w *Wish) addHostname(id, hostname, domain string) {
 	if hostname == "" || hostname == id[:min(len(id), shortID)] {
 		return

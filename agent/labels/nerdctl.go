@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// Name returns what nerdctl or Docker calls the container, "" if that is not known.
+// Name returns the container's name in nerdctl or Docker, or "" if the name is unknown.
 func Name(c *events.Container, t Trust) string {
 	if c.Docker != nil {
 		return c.Docker.Name
@@ -15,8 +15,8 @@ func Name(c *events.Container, t Trust) string {
 	return OfUser(c, t, nerdctlstate.Name)
 }
 
-// addNerdctl fills in what our own keys leave open. Labels from the image and annotations,
-// which copy them, do not count, nor do malformed values.
+// addNerdctl takes the IP address, MAC address and host name from nerdctl's labels, unless Stellar's labels have set
+// them. It ignores annotations, malformed values and labels that come from the image.
 func (w *Wish) addNerdctl(c *events.Container, t Trust) {
 	users := func(key string) string { return OfUser(c, t, key) }
 	if users(nerdctlstate.Networks) != nerdctlstate.NoNetwork {

@@ -26,8 +26,8 @@ type NetworkOptions struct {
 // Networks returns the networks that the container asks for, in the order of its label.
 func (w *Wish) Networks() []string { return append([]string{w.Network}, w.MoreNetworks...) }
 
-// In returns the wish for the container's interface in one network, which need not be listed.
-// The result has no MoreNetworks and no Options.
+// In returns the configuration of the container's interface in one network. The network does not have to be among
+// w.Networks. MoreNetworks and Options are nil in the result.
 func (w *Wish) In(network string) *Wish {
 	one := *w
 	one.Network, one.MoreNetworks, one.Options = network, nil, nil
@@ -85,7 +85,7 @@ func cutNetwork(key string) (plain, network string, ok bool) {
 	return "", "", false
 }
 
-// setOption parses the value of the key plain.network.
+// setOption parses a per-network label such as stellar.io/ip.NETWORK. plain is the label's key without the network suffix.
 func (w *Wish) setOption(plain, network, value string) *RejectError {
 	options := w.Options[network]
 	one := Wish{IP: options.IP, MAC: options.MAC, Aliases: options.Aliases}
@@ -100,8 +100,9 @@ func (w *Wish) setOption(plain, network, value string) *RejectError {
 	return nil
 }
 
-// checkOptions rejects options that contradict the plain keys or name an unknown network. Those
-// of an existing network that is not listed are kept: a request may add that network later.
+// checkOptions rejects per-network labels that name an unknown network, or that contradict the same label without a
+// suffix. It accepts labels for an existing network that the container has not requested, because an attach request may
+// add that network later.
 func (w *Wish) checkOptions(existing []string) *RejectError {
 	for _, network := range slices.Sorted(maps.Keys(w.Options)) {
 		if !slices.Contains(w.Networks(), network) && !slices.Contains(existing, network) {

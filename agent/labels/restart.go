@@ -8,9 +8,9 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// SidecarRestart holds the restart policy of a container of nerdctl that joins another's network, which
-// the agent then applies. containerd would restart it in the namespace of the other's old PID, which may
-// by then be a process of the host.
+// SidecarRestart is the label that holds the restart policy of a nerdctl container that shares another container's
+// network. The agent applies this policy instead of containerd. containerd would join the namespace of the other
+// container's old PID, which a host process may have reused.
 const SidecarRestart = "io.stellar.restart"
 
 const explicitlyStopped = nerdctlstate.ExplicitlyStopped
@@ -21,7 +21,7 @@ const (
 	restartPolicy = "containerd.io/restart.policy"
 )
 
-// RestartedByContainerd reports whether containerd's restart monitor starts the container again once it has no task.
+// RestartedByContainerd reports whether containerd's restart monitor will restart the container after its task has exited.
 func RestartedByContainerd(c *events.Container) bool {
 	policy := c.Labels[restartPolicy]
 	succeeded := c.Task != nil && c.Task.Status == events.TaskStopped && c.ExitStatus == 0
@@ -33,14 +33,14 @@ func RestartedByContainerd(c *events.Container) bool {
 type RestartPolicy struct {
 	Active     bool // the container has a policy, and was started and not stopped
 	OnFailure  bool
-	MaxRetries int // with OnFailure; 0: no limit
+	MaxRetries int // applies only with OnFailure; 0 means no limit
 }
 
-// RestartPolicyOf reads a container's policy. A malformed one is not active.
+// RestartPolicyOf parses a container's SidecarRestart label. A malformed label yields an inactive policy.
 func RestartPolicyOf(c *events.Container) (p RestartPolicy) {
 	name, retries, _ := strings.Cut(OfUser(c, Trust{Prior: true}, SidecarRestart), ":")
 	p.OnFailure = name == "on-failure"
-	p.MaxRetries, _ = strconv.Atoi(retries) // 0 without a number
+	p.MaxRetries, _ = strconv.Atoi(retries) // A missing number means no limit.
 	p.Active = (name == "always" || name == "unless-stopped" || p.OnFailure) && c.Labels[explicitlyStopped] == "false" && c.Docker == nil
 	return p
 }

@@ -10,26 +10,26 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// Trust is what an earlier look found out about a container's labels and annotations. It is
-// decided once for each container, so removing its image later changes nothing.
+// Trust describes the origin of a container's labels and annotations. The agent determines it once for each container,
+// so removing the image later has no effect.
 type Trust struct {
-	// Prior: an earlier agent trusted the container's labels, for the container has a lease.
-	// Annotations come first then.
+	// Prior is true if the container has a lease, which shows that an earlier agent trusted its labels. If the image
+	// cannot be read, annotations still take precedence over those labels.
 	Prior bool
-	// Copies are the annotations that merely repeated a label when the container
-	// was first seen. They do not outlive the label.
+	// Copies are the annotations that duplicated a label when the container was first seen. Such an annotation is
+	// ignored once its label is removed.
 	Copies map[string]bool
-	// Asked is the source of the container's request, "" without one. With a request, labels
-	// that only the image brings do not count.
+	// Asked is the source of the container's attach request, or "" if there is no request. If there is a request,
+	// labels that come from the image are ignored.
 	Asked string
-	// AskedNetwork is the network that the request names, "" for none.
+	// AskedNetwork is the network that the attach request names, if any.
 	AskedNetwork string
-	// Added are networks that further requests add to those of the label and the request.
+	// Added lists additional networks, which come from further attach requests or from Docker networks.
 	Added []string
 }
 
-// OfUser returns a label that a user, and not the image, has put on c; "" where there is
-// none, or where nothing shows who did.
+// OfUser returns the value of a label that the user set on c. It returns "" if the label is missing, comes from the
+// image, or has an unknown origin.
 func OfUser(c *events.Container, t Trust, key string) string {
 	value, ok := c.Labels[key]
 	image, inImage := c.ImageLabels[key]
@@ -39,12 +39,12 @@ func OfUser(c *events.Container, t Trust, key string) string {
 	return value
 }
 
-// settings are the values of our keys, with where each was found.
+// settings maps each of Stellar's label keys to its value and its source.
 type settings map[string]setting
 
 type setting struct{ value, source string }
 
-// sourceImage is the source of a label that only the image has brought.
+// sourceImage is the source of a label that the container inherited from its image.
 const sourceImage = "image"
 
 func (s settings) dropImage() {
@@ -56,13 +56,13 @@ func (s settings) wantNetwork() bool {
 	return ok && n.value != "false" && n.value != "none"
 }
 
-// isOurs reports whether a key is of the label contract, or is meant to be.
+// isOurs reports whether a key has Stellar's label prefix. The key may still be unknown or misspelled.
 func isOurs(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlstate.Prefix)
 }
 
-// trustedSettings merges labels over annotations and leaves out what the image brought. It
-// rejects a container that asks for a network and has a key of ours from its image alone.
+// trustedSettings merges a container's labels and annotations, and gives the user's labels precedence. Labels from the
+// image are never applied. If the container requests a network, they are either dropped or cause a rejection.
 func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	out := settings{}
 	for key, value := range c.Annotations {
@@ -78,7 +78,7 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 		switch {
 		case !isOurs(key):
 		case blind && annotated:
-			// Whether the annotation overrides the image's label cannot be seen.
+			// The label may come from the unreadable image, so the annotation wins.
 		case !unread && (!inImage || imageValue != value):
 			out[key] = setting{value, "label"}
 		case !annotated:
@@ -88,8 +88,8 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	if !out.wantNetwork() {
 		return out, nil
 	}
-	// Labels that cannot be checked are ignored. So are those of a Docker image: earlier releases
-	// did not read them, and attached such containers.
+	// Ignore labels that cannot be checked against the image. Also ignore the labels of a Docker image, because earlier
+	// releases attached such containers.
 	if (unread || c.Docker != nil) && out[Network].source != sourceImage {
 		out.dropImage()
 		return out, nil
@@ -107,7 +107,7 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	return out, nil
 }
 
-// Copies names the annotations of c that repeat a label.
+// Copies returns the keys of the annotations of c that duplicate a label.
 func Copies(c *events.Container) map[string]bool {
 	var copies map[string]bool
 	for key, value := range c.Annotations {

@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	// maxValue bounds a label's value, in bytes; containerd's own limit of 4,096
-	// covers key and value together and is far more than any of ours needs.
+	// maxValue is the maximum length of a label's value, in bytes. containerd allows 4,096 bytes for key and value
+	// together, which is far more than most of Stellar's labels need.
 	maxValue = 256
-	// maxPublish is for a list of ports, which an annotation can make longer than containerd's limit.
+	// maxPublish is the maximum length of a list of ports or links, in bytes. containerd's limit for labels does not
+	// apply to annotations.
 	maxPublish = 4096
-	// MinMTU is the datagram every IPv4 host must take (RFC 791); MaxMTU is veth's own limit.
+	// MinMTU is the datagram size that every IPv4 host must accept (RFC 791). MaxMTU is the limit of a veth device.
 	MinMTU, MaxMTU = 576, 65535
 )
 
@@ -30,7 +31,7 @@ var (
 	ifaceName   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_.-]{0,14}$`)
 )
 
-// Set reads the value of one key.
+// Set parses the value of one label and stores it in w.
 func (w *Wish) Set(key, value string) *RejectError {
 	if plain, network, ok := cutNetwork(key); ok {
 		return w.setOption(plain, network, value)

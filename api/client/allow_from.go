@@ -19,7 +19,7 @@ func (c *Client) requireAllowFrom(ctx context.Context, a ipam.AllowFrom) error {
 	return c.requireLevel(ctx, ipam.AllowFromLevel, "--allow-from")
 }
 
-// requireIPv6 refuses a request for IPv6 that the agent would ignore.
+// requireIPv6 refuses a request for IPv6 if the agent is too old, and would ignore the field.
 func (c *Client) requireIPv6(ctx context.Context, requested bool) error {
 	if !requested {
 		return nil
@@ -47,14 +47,14 @@ func (c *Client) requireLevel(ctx context.Context, level int32, feature string) 
 	return nil
 }
 
-// reportedAllowFrom interprets an agent's answer. An old agent reports nothing and allows any source.
+// reportedAllowFrom returns a, or AllowAny if a is empty. Older agents omit the field and allow any source.
 func reportedAllowFrom(a ipam.AllowFrom) ipam.AllowFrom { return cmp.Or(a, ipam.AllowAny) }
 
 func toNetwork(m *stellarv1.Network) api.Network {
 	n := wire.ToNetwork(m)
 	if m != nil {
 		n.AllowFrom = reportedAllowFrom(n.AllowFrom)
-		if len(n.Subnets) == 0 { // an old agent
+		if len(n.Subnets) == 0 { // Older agents report only Subnet.
 			n.Subnets = append(n.Subnets, n.Subnet)
 		}
 	}

@@ -19,8 +19,8 @@ func (c *Client) SaveBackup(ctx context.Context) (file []byte, err error) {
 	return file, err
 }
 
-// RestoreBackup makes a node without a cluster the server of a backup file. The agent restarts
-// after it has answered.
+// RestoreBackup restores a server from a backup file. The node must not belong to a cluster. The agent restarts after
+// it has answered.
 func (c *Client) RestoreBackup(ctx context.Context, file []byte, s api.RestoreSpec) (api.RestoredServer, error) {
 	stream, err := c.backups.Restore(ctx)
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *Client) RestoreBackup(ctx context.Context, file []byte, s api.RestoreSp
 		err, file = stream.Send(&stellarv1.BackupsRestoreRequest{Chunk: file[:n]}), file[n:]
 	}
 	m, answer := stream.CloseAndReceive()
-	if err == nil || errors.Is(err, io.EOF) { // io.EOF: the answer came early
+	if err == nil || errors.Is(err, io.EOF) { // Send returns io.EOF if the agent has already answered.
 		err = answer
 	}
 	return api.RestoredServer{
@@ -40,15 +40,15 @@ func (c *Client) RestoreBackup(ctx context.Context, file []byte, s api.RestoreSp
 	}, c.fail(ctx, err)
 }
 
-// ResetRemoved has a removed node delete what it has of its former cluster, and restart. It
-// returns false for any other node.
+// ResetRemoved tells a node that was removed from its cluster to delete its cluster state and restart. It returns false
+// if the node was not removed.
 func (c *Client) ResetRemoved(ctx context.Context) (bool, error) {
 	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{})
 	return m.GetStarted(), c.fail(ctx, err)
 }
 
-// ResetNode is ResetRemoved for any node but a member of a working cluster of several. Its
-// containers lose their networks.
+// ResetNode tells a node to delete its cluster state and restart, even if it was not removed. The node's containers
+// lose their networks. A member of a working cluster with several nodes refuses.
 func (c *Client) ResetNode(ctx context.Context) error {
 	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
 	if err == nil && !m.GetStarted() {

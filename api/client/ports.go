@@ -9,7 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// AddPortForward leads a port of a node to a container on any node.
+// AddPortForward forwards a port of one node to a container on any node.
 func (c *Client) AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error) {
 	m, err := c.ports.Add(ctx, wire.FromPortForwardSpec(s))
 	return wire.ToPortForward(m.GetPort()), c.fail(ctx, err)
@@ -21,8 +21,8 @@ func (c *Client) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]ap
 	return wire.Each(m.GetPorts(), wire.ToPortForward), c.fail(ctx, err)
 }
 
-// RemovePortForward closes a forwarded port; node and port are as in api.PortForwardSpec. The result has a Problem if
-// the node has not confirmed that.
+// RemovePortForward closes a forwarded port. node and port have the same syntax as in api.PortForwardSpec. The result's
+// Problem is set if the node has not confirmed the removal.
 func (c *Client) RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error) {
 	m, err := c.ports.Remove(ctx, &stellarv1.PortsRemoveRequest{Node: strings.ToValidUTF8(node, "?"), Port: strings.ToValidUTF8(port, "?")})
 	return wire.ToPortForward(m.GetPort()), c.fail(ctx, err)

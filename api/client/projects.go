@@ -11,8 +11,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// UpProject creates the networks of a compose project, or makes this node take part in them; see
-// server.Projects.
+// UpProject creates the networks of a compose project, or adds this node to them if they exist; see server.Projects.
 func (c *Client) UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectUp, error) {
 	m, err := c.networks.UpProject(ctx, wire.FromProjectSpec(s))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
@@ -21,7 +20,8 @@ func (c *Client) UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectU
 	return api.ProjectUp{Added: m.GetAdded(), Notices: m.GetNotices()}, c.fail(ctx, err)
 }
 
-// DownProject makes this node leave networks of a project, all if none is named; see server.Projects.
+// DownProject removes this node from the given networks of a project, or from all of them if the list is empty; see
+// server.Projects.
 func (c *Client) DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error) {
 	m, err := c.networks.DownProject(ctx, &stellarv1.NetworksDownProjectRequest{Name: name, Networks: networks})
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
@@ -30,7 +30,8 @@ func (c *Client) DownProject(ctx context.Context, name string, networks ...strin
 	return api.ProjectDown{Left: m.GetLeft(), Kept: m.GetKept(), DockerAllowFrom: ipam.AllowFrom(m.GetDockerAllowFrom())}, c.fail(ctx, err)
 }
 
-// Placements returns which services of compose projects each node has; none from an agent that is too old.
+// Placements returns the compose services that are assigned to each node. The list is empty if the agent is too old to
+// record them.
 func (c *Client) Placements(ctx context.Context) ([]api.Placement, error) {
 	m, err := c.networks.ListPlacements(ctx, &stellarv1.NetworksListPlacementsRequest{})
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
@@ -39,7 +40,7 @@ func (c *Client) Placements(ctx context.Context) ([]api.Placement, error) {
 	return wire.Each(m.GetPlacements(), wire.ToPlacement), c.fail(ctx, err)
 }
 
-// ChangePlacement changes the services that this node has of a project; see server.Placements.
+// ChangePlacement changes which services of a project are assigned to this node; see server.Placements.
 func (c *Client) ChangePlacement(ctx context.Context, change api.PlacementChange) error {
 	_, err := c.networks.ChangePlacement(ctx, wire.FromPlacementChange(change))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
@@ -54,7 +55,7 @@ func tooOld(feature string) error {
 		WithHint(hintOldAgent)
 }
 
-// SetDockerNetwork makes a network of this node's Docker its part of a network; see server.DockerNetworks.
+// SetDockerNetwork sets up a managed Docker network for a Stellar network on this node; see server.DockerNetworks.
 func (c *Client) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
 	m, err := c.networks.SetDockerNetwork(ctx, wire.FromDockerNetworkSpec(s))
 	return wire.ToDockerNetworkStatus(m), c.fail(ctx, err)

@@ -9,8 +9,8 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// ProbeTunnels tries the handshakes that encrypt=always needs. With allNodes the agent asks all
-// members and returns only the pairs with a problem.
+// ProbeTunnels tests the WireGuard handshakes that encrypt=always requires. If allNodes is true, the agent asks every
+// member, and returns only the pairs of nodes that have a problem.
 func (c *Client) ProbeTunnels(ctx context.Context, allNodes bool) (api.TunnelReport, error) {
 	m, err := c.routes.ProbeTunnels(ctx, &stellarv1.RoutesProbeTunnelsRequest{AllNodes: allNodes})
 	return wire.ToTunnelReport(m), c.fail(ctx, err)
@@ -20,5 +20,6 @@ func (c *Client) ProbeTunnels(ctx context.Context, allNodes bool) (api.TunnelRep
 func (c *Client) RoutesTo(ctx context.Context, node string) ([]api.Route, error) {
 	m, err := c.routes.List(ctx, &stellarv1.RoutesListRequest{Node: node})
 	list := wire.Each(m.GetRoutes(), wire.ToRoute)
-	return slices.DeleteFunc(list, func(r api.Route) bool { return r.Node != node }), c.fail(ctx, err) // older agents list all
+	// Older agents ignore the filter.
+	return slices.DeleteFunc(list, func(r api.Route) bool { return r.Node != node }), c.fail(ctx, err)
 }

@@ -1,14 +1,14 @@
 package peerapi
 
-// GrantOf returns how far a member may go with a procedure. role is that of its certificate,
-// or empty for a caller without one. It does not consider unknown and removed nodes.
+// GrantOf returns a member's permission for a procedure. role is the role in the member's certificate, or empty if the
+// caller has no certificate. GrantOf does not check whether the node is unknown or removed.
 //
 // Deprecated: Handler authorizes each request. Use CheckOwn to check a Caller.
 func GrantOf(role string, raft bool, procedure string) Grant {
 	return Caller{Role: role, Raft: raft}.grant(procedure)
 }
 
-// Allowed reports whether GrantOf is other than Deny.
+// Allowed reports whether GrantOf permits the procedure at all.
 //
 // Deprecated: Handler authorizes each request. Use CheckOwn to check a Caller.
 func Allowed(role string, raft bool, procedure string) bool {

@@ -12,28 +12,29 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Backups is an optional part of a Backend. Only root reaches it, on the local socket.
+// Backups is an optional interface of a Backend. Only root may call it, and only through the local socket.
 type Backups interface {
 	// SaveBackup writes a backup file of this server.
 	SaveBackup(ctx context.Context, w io.Writer) error
-	// RestoreBackup makes this node the server of the backup file in r, and restarts it. After
-	// an error nothing has changed.
+	// RestoreBackup restores the server from the backup file in r onto this node, and restarts the node. If it returns
+	// an error, nothing has changed.
 	RestoreBackup(ctx context.Context, r io.Reader, s api.RestoreSpec) (api.RestoredServer, error)
-	// ResetRemoved restarts a removed node without anything of its former cluster. It returns
-	// false for any other node.
+	// ResetRemoved deletes the cluster state of a node that was removed from its cluster, and restarts the node. It
+	// returns false if the node was not removed.
 	ResetRemoved(ctx context.Context) (bool, error)
 }
 
-// Resetter is an optional part of a Backend that has Backups.
+// Resetter is an optional interface of a Backend that also implements Backups.
 type Resetter interface {
-	// ResetNode is ResetRemoved for any node but a member of a working cluster of several. Its
-	// containers lose their networks.
+	// ResetNode deletes the node's cluster state and restarts the node, even if it was not removed. The node's
+	// containers lose their networks. It fails on a member of a working cluster with several nodes.
 	ResetNode(ctx context.Context) error
 }
 
 type backupsHandler struct{ *Server }
 
-// authorize returns the backend if the caller could read the data directory itself.
+// authorize returns the backend if the caller is local, and is root or the agent's own user. Such a caller could read
+// the data directory anyway.
 func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
 	_, forwarded := Forwarded(ctx)
 	if p := peerOf(ctx); forwarded || p.uid != 0 && p.uid != os.Geteuid() {
@@ -72,7 +73,7 @@ func (h backupsHandler) Restore(ctx context.Context, in *connect.ClientStream[st
 	}
 	spec := api.RestoreSpec{DataDir: in.Msg().GetDataDir(), Force: in.Msg().GetForce()}
 	first := true
-	// The file's checksum reveals an upload that broke off.
+	// Treating a stream error as EOF is safe, because the file's checksum detects a truncated upload.
 	r := rpc.NewChunkReader(func() ([]byte, error) {
 		if !first && !in.Receive() {
 			return nil, io.EOF

@@ -12,8 +12,8 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// DockerConnector is an optional part of Networks. It connects networks of this node's Docker to Stellar networks,
-// and changes nothing in Docker. All its methods are idempotent.
+// DockerConnector is an optional interface of Networks. It connects this node's Docker networks to Stellar networks
+// without changing anything in Docker. All its methods are idempotent.
 type DockerConnector interface {
 	// ConnectDocker connects all the networks or none, and returns when their running containers are attached. It needs
 	// a leader only if this node has no subnet in one of the Stellar networks.

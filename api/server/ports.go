@@ -9,15 +9,17 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Ports is an optional part of a Backend. One without it has no forwarded ports, and accepts none.
+// Ports is an optional interface of a Backend. A Backend without it lists no forwarded ports, and refuses to add any.
 type Ports interface {
-	// AddPortForward returns when the port answers, or with the Problem that it has after a few seconds. It is a
-	// conflict if the port is taken, or if the target cannot be reached from there.
+	// AddPortForward adds a forward and waits until the port answers. After a few seconds it returns the forward with
+	// its Problem set. It fails with api.CodeConflict if the port is taken or the listening node cannot reach the
+	// target.
 	AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error)
-	// PortForwards lists those of all nodes. For a request of another node it lists only those in which this node
-	// has a part, with the problems that this node finds.
+	// PortForwards lists the forwarded ports of all nodes. If another node asks, it lists only the forwards that
+	// involve this node, with the problems that this node detects.
 	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
-	// RemovePortForward returns when the port is closed, or with a Problem; api.CodeNotFound.
+	// RemovePortForward removes a forward and waits until the port is closed. The result's Problem is set if the
+	// closing was not confirmed. It fails with api.CodeNotFound if there is no such forward.
 	RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error)
 }
 

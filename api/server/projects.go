@@ -13,14 +13,15 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Projects is an optional part of Networks: the networks of compose projects, on this node.
+// Projects is an optional interface of Networks that manages the networks of compose projects on this node.
 type Projects interface {
-	// UpProject creates the networks, or makes this node take part in them: all or none. It is
-	// idempotent, needs no leader if nothing is missing, and returns when this node can attach to
-	// them. Without s.Join, a project that runs only on other nodes is api.CodeConflict.
+	// UpProject atomically creates the project's networks or adds this node to them, and returns when containers can
+	// attach. It is idempotent, and needs a leader only if something has to change. It fails with api.CodeConflict if
+	// the project runs only on other nodes and s.Join is false.
 	UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectUp, error)
-	// DownProject makes this node leave those of the networks, all if none is named, in which it
-	// has no container. A network is removed with its last node. An unknown project is no error.
+	// DownProject removes this node from the given networks, or from all the project's networks if the list is empty.
+	// It skips networks in which the node still has containers. A network is deleted when its last node leaves. An
+	// unknown project is not an error.
 	DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error)
 }
 
@@ -62,9 +63,9 @@ func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksD
 	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept, DockerAllowFrom: string(down.DockerAllowFrom)}, rpc.Error(err)
 }
 
-// Placements is an optional part of Networks: which services of compose projects each node has.
+// Placements is an optional interface of Networks that records which compose services are assigned to each node.
 type Placements interface {
-	// Placements returns those of all nodes, by project and node. It needs no leader.
+	// Placements returns the placements of all nodes, sorted by project and node. It needs no leader.
 	Placements(ctx context.Context) ([]api.Placement, error)
 	// ChangePlacement returns when the change is on this node's disk. The other nodes learn of it
 	// as soon as there is a leader. It is idempotent.
@@ -90,10 +91,10 @@ func (h networksHandler) ChangePlacement(ctx context.Context, m *stellarv1.Netwo
 	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(p.ChangePlacement(ctx, wire.ToPlacementChange(m)))
 }
 
-// DockerNetworks is an optional part of Networks: the networks of this node's Docker that are parts of Stellar's.
+// DockerNetworks is an optional interface of Networks that maintains this node's managed Docker networks.
 type DockerNetworks interface {
-	// SetDockerNetwork has the node keep such a network for as long as it has a subnet of the other. It is
-	// idempotent, and needs no leader.
+	// SetDockerNetwork makes the node maintain a managed Docker network for as long as the node has a subnet in the
+	// Stellar network. It is idempotent, and needs no leader.
 	SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error)
 }
 
@@ -106,7 +107,8 @@ func (h networksHandler) SetDockerNetwork(ctx context.Context, m *stellarv1.Netw
 	return wire.FromDockerNetworkStatus(status), rpc.Error(err)
 }
 
-// DockerConverter is an optional part of Networks: it converts networks of this node's Docker together with their containers.
+// DockerConverter is an optional interface of Networks. It converts this node's Docker networks between plain and
+// managed, and moves their containers along.
 type DockerConverter interface {
 	// ConvertDocker returns when the conversion is complete, and calls progress for each step on the caller's goroutine.
 	// A conversion that has begun continues when ctx ends, and after a restart of the agent. The call is idempotent,

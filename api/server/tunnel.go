@@ -9,10 +9,10 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// TunnelProber is an optional part of a Backend. One without it has no tunnels to report.
+// TunnelProber is an optional interface of a Backend. A Backend without it reports no tunnels.
 type TunnelProber interface {
-	// ProbeTunnels tries the handshakes that encrypt=always needs, which takes up to a few
-	// seconds. With allNodes it asks all members and returns only the pairs with a problem.
+	// ProbeTunnels tests the WireGuard handshakes that encrypt=always requires, which may take a few seconds. If
+	// allNodes is true, it asks every member, and returns only the pairs of nodes that have a problem.
 	ProbeTunnels(ctx context.Context, allNodes bool) (api.TunnelReport, error)
 }
 

@@ -41,7 +41,7 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// Restore is RestoreBackup without an agent. The caller holds the data directory's lock.
+// Restore restores a server from a backup while no agent is running. The caller holds the data directory's lock.
 func Restore(ctx context.Context, cfg config.Config, b *recovery.Backup, force bool) (api.RestoredServer, error) {
 	log := slog.New(slog.DiscardHandler)
 	opts, host := membership.Options{Config: cfg, Logger: log}, machine{cfg.Bridge, log, cfg.Tunnel.Port}
@@ -51,7 +51,7 @@ func Restore(ctx context.Context, cfg config.Config, b *recovery.Backup, force b
 	}
 	out, err := local.RestoreServer(ctx, b, force)
 	if err == nil && out.Leader == "" {
-		_, err = recovery.Load(opts, host) // moves the files into place
+		_, err = recovery.Load(opts, host) // Loading again moves the restored files into place.
 	}
 	return out, err
 }
@@ -64,7 +64,7 @@ func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
 // ResetNode implements server.Resetter.
 func (n *Node) ResetNode(context.Context) error { return n.local.Recovery.ForceReset(n.member()) }
 
-// member is nil before the node holds its subnet.
+// member returns the node's cluster membership, or nil if the node does not hold its subnet yet.
 func (n *Node) member() *membership.Member {
 	if p := n.current(); p != nil {
 		return p.Member.Member

@@ -19,18 +19,19 @@ const tunnelProbeTimeout = 8 * time.Second
 
 var _ server.TunnelProber = (*Node)(nil)
 
-// blockPlain has the kernel drop the plain packets that the applied paths forbid.
+// blockPlain installs the rules that drop unencrypted packets to and from peers that must use the tunnel.
 func (p *parts) blockPlain() error {
 	return p.Ways.Enforce(func(only reach.TunnelOnly) error {
 		var err error
-		if only.Known { // otherwise the list of an earlier process stays
+		if only.Known { // Until the list is known, keep the list that the previous agent installed.
 			err = p.Net.BlockPlainTo(only.To)
 		}
 		return errors.Join(err, p.Net.BlockPlainFrom(only.From))
 	})
 }
 
-// runWays keeps the paths until ctx ends. It leaves no grace period of encrypt=always running.
+// runWays maintains the paths to the peers until ctx ends. Before it returns, it ends any grace period of
+// encrypt=always, so that unencrypted traffic is blocked while the agent is down.
 func (p *parts) runWays(ctx context.Context) error {
 	err := p.Ways.Run(ctx, p.Routes.Changed)
 	if p.Ways.EndGrace() {

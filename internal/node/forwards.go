@@ -13,7 +13,7 @@ import (
 // readFirewall reads the packet filters of the agent's own namespace.
 func readFirewall(ctx context.Context) (firewall.Ruleset, error) { return host.Filters(ctx, -1) }
 
-// runForwards keeps the forwarded ports until ctx ends.
+// runForwards maintains the forwarded ports until ctx ends.
 func (n *Node) runForwards(ctx context.Context, p *parts) error {
 	return p.Forwards.Run(ctx, forwards.Sources{
 		Cluster: p.Member, Own: p.offers.Load(), Zone: p.names.Load(), Net: p.Net, Tunnel: p.Ways,
@@ -33,7 +33,8 @@ func attachedEndpoints(all []agent.Endpoint) (attached []forwards.Endpoint) {
 		if e.DockerAddress.IsValid() {
 			out.DockerAddress, out.DockerBridge = e.DockerAddress, e.Owner.Interface
 		} else {
-			out.WithoutTask = e.PID == 0 && e.NamesKnown // before the agent has read a container, it knows no PID either
+			// A PID of 0 means "no task" only after the agent has inspected the container.
+			out.WithoutTask = e.PID == 0 && e.NamesKnown
 		}
 		attached = append(attached, out)
 	}

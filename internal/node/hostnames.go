@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// startHostNames keeps the domain registered with systemd-resolved, or withdraws it if the
-// configuration says so.
+// startHostNames keeps Stellar's DNS domain registered with systemd-resolved. If the configuration disables that, it
+// removes the registration.
 func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) {
 	if c := n.opts.Config.DNS; !c.Enabled || !c.SystemdResolved {
 		if err := resolved.Remove(); err != nil {
@@ -25,7 +25,7 @@ func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) 
 	g.Go(func() error { return p.resolved.Run(ctx) })
 }
 
-// checkHostNames returns a warning if systemd-resolved runs without the domain.
+// checkHostNames returns a warning if Stellar's DNS domain could not be registered with systemd-resolved.
 func (n *Node) checkHostNames() []api.Check {
 	p := n.current()
 	if p.resolved == nil {

@@ -8,7 +8,7 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// ipv6InForce returns how far the host follows the cluster's IPv6 setting.
+// ipv6InForce returns the IPv6 prefix that is active on this host, and whether setting up IPv6 has failed.
 func (p *parts) ipv6InForce() reach.IPv6 {
 	s := p.Net.IPv6()
 	return reach.IPv6{Prefix: s.Prefix, Failed: !s.Prefix.IsValid() && (s.Disabled || s.Reason != "")}
@@ -23,12 +23,12 @@ func (p *parts) ipv6Changed() {
 	}
 }
 
-// linkBits is the prefix length of an IPv6 link. A shorter route is an aggregate, in which a
-// cluster may have a spare part.
+// linkBits is the prefix length of an IPv6 link. A route with a shorter prefix is an aggregate, and the cluster may use
+// a free range within it.
 const linkBits = 64
 
-// refuseUsedIPv6 returns an error if a prefix lies in a network that this host uses: Stellar's
-// routes would take that network's packets.
+// refuseUsedIPv6 returns an error if prefix overlaps a network that this host uses, because Stellar's routes would
+// divert that network's traffic.
 func refuseUsedIPv6(prefix netip.Prefix) error {
 	if !prefix.IsValid() {
 		return nil

@@ -53,8 +53,8 @@ func (n *Node) requireKernel(subnetBits int) error {
 	return api.Errorf(api.CodeUnhealthy, "%s", strings.Join(problems, "; ")).WithHint(remedy)
 }
 
-// kernelRefusal is the state of a member whose kernel refuses the host's rules or interfaces. The member takes part
-// in the cluster and can leave it. It has no other parts, so it attaches no container.
+// kernelRefusal describes a node whose kernel refuses Stellar's rules or interfaces. Such a node remains a cluster
+// member and can leave the cluster, but it attaches no containers.
 type kernelRefusal struct {
 	member          *cluster.Member
 	problem, remedy string
@@ -77,14 +77,14 @@ func newKernelRefusal(member *cluster.Member, err error) *kernelRefusal {
 	return nil
 }
 
-// awaitKernel returns an error of setUpHost unchanged, unless it is a refusal of the kernel. In that case it repeats
-// setUpHost until that succeeds, and returns membership.ErrRestart.
+// awaitKernel handles an error from setUpHost. If the kernel refused a rule or an interface, it retries setUpHost until
+// that succeeds, and then returns membership.ErrRestart. It returns any other error unchanged.
 func (n *Node) awaitKernel(ctx context.Context, p *parts, err error) error {
 	if newKernelRefusal(p.Member, err) == nil {
 		return err
 	}
 	defer p.Containerd.Close()
-	if p.Holder != nil { // A change of the mode has closed it.
+	if p.Holder != nil { // A change of the attach mode has already closed the holder.
 		p.Holder = nil
 	}
 	for attempt := 0; ; attempt++ {
@@ -111,7 +111,7 @@ func (n *Node) awaitKernel(ctx context.Context, p *parts, err error) error {
 	}
 }
 
-// reportKernel adds a refusal of the kernel to the status.
+// reportKernel adds a failed status check while the kernel refuses Stellar's rules or interfaces.
 func (n *Node) reportKernel(add membership.AddCheck) {
 	if refusal := n.refusal.Load(); refusal != nil {
 		add(cause.Kernel, api.Err, refusal.problem+cause.FixSeparator+refusal.remedy)

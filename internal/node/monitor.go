@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// monitorInterval is how often the agent exchanges news with the peer monitor.
+	// monitorInterval is how often the agent sends updates to the peer monitor and fetches its results.
 	monitorInterval = time.Second
-	// monitorFallback is for how long the DNS process may be away before the agent probes by itself.
+	// monitorFallback is how long the DNS server may be unreachable before the agent probes the peers itself.
 	monitorFallback = 5 * time.Second
 )
 
@@ -29,20 +29,20 @@ func (n *Node) peers() monitor.Snapshot {
 	return nil
 }
 
-// monitorLink connects the agent to the peer monitor: that of the DNS process, or its own while
-// there is none.
+// monitorLink connects the agent to the peer monitor. The monitor normally runs in the DNS server. While that process
+// is unavailable, the agent uses its own monitor.
 type monitorLink struct {
-	dns  *control.Client // nil: DNS is off
+	dns  *control.Client // nil if DNS is disabled
 	own  *monitor.Monitor
-	wake chan struct{} // capacity 1; filled when the targets have changed
+	wake chan struct{} // signals that the targets have changed
 
 	mu   sync.Mutex      // guards want
-	want *monitor.Update // the targets; replaced, never changed
+	want *monitor.Update // the peers to probe; the value is immutable
 
-	// What follows belongs to runMonitor.
-	told, toldOwn *monitor.Update // want, as each monitor has it
-	process       uint64          // of the DNS server that was told
-	replied       time.Time       // when it last did
+	// Only runMonitor accesses the following fields.
+	told, toldOwn *monitor.Update // the targets last sent to the DNS server's monitor and to the agent's monitor
+	process       uint64          // identifies the DNS server process that received the targets
+	replied       time.Time       // when the DNS server last replied
 }
 
 func (n *Node) newMonitorLink() *monitorLink {
@@ -69,8 +69,7 @@ func (l *monitorLink) targets() *monitor.Update {
 	return l.want
 }
 
-// runMonitor keeps the snapshot of Node.peers current, and has stalled tunnels dialled again,
-// until ctx ends.
+// runMonitor refreshes the snapshot behind Node.peers and restarts the handshake of stalled tunnels, until ctx ends.
 func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 	l := p.monitor
 	var tasks sync.WaitGroup
@@ -113,8 +112,8 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 	}
 }
 
-// exchange passes the targets and the received traffic to the monitor, and returns its snapshot,
-// which is not nil. ok is false while the DNS process is briefly away.
+// exchange tells the monitor which peers to probe and which peers have sent traffic, and returns the monitor's non-nil
+// snapshot. ok is false if the DNS server has been unreachable for less than monitorFallback.
 func (l *monitorLink) exchange(ctx context.Context, want *monitor.Update, heard monitor.Update) (_ monitor.Snapshot, ok bool) {
 	update := func(told *monitor.Update) monitor.Update {
 		u := heard

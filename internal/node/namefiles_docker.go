@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// relay gives the cluster's names to a container that has Docker's DNS server.
+// relay sets up a DNS relay, so that a container that uses Docker's embedded DNS server can resolve the cluster's names.
 func (f nameFiles) relay(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
 	config := control.Relay{Owner: n.Key.String(), Client: n.Addr, DockerNames: n.Docker.PeerNames}
 	for _, link := range n.DockerLinks {
@@ -55,29 +55,37 @@ func relayFailure(err error) (agent.ResolvConf, error) {
 	return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "cannot redirect its DNS queries: " + err.Error()}, err
 }
 
-// keepDockerNames mounts no file. It is for a container that has Docker's DNS server and a resolv.conf of ours, from an earlier
-// release or from before `docker network connect`. Docker's server becomes the second one there, and gets Docker's names and outside names.
+// keepDockerNames handles a container that has both Docker's embedded DNS server and Stellar's resolv.conf. That
+// happens after an upgrade or after `docker network connect`. It adds Docker's server to the existing file as the
+// second name server, which then answers Docker's names and external names. It never mounts a new file.
 func (f nameFiles) keepDockerNames(ctx context.Context, c resolvconf.Container, n agent.Named) {
-	if n.OwnResolver || !n.ClientResolvConf { // Docker's server may forward to ours, by the `dns` of an earlier release's override
+	if n.OwnResolver || !n.ClientResolvConf {
+		// Falling back to Docker's server could loop, because the compose override of an earlier release makes that
+		// server forward to Stellar.
 		f.offers.SetFallback(n.Addr, n.Docker.ID, nil)
 		return
 	}
 	f.offers.SetFallback(n.Addr, n.Docker.ID, n.Docker.PeerNames)
 	c.Fallback, c.ResolvConf.Cover, c.Hosts = dockerstate.EmbeddedResolver, false, resolvconf.File{Keep: true}
-	// Docker knows only bare names, so they come first. The server answers them for the container's
-	// networks without a domain; with it, a stopped db of Docker's would become Stellar's db.
+	// Docker resolves only unqualified names, so make the resolver try those first. Remove Stellar's search domain,
+	// which Stellar's server does not need. Otherwise the name of a stopped Docker container "db" could resolve to an
+	// unrelated "db" in Stellar.
 	c.Search, c.Domain = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == c.Domain }), ""
 	if !slices.ContainsFunc(c.Options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
 		c.Options = append([]string{"ndots:0"}, c.Options...)
 	}
-	_, _ = f.Mounter.Mount(ctx, c) // the relay needs no file, and a container that is not in its root yet has none of ours
+	// A failure is harmless. The relay works without the file, and a container that is still being created has no file
+	// to update.
+	_, _ = f.Mounter.Mount(ctx, c)
 }
 
-// useDockerResolvers is for a container without Docker's DNS server, which gets a resolv.conf of ours. On the default bridge, its
-// outside names go to the servers that Docker has chosen for it, and directly to the first while Stellar's server is down.
+// useDockerResolvers configures a container that gets Stellar's resolv.conf because it lacks Docker's embedded DNS
+// server. On the default bridge, external names are resolved by the servers that Docker chose for the container. While
+// Stellar's DNS server is down, queries go directly to the first of these servers.
 func (f nameFiles) useDockerResolvers(ctx context.Context, c *resolvconf.Container, n agent.Named) error {
 	d := n.Docker
-	chosen, _ := resolvconf.Read(filepath.Join(d.Dir, "resolv.conf")) // without the file, the host's servers count
+	// If the file is missing, the host's name servers are used.
+	chosen, _ := resolvconf.Read(filepath.Join(d.Dir, "resolv.conf"))
 	if !d.Networked || n.OwnResolver || !n.ClientResolvConf || len(chosen.Servers) == 0 || len(c.Servers) == 0 {
 		f.offers.SetFallback(n.Addr, d.ID, nil)
 		return nil

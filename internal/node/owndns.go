@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// The DNS server is asked whether it holds its port every dnsPollInterval, and every
-	// dnsStartInterval while it is starting.
+	// dnsPollInterval is how often the agent checks that the DNS server holds port 53. dnsStartInterval applies instead
+	// while the server is starting.
 	dnsPollInterval, dnsStartInterval = time.Second, 100 * time.Millisecond
 	dnsStatusTimeout                  = time.Second
 	// dnsIdleInterval replaces dnsPollInterval while the server holds its port and no network is internal.
@@ -31,12 +31,12 @@ func (p *parts) ownsDNSPort(ctx context.Context, cl *control.Client) (own, known
 	if err != nil || s.Problem != "" {
 		return false, err == nil
 	}
-	own = s.Listen == p.Gateway() && (s.Bound || s.Protocol == 0) // protocol 0 lacks Bound
+	own = s.Listen == p.Gateway() && (s.Bound || s.Protocol == 0) // A server with protocol version 0 does not report Bound.
 	return own, own
 }
 
-// presetOwnDNS comes before the rules are written, so that a restart of the agent does not cut
-// internal networks off from a running DNS server.
+// presetOwnDNS tells netsetup whether the DNS server holds port 53. It must run before the rules are written, so that
+// restarting the agent does not interrupt DNS for internal networks.
 func (n *Node) presetOwnDNS(ctx context.Context, p *parts) error {
 	if !n.opts.Config.DNS.Enabled {
 		return nil
@@ -47,8 +47,8 @@ func (n *Node) presetOwnDNS(ctx context.Context, p *parts) error {
 	return p.Net.SetOwnDNS(ctx, own)
 }
 
-// watchOwnDNS opens port 53 of the gateway to internal networks while the DNS server holds it,
-// until ctx ends.
+// watchOwnDNS lets internal networks reach port 53 of the gateway only while Stellar's DNS server holds that port. It
+// runs until ctx ends.
 func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 	cl := n.dnsClient()
 	defer cl.Close()

@@ -1,3 +1,4 @@
-// Package observe groups health, metrics, the bug report and the web page. Its packages may
-// read the state of every layer up to service, and change none of it.
+// Package observe groups the health checks, the metrics, the bug report and the web page. The agent runs them, and the
+// CLI assembles the bug report. They may read the state of every layer up to internal/service, but never change it.
+// Start reading in health/status.go.
 package observe

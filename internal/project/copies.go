@@ -10,13 +10,13 @@ import (
 type Copies struct {
 	Nodes   []string // sorted
 	Unnamed []string // the nodes on which the user has not named the service in a command
-	// UnnamedRecords counts the nodes of Unnamed that have recorded the service as their own.
+	// UnnamedRecords is the number of nodes in Unnamed to which the service is assigned.
 	UnnamedRecords int
 	KeepData       bool
 }
 
-// CopiesOf returns the running copies of a service on this machine and on the other members. It includes unrelated
-// namesakes that share a network with this machine, because DNS mixes their containers too.
+// CopiesOf returns the running copies of a service on the project's machines. It also includes unrelated projects with
+// the same name if they share a network with this machine, because DNS returns their containers too.
 func (p Project) CopiesOf(service string) (c Copies) {
 	members := p.Members()
 	for _, m := range append([]api.Placement{p.Own}, p.namesakes...) {

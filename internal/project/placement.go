@@ -48,15 +48,17 @@ func Changed(p api.Placement, c api.PlacementChange) api.Placement {
 	}
 }
 
-// Placements returns the placements of all nodes, sorted by project and node. The records in own replace the records that
-// the node self has published. Subnets and leases complete the records, and reveal the nodes that have no record.
+// Placements returns the placements of all nodes, sorted by project and node. For the node self, it uses own instead of
+// the published records. It derives the running services from subnets and leases, so the result also covers nodes
+// without a record.
 func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []api.Placement) (list []api.Placement) {
 	type key struct {
 		node    ipam.NodeID
 		project string
 	}
 	all := map[key]api.Placement{}
-	guests := map[key]bool{} // the node uses a network of the project for another project
+	// A guest is a node that is in a project's network only because another project uses that network.
+	guests := map[key]bool{}
 	record := func(node ipam.NodeID, name string, p api.Placement) {
 		p.Node = name
 		all[key{node, p.Project}] = p
@@ -100,7 +102,8 @@ func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []ap
 		p.Project, p.Node, p.Local = k.project, cmp.Or(node.Name, p.Node), k.node == self
 		p.Running, p.Networks = slices.Compact(slices.Sorted(slices.Values(p.Running))), slices.Compact(slices.Sorted(slices.Values(p.Networks)))
 		if !p.Recorded {
-			p.Services = slices.DeleteFunc(slices.Clone(p.Running), func(name string) bool { return strings.HasSuffix(name, "-run") }) // one-off containers
+			// Names that end in "-run" belong to one-off containers.
+			p.Services = slices.DeleteFunc(slices.Clone(p.Running), func(name string) bool { return strings.HasSuffix(name, "-run") })
 		}
 		list = append(list, p)
 	}

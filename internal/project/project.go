@@ -1,4 +1,5 @@
-// Package project decides which machines share a compose project, and where its services belong. It is pure.
+// Package project decides which machines share a compose project, and where its services belong. It does no I/O. Both
+// the agent and the CLI use it. Read project.go first, and then verdict.go.
 //
 // Its input is a list of api.Placement, each of which describes one project name on one machine. Machines may use the
 // same name by coincidence; machines that use the same project name are called namesakes. A namesake is a member of
@@ -28,8 +29,8 @@ type Project struct {
 	peers     []api.Placement // see Peers
 }
 
-// Local returns the local machine's placement of the named project. If all has none, the result is empty except for
-// its fields Project and Local.
+// Local returns the local machine's placement of the named project. If the list has no such placement, only Project and
+// Local are set in the result.
 func Local(name string, all []api.Placement) api.Placement {
 	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == name }); i >= 0 {
 		return all[i]
@@ -45,7 +46,8 @@ func On(node, name string, all []api.Placement) Project {
 	return Of(api.Placement{Project: name, Node: node}, all)
 }
 
-// Of returns the project to which the placement own belongs. The list all may contain own, and other projects.
+// Of builds the Project from the point of view of the placement own. The list may include own itself and the placements
+// of other projects.
 func Of(own api.Placement, all []api.Placement) Project {
 	p := Project{Own: own, namesakes: filter(all, func(other api.Placement) bool {
 		isOwn := other.Local == own.Local && other.Node == own.Node
@@ -67,7 +69,7 @@ func Of(own api.Placement, all []api.Placement) Project {
 	return p
 }
 
-// Command is what a command knows about a project in addition to the placements.
+// Command holds the information about a project that comes from the command line and the compose files.
 type Command struct {
 	Join        bool     // The user has passed --join.
 	Networks    []string // the Stellar networks of the project's services
@@ -91,8 +93,8 @@ func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
 	return p
 }
 
-// AcceptingJoin returns the project under the assumption that a namesake's --join refers to this machine. The
-// assumption applies only if this machine has a record, and no third machine uses the name.
+// AcceptingJoin treats this machine as the target of another machine's --join, and returns the resulting project. It
+// does so only if this machine has a record of the project, and no third machine uses the project's name.
 func (p Project) AcceptingJoin() Project {
 	hasOnlyJoiner := len(p.namesakes) == 1 && p.namesakes[0].Joined
 	if p.Own.Recorded && hasOnlyJoiner {
@@ -106,7 +108,8 @@ func (p Project) afterJoin() Project {
 	marked := p.Own
 	marked.Joined = true
 	p.members = Of(marked, p.namesakes).members
-	// If no member has services, the user must mean another namesake, and most likely a running one.
+	// If no member has services, --join must refer to another machine with this project name. Prefer machines on which
+	// the project is running.
 	for _, candidates := range [][]api.Placement{p.members, filter(p.namesakes, isRunning), p.namesakes} {
 		if p.peers = filter(candidates, mayHaveServices); len(p.peers) > 0 {
 			break
@@ -122,8 +125,9 @@ func (p Project) Members() []string {
 
 // Peers returns the other machines whose services this machine must respect. These are the members that have services.
 //
-// A machine that has joined a stopped project has no fellow member until the other agent accepts the join. Until then,
-// its peers are the stopped namesakes, so that it does not start a second copy of their databases.
+// After a machine joins a stopped project, it is the only member until the other machine's agent accepts the join.
+// Meanwhile, the machines with a stopped project of this name count as peers, so that this machine does not duplicate
+// their databases.
 func (p Project) Peers() []api.Placement { return p.peers }
 
 // Split reports whether the project is, or was, on several machines.
@@ -146,8 +150,8 @@ func (p Project) JoinedElsewhere() string {
 // UpElsewhere returns the name of another machine that runs the project in the project's own networks, or "".
 func (p Project) UpElsewhere() string { return cmp.Or(nodesOf(filter(p.namesakes, isUp))...) }
 
-// KeepsNetworks reports whether the cluster keeps the named project's networks even if no machine has a subnet in
-// them. It predicts what the replicated state does when only the given placements remain.
+// KeepsNetworks reports whether the cluster would keep the project's unused networks if only the given placements
+// remained. It mirrors the rule in package ipam.
 func KeepsNetworks(name string, remaining []api.Placement) bool {
 	records := filter(remaining, func(p api.Placement) bool { return p.Project == name && p.Recorded })
 	return slices.ContainsFunc(records, isJoined) && slices.ContainsFunc(records, isUp)
@@ -160,7 +164,8 @@ func isRunning(p api.Placement) bool { return len(p.Running) > 0 }
 // isDeclared reports whether a command has made the machine a member.
 func isDeclared(p api.Placement) bool { return p.Joined || p.Up }
 
-// mayHaveServices is true for every machine without a record, because its stopped services are not known.
+// mayHaveServices reports whether services may be assigned to a machine. It is true for a machine without a record,
+// whose stopped services are unknown.
 func mayHaveServices(p api.Placement) bool { return len(p.Services) > 0 || !p.Recorded }
 
 func sharesNetworkWith(a api.Placement) func(api.Placement) bool {

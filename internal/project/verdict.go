@@ -57,8 +57,8 @@ func (p Project) Verdict(s Service) workload.Verdict {
 	return workload.Stray
 }
 
-// ContainerVerdict applies Verdict to a container that any tool may have started. A stray container loses its names
-// without a prompt, so the claims of other machines count only if they are certain.
+// ContainerVerdict decides whether a container belongs on this machine, whichever tool started it. It considers other
+// machines' assignments only if they are certain, because a stray container loses its DNS names without a prompt.
 func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	if !p.trustsClaimsOn(c.Service) {
 		p.peers = nil
@@ -74,15 +74,16 @@ func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	return p.Verdict(s)
 }
 
-// trustsClaimsOn reports whether the other machines' claims on a service may cost a local container its names.
+// trustsClaimsOn reports whether a service's assignment to other machines is certain enough to remove a local container
+// from DNS.
 func (p Project) trustsClaimsOn(service string) bool {
 	anyJoined := p.Own.Joined || slices.ContainsFunc(p.members, isJoined)
 	if !anyJoined || p.Own.Recorded {
 		return anyJoined
 	}
-	// Portainer and early releases deploy without a record, so this machine may have the real data. A single other
-	// member may have joined this machine. So trust the claims only if at least two other members are declared, or
-	// share a network with this machine.
+	// Portainer and early releases deploy without a record, so this machine may hold the original data. If there is
+	// only one other member, that member may have joined this machine. Therefore require at least two other members
+	// that joined explicitly or share a network with this machine.
 	related := filter(p.members, func(m api.Placement) bool { return isDeclared(m) || sharesNetworkWith(p.Own)(m) })
 	isClaimed := slices.ContainsFunc(related, func(m api.Placement) bool { return slices.Contains(m.Services, service) })
 	return len(related) >= 2 && isClaimed

@@ -2,8 +2,9 @@
 // and methods. Other modules can use those members. apidiff misses changes to them, because it compares internal types
 // only by name.
 //
-// Each output line states one fact that a program may rely on, so an incompatible change removes a line.
-// packaging/apidiff.sh compares the current output with the output for the released versions.
+// Each output line states one fact that a program may rely on, so an incompatible change removes a line. During `make
+// lint`, packaging/apidiff.sh runs the command and compares its output with the output for the released versions. Start
+// reading in list.go.
 package main
 
 import (

@@ -11,21 +11,22 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// borrowing is an address that a temporary endpoint has without a lease.
+// borrowing tracks an address that a temporary endpoint uses without a lease.
 type borrowing struct {
 	revoke   func()
 	returned chan struct{}
 }
 
-// Borrow returns the highest unused address other than except, or else a released one, for an endpoint that
-// ends with this process. It writes nothing, needs no leader, and does not change which address any Bind gets: if
-// one gets this address, it calls revoke, which must not block, and waits for giveBack. Call giveBack
-// once, when no interface has the address.
+// Borrow returns an address for a temporary endpoint that does not outlive this process. It picks the highest unused
+// address other than except, or a released address if none is unused. It stores nothing and needs no leader.
+//
+// Borrowing does not affect which address Bind picks. If Bind picks the borrowed address, it calls revoke, which must
+// not block, and waits for giveBack. Call giveBack exactly once, after removing the address from its interface.
 func (h *Holder) Borrow(except netip.Addr, revoke func()) (a netip.Addr, giveBack func(), err error) {
 	return h.BorrowIn(h.cfg.Subnet.Prefix, except, revoke)
 }
 
-// BorrowIn is Borrow for a part of the subnet.
+// BorrowIn is like Borrow, but picks the address from the given range within the holder's subnet.
 func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func()) (a netip.Addr, giveBack func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -48,8 +49,8 @@ func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func())
 	return released, h.lend(released, revoke), nil
 }
 
-// BorrowBroadcast is Borrow for the subnet's last address, which no Bind gets. The caller knows
-// that no interface takes it for a broadcast address.
+// BorrowBroadcast borrows the subnet's last address, which Bind never allocates. The caller must ensure that no
+// interface treats it as a broadcast address.
 func (h *Holder) BorrowBroadcast() (a netip.Addr, giveBack func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +72,7 @@ func (h *Holder) lend(a netip.Addr, revoke func()) (giveBack func()) {
 	}
 }
 
-// recall returns when a leased address is no longer borrowed.
+// recall asks the borrower of an address, if any, to give it back, and waits until that has happened.
 func (h *Holder) recall(ctx context.Context, a netip.Addr) error {
 	h.mu.Lock()
 	b := h.borrowed[a]

@@ -9,12 +9,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// claimInterval is how often a holder looks whether a recovered state has its subnet again.
+// claimInterval is how often a holder checks whether its subnet has been reclaimed after a recovery.
 const claimInterval = 200 * time.Millisecond
 
-// awaitsClaim reports whether the cluster is in reclaim and does not have the subnet as this
-// node's yet: any proposal would fence the holder. One that was fenced that way, by a recovered
-// leader, resumes when the subnet is back.
+// awaitsClaim reports whether the holder must wait for its subnet to be reclaimed after a recovery. Until then, the
+// leader would refuse any proposal, and the holder would halt with ErrFenced. If that has already happened, awaitsClaim
+// resumes the holder once the subnet is back.
 func (h *Holder) awaitsClaim() bool {
 	var generation uint64
 	var reclaim, held bool
@@ -36,9 +36,9 @@ func (h *Holder) awaitsClaim() bool {
 	return false
 }
 
-// bindClients takes over the addresses of clients that a restore has brought back: a client ends
-// with its lease, which the journal does not know or has released. It reports whether it bound any.
-// An address that a container has by now stays the container's.
+// bindClients adds the leases of restored WireGuard clients to the journal, and reports whether it added any. Otherwise
+// the holder would release these leases, which would delete the clients. If a container now uses a client's address,
+// the container keeps it.
 func (h *Holder) bindClients(ctx context.Context, have map[netip.Addr]ipam.Lease) (bound bool, err error) {
 	for addr, l := range have {
 		if l.Owner.Kind != ipam.OwnerClient || l.State == ipam.Cooling {

@@ -10,47 +10,48 @@ import (
 // a handshake every five seconds.
 const (
 	firstTimeout = 500 * time.Millisecond
-	quickTimeout = time.Second // up to quickTries
+	quickTimeout = time.Second // applies to the first quickTries dials, except the very first
 	quickTries   = 4
-	// cycleTimeout applies until each endpoint has had a turn.
+	// cycleTimeout applies after the quick dials, until every endpoint has been tried.
 	cycleTimeout = 2 * time.Second
-	// natTimeout applies from then on behind a NAT, where the peer cannot dial back, and
-	// lastTimeout elsewhere.
+	// After every endpoint has been tried, a node behind a NAT uses natTimeout, because the peer cannot dial back.
+	// Other nodes use lastTimeout.
 	natTimeout  = 3 * time.Second
 	lastTimeout = 10 * time.Second
-	// yieldDelay is added at one end of a pair. Two handshakes that cross cancel each other, and
-	// would do so again if both ends waited equally long.
+	// yieldDelay is added to the timeout on one side of a tunnel. Simultaneous handshakes cancel each other, and would
+	// collide again if both sides waited equally long.
 	yieldDelay = 400 * time.Millisecond
-	// firstDialDelay puts that end's first dial between the other end's first two.
+	// firstDialDelay postpones the first dial on one side of a tunnel, so that it falls between the other side's first
+	// two dials.
 	firstDialDelay = firstTimeout / 2
 )
 
 const (
-	// suspectTimeout is how long a suspected peer has to send anything and keep its session.
+	// suspectTimeout is how long to wait for any packet from a peer that missed a probe, before dialling it again.
 	suspectTimeout = 500 * time.Millisecond
-	// minRedialInterval is the least time between a dial and the next suspicion.
+	// minRedialInterval is how long after a dial unanswered probes are ignored.
 	minRedialInterval = 5 * time.Second
-	// maxSilence is how long a peer that Redials may send nothing. Its handshakes may be rejected
-	// because its clock has stepped back, which only adding it again cures.
+	// maxSilence is how long a peer with Redials set may stay silent before it is removed from the device and added
+	// again. WireGuard rejects the handshakes of a peer whose clock has stepped back until the peer is added again.
 	maxSilence = keepaliveBehind + 3*time.Second
 )
 
 // attempt is the state of dialling one peer.
 type attempt struct {
 	tries   int       // dials since the peer last answered
-	turn    int       // of the rotation through the endpoints
-	since   time.Time // of the last dial, or the start of firstDialDelay
+	turn    int       // the position in the rotation through the endpoints
+	since   time.Time // the time of the last dial, or the start of firstDialDelay
 	delayed bool      // firstDialDelay has started
-	suspect time.Time // since when the session is in doubt; zero: it is not
+	suspect time.Time // when the session was first suspected to be broken, or zero
 
 	at        []netip.AddrPort // Peer.At in the last round
 	next      netip.AddrPort   // a new endpoint that has not been dialled yet
-	preferred netip.AddrPort   // a new first endpoint
+	preferred netip.AddrPort   // the endpoint that has recently become the first in Peer.At
 	working   netip.AddrPort   // where the peer was last heard from
 	repeated  bool             // an incomplete handshake has been repeated at the same endpoint
 }
 
-// suspected returns a after an unanswered probe.
+// suspected returns the attempt's new state after an unanswered probe.
 func (a attempt) suspected(now time.Time) attempt {
 	if a.suspect.IsZero() && now.Sub(a.since) >= minRedialInterval {
 		a.suspect = now
@@ -58,7 +59,7 @@ func (a attempt) suspected(now time.Time) attempt {
 	return a
 }
 
-// update takes note of an answer and of changed endpoints.
+// update resets the attempt if the peer has answered, and schedules a dial if the peer has a new endpoint.
 func (a *attempt) update(p Peer, h has, now time.Time) {
 	answered := a.tries > 0 && h.Alive(now) || !a.suspect.IsZero() && h.Heard.After(a.suspect)
 	if answered || !p.Used {
@@ -80,14 +81,14 @@ func (a *attempt) update(p Peer, h has, now time.Time) {
 	}
 }
 
-// yields breaks the tie where both ends of a pair can dial: the one with the higher key dials later.
+// yields reports whether this node lets the peer dial first. If both sides can dial, the side with the higher public key waits.
 func yields(self Key, p Peer) bool {
 	return len(p.At) > 0 && !p.Behind && slices.Compare(self[:], p.Key[:]) > 0
 }
 
-// delayFirstDial reports whether a peer that has just become used is left to dial first. Both ends
-// learn of that at once. Handshakes that cross can leave WireGuard with an unconfirmed keypair:
-// at the next handshake it then discards the keypair in use, and the packets in flight with it.
+// delayFirstDial reports whether this node should still wait for the peer to dial a new tunnel. Both sides learn of the
+// tunnel at the same time, and simultaneous handshakes can leave WireGuard with an unconfirmed keypair. The next
+// handshake would then discard the active keypair and lose the packets in flight.
 func (a *attempt) delayFirstDial(self Key, p Peer, h has, now time.Time) bool {
 	if !p.Used || h.keepalive > 0 || h.Alive(now) || !yields(self, p) {
 		return false
@@ -113,7 +114,7 @@ func (a *attempt) due(self Key, p Peer, h has, now time.Time) bool {
 	case !h.expired(now):
 		return false
 	case inbound && h.Received == 0 && (!h.Endpoint.IsValid() || a.tries >= quickTries):
-		return false // the device has nothing to forget, and the peer will dial
+		return false // The device has no stale session to reset, so wait for the peer to dial.
 	}
 	var delay time.Duration
 	if inbound || yields(self, p) {
@@ -144,18 +145,18 @@ func (a *attempt) timeout(p Peer) time.Duration {
 type sourcePort uint8
 
 const (
-	samePort   sourcePort = iota // that of the dial before
+	samePort   sourcePort = iota // the same port as the previous dial
 	devicePort                   // Config.Port
-	newPort                      // a random one
+	newPort                      // a random port
 )
 
-// newPortTurn is the share of dials, one in so many, that leave from a new port. It is odd, so
-// that the likeliest endpoint is among them.
+// newPortTurn makes every third dial use a new source port. The number must be odd, because the most likely endpoint
+// gets every second dial and must also be tried from a new port.
 const newPortTurn = 3
 
-// sourcePort returns the port of the latest dial. A router may hold a wrong NAT entry for the flow,
-// which each dial refreshes. So once each endpoint has had its turns, some dials use a new port. The
-// others use the device's, which may be the only one that a firewall on the way lets out.
+// sourcePort chooses the source port for the latest dial. A router may have a bad NAT entry for the flow, and each dial
+// from the same port keeps that entry alive. After every endpoint has been tried, some dials therefore use a new port.
+// The other dials keep the device's port, because a firewall may allow only that port.
 func (a *attempt) sourcePort(p Peer) sourcePort {
 	switch {
 	case len(p.At) == 0 || a.tries <= quickTries+2*len(p.At):
@@ -166,8 +167,8 @@ func (a *attempt) sourcePort(p Peer) sourcePort {
 	return devicePort
 }
 
-// dial counts a try and returns its endpoint; zero: there is none. The likeliest endpoint has
-// every other turn.
+// dial records a new try and returns the endpoint to dial, or zero if no endpoint is known. Every second try goes to
+// the most likely endpoint.
 func (a *attempt) dial(p Peer, h has, now time.Time) (at netip.AddrPort) {
 	incomplete := h.Received > 0 && h.stamp.IsZero()
 	if h.Received > 0 || len(p.At) == 0 {

@@ -14,13 +14,13 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// sysctls of the device: replies may return by another interface while a path changes, and
-// ICMP redirects have no place in a tunnel.
+// sysctls are the settings of the tunnel device. The reverse path filter is loose, because replies may arrive on
+// another interface while a path changes. ICMP redirects are disabled, because they are useless in a tunnel.
 var sysctls = []nlx.Setting{
 	{Number: nlx.ConfRPFilter, Value: 2}, {Number: nlx.ConfSendRedirects, Value: 0}, {Number: nlx.ConfAcceptRedirects, Value: 0},
 }
 
-// ensure creates or repairs the device. created: its index has changed.
+// ensure creates or repairs the device. created is true if the device's interface index has changed.
 func (d *Device) ensure() (created bool, err error) {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -79,8 +79,8 @@ func (d *Device) setKey() error {
 	return err
 }
 
-// configureLink corrects the MTU, sysctls, state and addresses of the device. Each is compared
-// on its own, so the next call completes an interrupted one.
+// configureLink corrects the MTU, sysctls, state and addresses of the device. It checks each setting separately, so
+// that the next call finishes the work of an interrupted call.
 func (d *Device) configureLink(c *nlx.Conn, l nlx.Link) error {
 	link := nlx.ByIndex(l.Index)
 	var requests []nlx.Request
@@ -121,8 +121,7 @@ func (d *Device) setIndex(index int) (changed bool) {
 	return changed
 }
 
-// Remove deletes the device. One that does not exist is no error, and an interface of
-// another kind stays.
+// Remove deletes the named WireGuard device. It does nothing if the interface is missing or is not a WireGuard device.
 func Remove(name string) error {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

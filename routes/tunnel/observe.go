@@ -5,30 +5,31 @@ import (
 	"time"
 )
 
-// initiationSize is the size of a handshake's first message, which counts as received even if
-// no session follows.
+// initiationSize is the size in bytes of WireGuard's handshake initiation. The device counts these bytes as received
+// even if the handshake never completes.
 const initiationSize = 148
 
-// has is what the device has of a peer.
+// has holds the WireGuard device's current state for one peer.
 type has struct {
 	Contact
 	subnets   []netip.Prefix
 	keepalive time.Duration
-	// stamp is the last handshake as the device reports it: the wall time of that moment.
+	// stamp is the wall-clock time of the last handshake, as the device reports it.
 	stamp time.Time
-	// inherited is the time of the first reading, while stamp is older than that. The clock may
-	// have stepped in between, so Handshake is a guess.
+	// inherited is the time at which this process first read the device. It is set only if the last handshake happened
+	// before then. Handshake is an estimate in that case, because the clock may have stepped in between.
 	inherited time.Time
 }
 
-// reading is the device's peers at one time. The zero value precedes the first reading.
+// reading is a snapshot of the device's peers. It is zero until the device is first read.
 type reading struct {
 	at    time.Time
 	peers map[Key]has
 }
 
-// observe sets the times of h, which was read at now, by comparing it with the reading before.
-// It trusts the wall clock only as far as the two readings agree with it.
+// observe computes when a peer was last heard from and last completed a handshake, by comparing h with the previous
+// reading. The wall clock may have stepped, so the time of a new handshake is clamped to the interval between the two
+// readings.
 func (last reading) observe(k Key, h has, now time.Time) has {
 	prev := last.peers[k]
 	first := last.at.IsZero()
@@ -46,7 +47,7 @@ func (last reading) observe(k Key, h has, now time.Time) has {
 	case !h.stamp.Equal(prev.stamp):
 		h.Handshake = now.Add(-min(max(age, 0), now.Sub(last.at)))
 	case !prev.inherited.IsZero() && !prev.Alive(last.at) && (h.Received-prev.Received)%initiationSize != 0:
-		// Data has arrived, so the session is valid and the guess was wrong.
+		// Data has arrived, so the session is still valid although its estimated age said otherwise.
 		h.Handshake, h.inherited = now, prev.inherited
 	default:
 		h.Handshake, h.inherited = rebase(prev.Handshake, now), prev.inherited
@@ -54,7 +55,7 @@ func (last reading) observe(k Key, h has, now time.Time) has {
 	return h
 }
 
-// rebase returns t with the wall time that the present clock gives it.
+// rebase corrects the wall-clock part of t if the clock has stepped since t was taken.
 func rebase(t, now time.Time) time.Time {
 	if moved := now.Add(-now.Sub(t)); moved.Round(0).Sub(t.Round(0)).Abs() > time.Second {
 		return moved
@@ -62,12 +63,13 @@ func rebase(t, now time.Time) time.Time {
 	return t
 }
 
-// expired reports whether the peer certainly has no session. An inherited one may last for fresh.
+// expired reports whether the peer certainly has no session. A session from before this process started has an unknown
+// age, so it is given a full lifetime from the first reading.
 func (h has) expired(now time.Time) bool {
 	return !h.Alive(now) && now.Sub(h.inherited) >= fresh
 }
 
-// silence returns for how long nothing has arrived, at least.
+// silence returns a lower bound for the time since the peer last sent a packet.
 func (h has) silence(now time.Time) time.Duration {
 	return min(now.Sub(h.Heard), now.Sub(h.inherited))
 }

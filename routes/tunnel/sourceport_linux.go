@@ -18,14 +18,15 @@ const (
 	dynamicPorts     = 1<<16 - firstDynamicPort
 )
 
-// setSourcePort prepares the flow of a dial. A new port is source NAT in the conntrack entry of that one
-// flow, and leaves no rule behind. The device keeps its port, so other peers, port forwards and the
-// rules of both hosts' firewalls go on working. A flow that passes no NAT is left alone.
+// setSourcePort sets the source port for a dial that passes through a NAT. It applies a new port by adding source NAT
+// to that flow's conntrack entry, which needs no firewall rule. The device keeps its listening port, so other peers,
+// port forwards and both hosts' firewall rules keep working.
 func (d *Device) setSourcePort(c change) error {
 	if c.source == samePort || !c.at.Addr().Is4() {
 		return nil
 	}
-	socket, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(c.at)) // only looks up the route
+	// Connecting a UDP socket looks up the source address without sending a packet.
+	socket, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(c.at))
 	if err != nil {
 		return err
 	}
@@ -43,7 +44,7 @@ func (d *Device) setSourcePort(c change) error {
 		err = conntrack.TranslateUDPFlow(src, c.at, firstDynamicPort+rand.N[uint16](dynamicPorts))
 	}
 	if errors.Is(err, unix.EEXIST) {
-		return nil // a packet came between the two requests; a later dial tries again
+		return nil // A packet recreated the conntrack entry in between. A later dial tries again.
 	}
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// FromPortForward makes the message.
+// FromPortForward converts a forwarded port to its protobuf message.
 func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	m := &stellarv1.PortForward{
 		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
@@ -17,7 +17,7 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	return m
 }
 
-// ToPortForward reads one.
+// ToPortForward converts a protobuf message to a forwarded port.
 func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	f := api.PortForward{
 		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
@@ -29,22 +29,22 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	return f
 }
 
-// FromPortForwardSpec makes the message.
+// FromPortForwardSpec encodes the request of Ports.Add.
 func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
 	return &stellarv1.PortsAddRequest{Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun}
 }
 
-// ToPortForwardSpec reads one.
+// ToPortForwardSpec decodes the request of Ports.Add.
 func ToPortForwardSpec(m *stellarv1.PortsAddRequest) api.PortForwardSpec {
 	return api.PortForwardSpec{Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun()}
 }
 
-// FromPortForwardQuery makes the message.
+// FromPortForwardQuery encodes the request of Ports.List.
 func FromPortForwardQuery(q api.PortForwardQuery) *stellarv1.PortsListRequest {
 	return &stellarv1.PortsListRequest{Probe: q.Probe, Client: addrText(q.Client), Index: q.Index}
 }
 
-// ToPortForwardQuery reads one.
+// ToPortForwardQuery decodes the request of Ports.List.
 func ToPortForwardQuery(m *stellarv1.PortsListRequest) api.PortForwardQuery {
 	return api.PortForwardQuery{Probe: m.GetProbe(), Client: addr(m.GetClient()), Index: m.GetIndex()}
 }

@@ -5,7 +5,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// FromTunnelReport makes the message of a tunnel report.
+// FromTunnelReport encodes the response of Routes.ProbeTunnels.
 func FromTunnelReport(r api.TunnelReport) *stellarv1.RoutesProbeTunnelsResponse {
 	return &stellarv1.RoutesProbeTunnelsResponse{
 		Pairs: Each(r.Pairs, func(p api.TunnelProbe) *stellarv1.TunnelProbe {
@@ -15,7 +15,7 @@ func FromTunnelReport(r api.TunnelReport) *stellarv1.RoutesProbeTunnelsResponse 
 	}
 }
 
-// ToTunnelReport reads a tunnel report.
+// ToTunnelReport decodes the response of Routes.ProbeTunnels.
 func ToTunnelReport(m *stellarv1.RoutesProbeTunnelsResponse) api.TunnelReport {
 	return api.TunnelReport{
 		Pairs: Each(m.GetPairs(), func(p *stellarv1.TunnelProbe) api.TunnelProbe {

@@ -1,5 +1,5 @@
-// Package atomicfile replaces whole files so that a crash leaves either the old
-// content or the new.
+// Package atomicfile replaces whole files so that a crash leaves either the old content or the new. The agent, the DNS
+// server and the CLI use it. Start reading at Write in atomicfile.go.
 package atomicfile
 
 import (
@@ -26,7 +26,7 @@ type File struct {
 // Create opens a temporary file with mode 0600 in the directory of path. The caller defers
 // Discard.
 func Create(path string) (*File, error) {
-	// 50 runes keep the name below NAME_MAX, however long that of the target is.
+	// Truncating the target's name to 50 runes keeps the temporary name below NAME_MAX.
 	tmp, err := os.CreateTemp(filepath.Dir(path), fmt.Sprintf(".%.50s.*", filepath.Base(path)))
 	if err != nil {
 		return nil, err
@@ -39,12 +39,12 @@ func Create(path string) (*File, error) {
 	return f, nil
 }
 
-// Commit replaces the target durably: fsync, rename, fsync of the directory. After an error
-// the target has either its old content or all of the new.
+// Commit durably replaces the target. It syncs the file, renames it, and syncs the directory. Even after an error, the
+// target holds either the complete old content or the complete new content.
 func (f *File) Commit() error { return f.CommitAs(f.target) }
 
-// CommitAs is Commit for a name that depends on the content. path must be in the directory
-// that Create was given.
+// CommitAs is like Commit, but renames the file to path. Use it if the name depends on the content. path must be in the
+// same directory as the original target.
 func (f *File) CommitAs(path string) error {
 	if err := f.Sync(); err != nil {
 		return err
@@ -101,7 +101,7 @@ func Write(path string, data []byte, perm os.FileMode) error {
 	return f.Commit()
 }
 
-// WriteJSON makes path say v, for its owner alone.
+// WriteJSON durably replaces path with the JSON encoding of v. The file gets mode 0600.
 func WriteJSON(path string, v any) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -123,8 +123,8 @@ func ReadJSON(path string, v any) error {
 	return nil
 }
 
-// TempTarget reports whether name is that of a temporary file made by Create, and returns the
-// name of its target, cut to 50 runes.
+// TempTarget reports whether name belongs to a temporary file from Create. It also returns the target's name, truncated
+// to 50 runes.
 func TempTarget(name string) (target string, ok bool) {
 	name, hidden := strings.CutPrefix(name, ".")
 	dot := strings.LastIndexByte(name, '.')
@@ -134,8 +134,8 @@ func TempTarget(name string) (target string, ok bool) {
 	return name[:dot], true
 }
 
-// Sweep removes the temporary files that a crash has left in dir. Nobody may be writing
-// there. A dir that does not exist is no error.
+// Sweep removes the temporary files that a crash has left in dir. It must not run while files are being written there.
+// A missing directory is not an error.
 func Sweep(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -149,8 +149,7 @@ func Sweep(dir string) error {
 	return err
 }
 
-// Tidy removes a file or a tree that is left over, if it exists. On a disk that cannot be written it
-// stays, without an error.
+// Tidy removes a leftover file or directory tree, if it exists. It ignores errors that are caused by a full or read-only disk.
 func Tidy(path string) error {
 	if err := os.RemoveAll(path); !Unwritable(err) {
 		return err
@@ -163,7 +162,7 @@ func Unwritable(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }
 
-// SyncDir makes the names in dir durable.
+// SyncDir flushes the directory entries of dir to disk.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package backoff computes exponential retry delays and their jitter. It keeps no state
-// and does not sleep.
+// Package backoff computes exponential retry delays and their jitter. It keeps no state and does not sleep. The agent
+// and the CLI use it. Start reading at Delay in backoff.go.
 package backoff
 
 import (
@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// Delay returns base doubled attempt times, at most limit. Attempts count from 0; a negative
-// one counts as 0. The result does not overflow for any attempt. base and limit must not be
-// negative.
+// Delay returns base × 2^attempt, capped at limit, and never overflows. Attempts count from 0, and a negative attempt
+// is treated as 0. base and limit must not be negative.
 func Delay(attempt int, base, limit time.Duration) time.Duration {
 	attempt = max(attempt, 0)
 	if base > limit>>attempt {

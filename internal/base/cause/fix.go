@@ -5,33 +5,33 @@ import (
 	"net/netip"
 )
 
-// This file has the fixes of the causes that both `stellar check` and `stellar trace` find. Those of
-// packet filters come from package firewall, and those of tunnels from package reach.
+// This file holds the suggested fixes that `stellar check` and `stellar trace` have in common. The fixes for packet
+// filters are in package firewall, and the fixes for tunnels are in package reach.
 
 const (
-	// FixRestart restores what the agent keeps on the host.
+	// FixRestart restarts the agent, which then restores its interfaces, routes and rules.
 	FixRestart = "systemctl restart stellar"
 	// FixRecover makes this server the only voter.
 	FixRecover = "systemctl stop stellar && stellar raft recover && systemctl start stellar"
-	// FirstStep begins a hint whose commands are all needed, in their order.
+	// FirstStep is the prefix of a hint whose commands must all be run in order.
 	FirstStep = "first, on "
 	// FixSeparator divides the reason of a status check into the problem and its fix.
 	FixSeparator = "; fix: "
 	// FixRoutes restores the routes to other nodes.
 	FixRoutes = "stellar route sync"
-	// FixOverlap is for RangeOverlap.
+	// FixOverlap is the fix for the cause RangeOverlap.
 	FixOverlap = "ip route show table all shows what uses it; give that another range, or this node another subnet: stellar cluster leave, and join again"
 	// FixDNS is for a DNS query that fails without a known cause.
 	FixDNS = "if stellar status warns of the DNS server: systemctl restart stellar-dns; otherwise look for a rule that drops or redirects port 53: nft list ruleset"
-	// FixDefaultRoute is for a host without one.
+	// FixDefaultRoute is the fix for a host that has no default route.
 	FixDefaultRoute = "ip route add default via ROUTER; or, where there is nothing outside: stellar agent config set masquerade false && " + FixRestart
 )
 
 // FixEndpoint restores a container's link, with its addresses, routes and neighbours on both sides.
 func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 
-// FixUnattached is for a container that did not get its network. code is that of the agent's
-// rejection; "" for a container that does not run, or whose attach is retried.
+// FixUnattached returns the fix for a container that did not get its network. code is the agent's rejection code. It is
+// empty if the container is not running or the agent is still retrying.
 func FixUnattached(who, code string) string {
 	var fix string
 	switch code {
@@ -69,10 +69,11 @@ func FixCarrier(link string) string {
 	return "check its cable and the switch's port: ip -br link show " + link
 }
 
-// FixEnslaved is for the host end of a routed container that has become a bridge's port.
+// FixEnslaved returns the fix for a routed container whose host interface was added to a bridge.
 func FixEnslaved(link string) string { return "ip link set " + link + " nomaster" }
 
-// FixForwarding switches forwarding on. An uplink gets the value 2: with 1 the agent would not guard it.
+// FixForwarding returns the command that enables forwarding on a link. It sets an uplink to 2 instead of 1, because the
+// agent filters forwarded packets only on uplinks with that value.
 func FixForwarding(link string, uplink bool) string {
 	if uplink {
 		return "sysctl -w " + Sysctl(link, "forwarding") + "=2"
@@ -93,21 +94,22 @@ func FixNeighbour(a netip.Addr, link string) string {
 	return fmt.Sprintf("ip neigh del %s dev %s", a, link)
 }
 
-// FixHostRoute restores the host's route to a routed container, also in place of another program's.
+// FixHostRoute returns the command that restores the host's route to a routed container. The command replaces any
+// conflicting route.
 func FixHostRoute(a netip.Addr, link string) string {
 	return fmt.Sprintf("ip route replace %s dev %s proto 147", a, link)
 }
 
-// FixForeignRoute is for another program's route that overrides the one to a subnet.
+// FixForeignRoute returns the fix for another program's route that overrides Stellar's route to a subnet.
 func FixForeignRoute(subnet netip.Prefix) string {
 	return fmt.Sprintf("ip route show to match %[1]s and ip route show to root %[1]s list them; delete the one that is not Stellar's, or give its network another range", subnet)
 }
 
-// FixRuleTo has the main table route to a range of containers. The other rules stay; first is the
-// lowest of their priorities.
+// FixRuleTo returns the command that adds a policy rule to route packets to containers through the main table. first is
+// the lowest priority number of the existing rules, which the new rule must precede.
 func FixRuleTo(containers netip.Prefix, first uint32) string { return fixRule("to", containers, first) }
 
-// FixRuleFrom is FixRuleTo for what containers send to the outside.
+// FixRuleFrom is like FixRuleTo, but for packets that containers send to the outside.
 func FixRuleFrom(containers netip.Prefix, first uint32) string {
 	return "if containers may bypass that rule: " + fixRule("from", containers, first)
 }
@@ -117,8 +119,8 @@ func fixRule(direction string, containers netip.Prefix, first uint32) string {
 	return fmt.Sprintf("ip rule add %s %s lookup main pref %d; repeat that at each boot", direction, containers, min(usual, max(first, 1)-1))
 }
 
-// FixNotAdjacent is for a node that is behind a router. Its address is zero if it has published none,
-// or if the path to it needs a tunnel.
+// FixNotAdjacent returns the fix for a node that is behind a router. The address is zero if the node has published no
+// address, or if the path to the node needs a tunnel.
 func FixNotAdjacent(node netip.Addr) string {
 	if !node.IsValid() {
 		return "stellar check --all-nodes shows which node lacks an address or WireGuard"
@@ -126,7 +128,7 @@ func FixNotAdjacent(node netip.Addr) string {
 	return fmt.Sprintf("ip route get %s shows the route; let the node advertise an address on a common link, there: stellar agent config set advertise ADDRESS && %s", node, FixRestart)
 }
 
-// FixRouterNotAdjacent is for an infrastructure router that is on no link of this node.
+// FixRouterNotAdjacent returns the fix for an infrastructure router that shares no link with this node.
 func FixRouterNotAdjacent(router netip.Addr) string {
 	return fmt.Sprintf("ip route get %s shows the route; name an address that the router has on a link of this node", router)
 }
@@ -141,12 +143,12 @@ func FixPeer(node string) string {
 	return fmt.Sprintf("start the machine, or on node %s: stellar check", node)
 }
 
-// FixPeerAgent is for a node whose agent alone does not answer.
+// FixPeerAgent returns the fix for a node whose machine is reachable but whose agent does not answer.
 func FixPeerAgent(node string) string {
 	return fmt.Sprintf("on node %s: %s; stellar check", node, FixRestart)
 }
 
-// FixUplinkMTU is for a container whose MTU is above that of the default route's interface.
+// FixUplinkMTU returns the fix for a container whose MTU exceeds the MTU of the host's uplink.
 func FixUplinkMTU(uplink string, uplinkMTU int, who string, mtu int) string {
 	return fmt.Sprintf("ip link set %s mtu %d, if the network supports it; or restart %s, which then gets %d unless mtu is configured", uplink, mtu, who, uplinkMTU)
 }
@@ -156,7 +158,7 @@ func FixPathMTU(mtu int) string {
 	return fmt.Sprintf("on every node: stellar agent config set mtu %d && %s, and restart the containers", mtu, FixRestart)
 }
 
-// FixPacketsLost is for probes to a node that get no answer, without a known cause on this one.
+// FixPacketsLost returns the fix for unanswered probes to another node, when no local cause was found.
 func FixPacketsLost(node string) string {
 	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines, and at a provider's check of source addresses", node)
 }
@@ -166,12 +168,12 @@ func FixNotProbed(node string) string {
 	return fmt.Sprintf("on node %s: stellar status; if a network is full there, remove its stopped containers", node)
 }
 
-// FixDockerNames is for a container of Docker that gets no answer for the cluster's names.
+// FixDockerNames returns the fix for a Docker container that cannot resolve the cluster's DNS names.
 func FixDockerNames(container string) string {
 	return "if the container has flushed its own nftables rules: docker restart " + container + "; else: systemctl restart stellar-dns"
 }
 
-// FixDockerStopped is for a container of Docker that has ended, or keeps restarting.
+// FixDockerStopped returns the fix for a Docker container that has exited or keeps restarting.
 func FixDockerStopped(container string) string {
 	return "docker logs --tail 20 " + container + " shows why it has ended; to start it: docker start " + container
 }

@@ -1,4 +1,5 @@
-// Package chans has the channel idioms that the standard library lacks.
+// Package chans provides functions for notifying, waiting and sleeping with channels and contexts. All of Stellar's
+// programs use it. Its code is in chans.go.
 package chans
 
 import (
@@ -15,7 +16,7 @@ func Notify(c chan<- struct{}) {
 	}
 }
 
-// Closed reports whether c is closed. Nothing may be sent on c.
+// Closed reports whether c is closed. Use it only on channels that never carry values.
 func Closed(c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -38,17 +39,17 @@ func Wait[T any](ctx context.Context, c <-chan T) bool {
 // Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool { return Wait(ctx, time.After(d)) }
 
-// NextTick returns a channel that receives once, at the next multiple of d on the wall clock, so
-// after d at most. Periodic checks that wait for it share one wake-up of the process, which costs
-// more than most of them. It is not for requests to other nodes: all nodes would send at once.
+// NextTick returns a channel that receives once, at the next multiple of d on the wall clock. Periodic checks use it to
+// share one wake-up of the process, because waking up costs more than most checks. Do not use it to schedule requests
+// to other nodes, because all nodes would send at the same moment.
 func NextTick(d time.Duration) <-chan time.Time {
 	now := time.Now()
 	return time.After(now.Truncate(d).Add(d).Sub(now))
 }
 
-// OnTick returns when to end a pause of at most d that begins at now: at a whole second of the wall clock, like
-// NextTick. A pause of less than two seconds keeps its length. Unlike with NextTick, a long period keeps its
-// phase, so the nodes of a cluster do not all act in the same second.
+// OnTick returns now+d rounded down to a whole second, so that timers share the wake-ups of NextTick. It does not round
+// if d is less than two seconds. The result is not aligned to a multiple of d, so the nodes of a cluster do not all act
+// in the same second.
 func OnTick(now time.Time, d time.Duration) time.Time {
 	end := now.Add(d)
 	if d < 2*time.Second {
@@ -57,7 +58,7 @@ func OnTick(now time.Time, d time.Duration) time.Time {
 	return end.Add(-time.Duration(end.Nanosecond()))
 }
 
-// TickWithin returns a channel that receives once, at OnTick.
+// TickWithin is like time.After, but rounds the deadline with OnTick.
 func TickWithin(d time.Duration) <-chan time.Time {
 	return time.After(time.Until(OnTick(time.Now(), d)))
 }

@@ -17,9 +17,9 @@ func SetCommand(key, value string) string {
 	return "stellar agent config set " + key + " " + value + " && systemctl restart stellar"
 }
 
-// Set returns the text of a file with one key changed, and keeps the other lines. key includes its
-// table, as in "web.listen"; a list's items are separated by commas. An empty text stands for
-// DefaultFile. Set fails unless the result is a valid configuration.
+// Set changes one key in the text of a configuration file, and preserves the other lines. key includes its table, as in
+// "web.listen". A list value is separated by commas. If text is empty, Set starts from DefaultFile. It fails unless the
+// result is a valid configuration.
 func Set(text, key, value string) (string, error) {
 	key = strings.ToLower(strings.TrimSpace(key))
 	literal, err := literalOf(key, strings.TrimSpace(value))
@@ -42,7 +42,7 @@ func Set(text, key, value string) (string, error) {
 	return text, cfg.Validate()
 }
 
-// withSetting replaces the line of key, or adds one to its table.
+// withSetting replaces the line that sets key, or adds a new line to the key's table.
 func withSetting(lines []string, present []setting, key, literal string) []string {
 	if i := slices.IndexFunc(present, func(s setting) bool { return strings.EqualFold(s.path, key) }); i >= 0 {
 		written, _, _ := strings.Cut(lines[present[i].line-1], "=")
@@ -60,7 +60,7 @@ func withSetting(lines []string, present []setting, key, literal string) []strin
 	return append(lines, "", "["+table+"]", name+" = "+literal)
 }
 
-// literalOf writes value in TOML, with the type of key.
+// literalOf formats value as a TOML literal of the key's type.
 func literalOf(key, value string) (string, error) {
 	keys, err := Keys()
 	if err != nil {

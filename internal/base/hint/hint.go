@@ -1,5 +1,5 @@
-// Package hint keeps commands with a missing argument from users. Every fix of a finding or a
-// trace, and every hint of an error, passes Checked.
+// Package hint prevents Stellar from suggesting a command with a missing argument. The agent and the CLI pass every
+// suggested fix and every error hint through Checked. Start reading there, in hint.go.
 package hint
 
 import (
@@ -11,20 +11,20 @@ import (
 // Unknown replaces a fix whose command cannot be completed.
 const Unknown = "the exact command is not known; `stellar status` and `journalctl -u stellar -n 50` show more"
 
-// alternative separates the ways of one fix.
+// alternative separates the alternatives within one suggested fix.
 const alternative = "; or "
 
 var (
 	quoted = regexp.MustCompile(`"[^"]*"`)
 	// badValue matches how netip and fmt print a zero or missing value.
 	badValue = regexp.MustCompile(`invalid (IP|AddrPort|Prefix)\b|<nil>|%!`)
-	// emptyWord matches what an empty string leaves between words, before punctuation or a closing
-	// backquote, and in the name of a sysctl.
+	// emptyWord matches the gap left by formatting an empty string into a hint. It finds such gaps between words,
+	// before punctuation or a closing backquote, and in a sysctl name.
 	emptyWord = regexp.MustCompile("\\S  +\\S|[^;,.] $| [:;,]( |$)| `($|[ ;,])|conf\\.\\.")
 )
 
-// Checked returns the text if it has no invalid address and no empty name. Otherwise it returns
-// the alternatives before the faulty one, or Unknown. Later ones may depend on the faulty one.
+// Checked returns text unchanged unless it contains an invalid address or an empty name. Otherwise it drops the faulty
+// alternative and all later alternatives, which may depend on it. If nothing remains, it returns Unknown.
 func Checked(text string) string {
 	ways := strings.Split(text, alternative)
 	switch i := slices.IndexFunc(ways, incomplete); i {

@@ -1,4 +1,5 @@
-// Package hostport parses the address of a node: an IP address or a DNS name, and a port.
+// Package hostport parses a node's address, which is an IP address or a DNS name with a port. The agent and the CLI use
+// it. Its only function is Parse, in hostport.go.
 package hostport
 
 import (
@@ -10,12 +11,12 @@ import (
 	"strings"
 )
 
-const maxHost = 253 // DNS
+const maxHost = 253 // the maximum length of a DNS name
 
-// The last label has a letter, so that a mistyped IPv4 address is no name.
+// dnsName requires a letter in the last label, so that a mistyped IPv4 address is not accepted as a name.
 var dnsName = regexp.MustCompile(`^(\w[\w-]{0,62}\.)*[\w-]*[A-Za-z][\w-]*\.?$`)
 
-// Parse returns HOST:PORT for HOST or HOST:PORT. With defaultPort 0 the port is required.
+// Parse validates HOST or HOST:PORT, and returns it as HOST:PORT. If defaultPort is 0, text must include a port.
 func Parse(text string, defaultPort uint16) (string, error) {
 	host, portText, err := net.SplitHostPort(text)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package ident validates identifiers. It uses no regular expressions, because the CNI plugins
-// would compile them at each start.
+// Package ident validates identifiers for the agent, the CLI and the CNI plugins. It uses no regular expressions,
+// because the plugins would compile them at each start. Start reading at Name in ident.go.
 package ident
 
 import "strings"
@@ -25,8 +25,8 @@ func Hostname(s string) bool {
 	return len(s) <= 253
 }
 
-// Containerd reports whether s can be a container ID or a namespace of containerd: a Name in
-// which a letter or digit follows each separator.
+// Containerd reports whether s is a valid containerd container ID or namespace. In addition to the rules of Name, a
+// letter or digit must follow each separator.
 func Containerd(s string) bool {
 	for i, c := range s {
 		if !alphanumeric(c) && (i+1 == len(s) || !alphanumeric(rune(s[i+1]))) {

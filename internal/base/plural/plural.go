@@ -1,4 +1,4 @@
-// Package plural puts counts into messages.
+// Package plural formats counts for the messages of the agent and the CLI. Its only function is Count, in plural.go.
 package plural
 
 import (
@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Count returns n and the noun in the right number: "1 lease", "2 addresses". The noun must be regular.
+// Count returns n followed by the singular or plural of noun, as in "1 lease" and "2 addresses". The noun must have a
+// regular plural.
 func Count(n int, noun string) string {
 	switch {
 	case n == 1:

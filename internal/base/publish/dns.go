@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// DNSPort is the port of DNS, by UDP and TCP.
+// DNSPort is the UDP and TCP port of DNS.
 const DNSPort = 53
 
-// LocalResolvers returns the addresses that a port 53 published at all addresses leaves out: the
-// stubs of systemd-resolved, and Stellar's DNS server at own, unless that is zero.
+// LocalResolvers returns the addresses that stay with the host when a container publishes port 53 on all addresses.
+// They are the stub addresses of systemd-resolved and, if it is valid, own, the address of Stellar's DNS server.
 func LocalResolvers(own netip.Addr) []netip.AddrPort {
 	out := []netip.AddrPort{
 		netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 53}), DNSPort),
@@ -21,9 +21,9 @@ func LocalResolvers(own netip.Addr) []netip.AddrPort {
 	return out
 }
 
-// Covers reports whether p takes the clients of a socket that has p's protocol and port and
-// listens at local. resolvers are those of LocalResolvers. A port of both families is judged by
-// IPv4: it leaves IPv6 to a program that holds only that.
+// Covers reports whether publishing p would divert the traffic of a host socket that listens at local with the same
+// protocol and port. resolvers is the result of LocalResolvers. For a dual-stack port only IPv4 counts, because Stellar
+// leaves the IPv6 side to a program that listens only there.
 func (p Port) Covers(local netip.AddrPort, resolvers []netip.AddrPort) bool {
 	switch at := local.Addr(); {
 	case !p.ServesIPv4() && (!p.ServesIPv6() || at.Is4()):

@@ -1,13 +1,14 @@
 package publish
 
-// The host ports of mappings that name none. They are above Linux's ephemeral ports, from which
-// the kernel, Docker and nerdctl allocate without seeing Stellar's ports.
+// FirstDynamic and LastDynamic bound the host ports that Stellar picks for mappings without a host port. The range lies
+// above Linux's ephemeral ports, because the kernel, Docker and nerdctl allocate those without knowing about Stellar's
+// ports.
 const (
 	FirstDynamic = 61000
 	LastDynamic  = 65535
 )
 
-// Dynamic reports whether the host port is still to be picked, from HostPort to Last.
+// Dynamic reports whether the host port has yet to be picked from the range HostPort to Last.
 func (p Port) Dynamic() bool { return p.Last != 0 }
 
 // At returns p with a fixed host port.
@@ -16,8 +17,8 @@ func (p Port) At(hostPort uint16) Port {
 	return p
 }
 
-// Allows reports whether the fixed port q satisfies the dynamic port p. A port of both families
-// does so for one, because earlier releases saved 0.0.0.0 that way.
+// Allows reports whether the fixed port q satisfies the dynamic port p. A dual-stack q also satisfies a single-family
+// p, because earlier releases saved ports on 0.0.0.0 as dual-stack.
 func (p Port) Allows(q Port) bool {
 	if q.Family == Both {
 		q.Family = p.Family
@@ -26,7 +27,7 @@ func (p Port) Allows(q Port) bool {
 		q.Reserved() == ""
 }
 
-// dynamicString is String for a dynamic port.
+// dynamicString formats a dynamic port in the syntax of Parse.
 func (p Port) dynamicString() string {
 	container := span(p.Container, 1) + "/" + p.ProtocolName()
 	switch {

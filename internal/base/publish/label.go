@@ -1,8 +1,8 @@
 package publish
 
-// The conntrack labels of connections to forwarded ports: on the node that listens, and on the container's node.
-// Users' firewalls name them, so they must not change. They lie below the labels of package uplinks and that of
-// Docker's leases.
+// These conntrack labels mark connections to forwarded ports. ListenerLabel is set on the listening node, and
+// TargetLabel on the container's node. Users refer to the numbers in their firewall rules, so they must not change.
+// Higher numbers are in use by package uplinks and for Docker's leases.
 const (
 	ListenerLabel = 94
 	TargetLabel   = 93

@@ -1,6 +1,8 @@
-// Package publish is the notation of published ports: 8080:80, 53:53/udp,
-// 127.0.0.1:5432:5432, [::]:80:80, private:6379:6379, 8000-8010:8000-8010, and without a fixed
-// host port 80, 127.0.0.1::80, 8000-8010:80. It is pure.
+// Package publish parses and formats published ports, such as 8080:80, 53:53/udp, 127.0.0.1:5432:5432, [::]:80:80,
+// private:6379:6379 and 8000-8010:8000-8010. The forms 80, 127.0.0.1::80 and 8000-8010:80 let Stellar pick the host
+// port.
+//
+// The package does no I/O. The agent, the CLI and the CNI plugins use it. Start reading at Port in publish.go.
 package publish
 
 import (
@@ -12,28 +14,29 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// Port is one port of this host that leads to one of a container.
+// Port maps one port of this host to one port of a container.
 type Port struct {
 	Protocol  uint8      // unix.IPPROTO_TCP or IPPROTO_UDP
-	Host      netip.Addr // an address of the host; zero: all those of Family
+	Host      netip.Addr // a host address, or zero for all addresses of Family
 	Family    Family     // Both if Host or Private is set
-	Private   bool       // only clients with private addresses reach it; Host is zero then
+	Private   bool       // accept only clients with private addresses; Host must be zero
 	HostPort  uint16
 	Container uint16
-	Last      uint16 // not zero: any host port from HostPort to Last will do; see Dynamic
+	Last      uint16 // if non-zero, the host port is picked from HostPort to Last; see Dynamic
 }
 
-// Family limits a port at all addresses to one IP version.
+// Family restricts a port that is published on all addresses to one IP version.
 type Family uint8
 
-// The families of 80:80, 0.0.0.0:80:80 and [::]:80:80.
+// Both corresponds to the notation 80:80, IPv4 to 0.0.0.0:80:80, and IPv6 to [::]:80:80.
 const (
 	Both Family = iota
 	IPv4
 	IPv6
 )
 
-// Address returns Host, 0.0.0.0 or :: for all addresses of one family, and zero for those of both.
+// Address returns the address on which the port is published. That is 0.0.0.0 or :: for all addresses of one family,
+// and the zero Addr for all addresses of both families.
 func (p Port) Address() netip.Addr {
 	switch p.Family {
 	case IPv4:
@@ -44,7 +47,7 @@ func (p Port) Address() netip.Addr {
 	return p.Host
 }
 
-// WithAddress is the inverse of Address.
+// WithAddress returns a copy of p whose Address is a.
 func (p Port) WithAddress(a netip.Addr) Port {
 	p.Host, p.Family = netip.Addr{}, Both
 	switch {
@@ -61,18 +64,18 @@ func (p Port) WithAddress(a netip.Addr) Port {
 // ServesIPv4 reports whether the port is for IPv4 clients.
 func (p Port) ServesIPv4() bool { return !p.Address().Is6() }
 
-// ServesIPv6 reports whether the port is for IPv6 clients. One at ::1 is not: the kernel cannot
-// forward from there.
+// ServesIPv6 reports whether the port accepts IPv6 clients. It is false for a port on ::1, because the kernel cannot
+// forward from that address.
 func (p Port) ServesIPv6() bool { return !p.Address().Is4() && !p.Host.IsLoopback() }
 
-// Who can reach a port.
+// The results of Port.Reach.
 const (
-	Anyone  = "anyone"  // who reaches the host
+	Anyone  = "anyone"  // any client that can reach the host
 	Private = "private" // clients with private addresses
-	Host    = "host"    // programs of the host
+	Host    = "host"    // only programs on the host
 )
 
-// PrivateRanges returns the ranges whose clients reach a private port: those of RFC 1918, 6598, 3927 and 4193.
+// PrivateRanges returns the client ranges that may connect to a private port, as defined in RFC 1918, 6598, 3927 and 4193.
 func PrivateRanges(f Family) (ranges []netip.Prefix) {
 	if f != IPv6 {
 		for _, text := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16"} {
@@ -101,17 +104,17 @@ func (p Port) Reach() string {
 	return Anyone
 }
 
-// Overlaps reports whether a packet could be for both. A dynamic port overlaps none.
+// Overlaps reports whether one packet could match both ports. A dynamic port never overlaps another port.
 func (p Port) Overlaps(q Port) bool {
 	return !p.Dynamic() && !q.Dynamic() && p.Protocol == q.Protocol && p.HostPort == q.HostPort &&
 		(p.Host == q.Host || !p.Host.IsValid() || !q.Host.IsValid()) &&
 		(p.ServesIPv4() && q.ServesIPv4() || p.ServesIPv6() && q.ServesIPv6())
 }
 
-// String is the port as Parse reads it, always with the protocol.
+// String formats the port in the syntax of Parse, and always includes the protocol.
 func (p Port) String() string { return Range{p, 1}.String() }
 
-// place is what stands before the port of the host.
+// place returns the text that precedes the host port, such as "127.0.0.1:" or "private:".
 func (p Port) place() string {
 	switch a := p.Address(); {
 	case p.Private:
@@ -132,9 +135,9 @@ func (p Port) ProtocolName() string {
 	return "tcp"
 }
 
-// Equal reports whether two lists publish the same, in whatever order.
+// Equal reports whether two lists contain the same ports, in any order.
 func Equal(a, b []Port) bool {
-	if slices.Equal(a, b) { // as Parse sorts them
+	if slices.Equal(a, b) { // This is the common case, because Parse sorts its result.
 		return true
 	}
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(p Port) bool { return !slices.Contains(b, p) })

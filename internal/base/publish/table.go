@@ -40,7 +40,7 @@ func (t *Table[Owner]) Set(owner Owner, ports []Port) {
 	}
 }
 
-// Conflict returns the first of ports that overlaps a port of another owner, with that owner.
+// Conflict returns the first element of ports that overlaps another owner's port, together with that owner.
 func (t *Table[Owner]) Conflict(owner Owner, ports []Port) (conflict Entry[Owner], found bool) {
 	for _, p := range ports {
 		for _, e := range t.At(p.Protocol, p.HostPort) {

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// DockersContainerd returns the fix for a watched containerd that does not answer, if dockerd starts its own containerd.
-// Otherwise it returns "". The arguments are the paths of two sockets.
+// DockersContainerd returns the fix for an unreachable containerd on a host where dockerd starts its own containerd. On
+// other hosts it returns "". watched is the containerd socket that the agent uses, and docker is dockerd's socket.
 func DockersContainerd(watched, docker string) string {
-	// These are dockerd's default exec-root and that of Ubuntu's snap. Both are beside dockerd's socket.
+	// Try dockerd's default exec-root and the exec-root of Ubuntu's snap. Both are in the directory of dockerd's socket.
 	for _, execRoot := range []string{"/docker", "/snap.docker"} {
 		suffix := execRoot + "/containerd/containerd.sock"
 		if strings.HasSuffix(watched, suffix) {

@@ -1,7 +1,8 @@
 // Package servicehint adapts hints to the host's service manager.
 //
-// Hints are written for systemd, with systemctl and journalctl. Errors, findings, trace hops and status checks pass
-// ForHost on the node that they are about.
+// Hints are written for systemd, with systemctl and journalctl. The agent, the CLI, the CNI plugins and the runc
+// wrapper pass their hints through ForHost, on the node that the hint concerns. Start reading at Manager.Rewrite in
+// servicehint.go.
 package servicehint
 
 import (
@@ -15,14 +16,15 @@ import (
 type Manager int
 
 const (
-	// Unknown stands for any other service manager, and for none. Its hints use words instead of commands.
+	// Unknown means that the host has an unsupported service manager, or none. Hints then describe the action instead
+	// of giving a command.
 	Unknown Manager = iota
 	Systemd
 	OpenRC
 )
 
-// Detect returns the service manager that has booted the system at the root directory. An installed systemctl does not
-// count, because it fails unless systemd runs.
+// Detect returns the service manager that is running on the system under root. It does not look for systemctl, which
+// may be installed although systemd is not running.
 func Detect(root string) Manager {
 	switch {
 	case exists(filepath.Join(root, "run/systemd/system")):
@@ -38,7 +40,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// ForHost is Manager.Rewrite for this host's service manager.
+// ForHost rewrites the commands in text for this host's service manager.
 func ForHost(text string) string {
 	if !namesSystemd(text) {
 		return text
@@ -58,11 +60,12 @@ func namesSystemd(text string) bool {
 	return strings.Contains(text, "systemctl ") || strings.Contains(text, "journalctl ")
 }
 
-// ForOtherNodes rewrites only the part of a text that names another node. It is for texts that may have passed ForHost
-// on another host.
+// ForOtherNodes rewrites only the commands that text tells the user to run on another node. Use it if another host may
+// already have applied ForHost to the text.
 func ForOtherNodes(text string) string { return Systemd.Rewrite(text) }
 
-// The patterns are compiled when they are needed, because the CNI plugins and the runc wrapper start for each container.
+// These patterns are compiled on demand to save start-up time, because the CNI plugins and the runc wrapper run for
+// every container.
 const (
 	otherNodePattern = `\b(there|on (node [\w.-]+|[\w.-]+|(every|each|that) node|the \w+ machine|one that is left)): `
 	commandPattern   = `systemctl (start|stop|restart|reload-or-restart|status|edit|cat) (\w[\w-]*)( stellar-dns)?|journalctl -u stellar( -n \d+)?`
@@ -116,7 +119,7 @@ func (m Manager) rewriteAll(text string) string {
 }
 
 const (
-	// showLog is the verb of a journalctl command, in which commandPattern captures none.
+	// showLog stands for a journalctl command, for which commandPattern captures an empty verb.
 	showLog = ""
 	// dnsService exists only under systemd. Elsewhere the agent starts the DNS server.
 	dnsService = "stellar-dns"

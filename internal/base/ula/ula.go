@@ -1,5 +1,7 @@
-// Package ula derives IPv6 addresses from IPv4 addresses. A cluster has one unique local /96
-// (RFC 4193), and the low 32 bits of each address are the IPv4 address, so IPv6 needs no allocator.
+// Package ula derives IPv6 addresses from IPv4 addresses. A cluster has one unique local /96 (RFC 4193), and the low 32
+// bits of each address are the IPv4 address, so IPv6 needs no allocator.
+//
+// The agent, the DNS server, the CLI and the CNI plugins use the package. Start reading at Prefix in ula.go.
 package ula
 
 import (
@@ -46,7 +48,7 @@ func Parse(s string) (Prefix, error) {
 	return Prefix{p.Addr()}, nil
 }
 
-// From converts a unique local /96. Anything else gives the zero Prefix.
+// From converts a unique local /96 to a Prefix. It returns the zero Prefix for any other argument.
 func From(p netip.Prefix) Prefix {
 	if p.Bits() != Bits || !Range.Contains(p.Addr()) {
 		return Prefix{}

@@ -28,7 +28,8 @@ const removableDisks = "/run/media"
 // KeepsData reports whether a service can keep its data in the mount. Writable volumes, directories and files count.
 // Sockets and the host's system paths do not.
 //
-// Only the paths decide. The agent cannot inspect files in home directories, and it must agree with `stellar compose`.
+// KeepsData looks only at the paths. The agent cannot inspect files in home directories, and must get the same result
+// as `stellar compose`.
 func KeepsData(m Mount) bool {
 	source := path.Clean(m.Source)
 	switch {

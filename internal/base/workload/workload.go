@@ -1,5 +1,6 @@
 // Package workload describes the container of a compose service. The agent inspects the container to build this
-// description. Package project then decides whether the container belongs on this node.
+// description. Package project then decides whether the container belongs on this node. The CLI applies the same rules
+// to compose files. Start reading in workload.go.
 package workload
 
 import "path"

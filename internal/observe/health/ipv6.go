@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// checkIPv6 says how far this node follows the prefix of a cluster that has IPv6 on.
+// checkIPv6 reports whether this node has set up the cluster's IPv6 prefix and has IPv6 routes to all peers.
 func checkIPv6(prefix netip.Prefix, host netsetup.IPv6Status, list []routes.Status, add addCheck) {
 	var cut []string
 	reason := ""

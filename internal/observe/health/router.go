@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Router are the parts of an infrastructure router that has joined.
+// Router holds the components of an infrastructure router that has joined a cluster.
 type Router struct {
 	*routers.Router
 	Routes *routes.Manager
@@ -34,8 +34,8 @@ func (r *Router) status(add addCheck) {
 	checkRoutes(r.Routes, add)
 }
 
-// notForwarding returns a sysctl setting for each interface that leads to nodes and does not
-// forward. conf is /proc/sys/net/ipv4/conf.
+// notForwarding finds the interfaces that lead to nodes but have forwarding disabled, and returns the sysctl settings
+// that enable it. conf is /proc/sys/net/ipv4/conf.
 func notForwarding(list []routes.Status, conf fs.FS) (settings []string) {
 	var devices []string
 	for _, s := range list {
@@ -46,14 +46,14 @@ func notForwarding(list []routes.Status, conf fs.FS) (settings []string) {
 	slices.Sort(devices)
 	for _, device := range slices.Compact(devices) {
 		if on, err := fs.ReadFile(conf, device+"/forwarding"); err == nil && string(bytes.TrimSpace(on)) == "0" {
-			// sysctl(8) writes a dot in a name as a slash.
+			// sysctl(8) expects a slash in place of each dot in an interface name.
 			settings = append(settings, "net.ipv4.conf."+strings.ReplaceAll(device, ".", "/")+".forwarding=1")
 		}
 	}
 	return settings
 }
 
-// checkRoutes names the first thing that may lose packets.
+// checkRoutes reports the first routing problem that may cause packet loss.
 func checkRoutes(m *routes.Manager, add addCheck) {
 	for _, s := range m.Drift() {
 		add("network", api.Warn, fmt.Sprintf("route %s is %s: %s", s.Destination, s.State, s.Reason))

@@ -1,5 +1,5 @@
-// Package health knows how well a node does: it asks each part, and tells operators
-// (`stellar status`), probes (/livez, /readyz) and systemd.
+// Package health collects the status of a node's components, and reports it to `stellar status`, to the probes /livez
+// and /readyz, and to systemd. It runs in the agent. Start reading in status.go.
 package health
 
 import (
@@ -33,30 +33,30 @@ const (
 	RecentJoin = "recent-join"
 )
 
-// fullAt is the share of a subnet in use at which a person should know.
+// fullAt is the fraction of a subnet's addresses that must be in use to trigger a warning.
 const fullAt = 0.9
 
-// Backend answers Status of server.Agent.
+// Backend implements the Status method of server.Agent.
 type Backend struct {
-	// Node is its name.
+	// Node is this node's name.
 	Node  string
 	Parts service.Ready
-	// Phase is what the node waits for.
+	// Phase describes what the node is waiting for while it starts.
 	Phase func() string
-	// Router returns the parts of an infrastructure router; nil: it is none, or has not joined.
+	// Router returns nil unless this machine is an infrastructure router that has joined a cluster.
 	Router func() *Router
-	// Early reports what can be said before there are parts.
+	// Early adds the checks that are available before the node has finished starting.
 	Early func(add func(name string, state api.CheckState, reason string))
-	// Mode, HostNames, Docker and DNS are the node's own checks. They are called once there are parts.
+	// Mode, HostNames, Docker and DNS are checks that package node supplies. They are called only after the node has started.
 	Mode      func() api.Check
 	HostNames func() []api.Check
 	Docker    func() []api.Check
-	// Discovery has the warnings about the discovery sockets.
+	// Discovery returns the warnings about the discovery sockets.
 	Discovery func() []api.Check
 	DNS       func(context.Context) api.Check
 	// RecentJoin returns the check "recent-join" if a recent join may explain a warning among the given checks.
 	RecentJoin func([]api.Check) []api.Check
-	// Config is the agent's.
+	// Config is the agent's configuration.
 	Config config.Config
 }
 
@@ -71,13 +71,13 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	return r, err
 }
 
-// RawStatus is Status before its hints are adapted to the host's service manager. `stellar check` takes the commands
-// for its fixes from these hints.
+// RawStatus is like Status, but does not adapt the hints to the host's service manager. `stellar check` extracts its
+// suggested commands from these hints.
 func (b *Backend) RawStatus(ctx context.Context) (api.StatusReport, error) {
 	r := api.StatusReport{Node: b.Node, IgnoredNamespaces: b.Config.Containerd.IgnoreNamespaces}
 	add := func(name string, state api.CheckState, reason string) {
 		if reason == "" && state != api.OK {
-			reason = "no reason given; see the agent's log" // nobody is left without a next step
+			reason = "no reason given; see the agent's log" // Always give the operator a next step.
 		}
 		r.Checks = append(r.Checks, api.Check{Name: name, State: state, Reason: reason})
 	}
@@ -118,7 +118,7 @@ func (b *Backend) RawStatus(ctx context.Context) (api.StatusReport, error) {
 	return r, nil
 }
 
-// checkContainerd: it is connected, and the first round over its containers is over.
+// checkContainerd reports whether containerd is connected, and whether the initial scan of its containers is complete.
 func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	up, changed, err := p.Agent.Containerd()
 	since := time.Since(changed).Round(time.Second)
@@ -144,7 +144,7 @@ func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	}
 }
 
-// checkHold: programs can be kept until their networks are up.
+// checkHold reports whether the agent can delay a container's program until its network is up.
 func checkHold(p *service.Parts, add addCheck) {
 	if p.Hold == nil {
 		add("hold", api.OK, "switched off: a program may start before its network is up")
@@ -158,9 +158,9 @@ func checkHold(p *service.Parts, add addCheck) {
 	add("hold", api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
 }
 
-// checkAddresses describes the default network's subnet, and those others that are nearly full.
-// Only the default network's is an error: the node is still ready for other containers. The addresses
-// that reclaimable counts are as good as free.
+// checkAddresses reports the address usage of the default network, and of any other network that is nearly full. Only a
+// full default network is an error, because a full named network affects only its own containers. Reclaimable addresses
+// count as free.
 func checkAddresses(all []networks.Usage, reclaimable func(network string) int, add addCheck) {
 	describe := func(u networks.Usage) string {
 		return fmt.Sprintf("%s: %d used, %d cooling, %d free", u.Subnet, u.Bound+u.Attached, u.Cooling, u.Free)
@@ -229,7 +229,7 @@ func checkNetwork(p *service.Parts, add addCheck) {
 	checkRoutes(p.Routes, add)
 }
 
-// checkFastPath adds nothing while the fast path is off.
+// checkFastPath reports the state of the fast path. It adds no check if the fast path is disabled and removed.
 func checkFastPath(s netsetup.FastPathStatus, add addCheck) {
 	switch {
 	case s.Reason != "" && !s.Enabled:

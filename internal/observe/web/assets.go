@@ -13,14 +13,14 @@ import (
 //go:embed page
 var files embed.FS
 
-// contentTypes do not depend on the host's mime.types, as package mime's do.
+// contentTypes replaces package mime, whose results depend on the host's mime.types file.
 var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
 	".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
 }
 
-// serveAsset serves the files of the page. Nothing in them is secret: who has no token
-// gets a page that asks for it.
+// serveAsset serves the page's static files. They contain no secrets and need no token, because the page itself prompts
+// for the token.
 func serveAsset(w http.ResponseWriter, r *http.Request) {
 	name := "page/" + cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
 	data, err := files.ReadFile(name)
@@ -28,6 +28,7 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, api.Errorf(api.CodeNotFound, "no page %.80q", r.URL.Path).WithHint("the page is /"))
 		return
 	}
-	w.Header().Set("Cache-Control", "no-cache") // asked for each time, sent again only after an upgrade
+	// The browser revalidates the file on each load, and downloads it again only after an upgrade.
+	w.Header().Set("Cache-Control", "no-cache")
 	writeTagged(w, r, contentTypes[path.Ext(name)], data)
 }

@@ -10,29 +10,29 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answered is the state of a zone.Entry that queries return.
+// answered is the state of a zone.Entry that the DNS server includes in its answers.
 const answered = "answered"
 
-// nameKinds maps zone.Entry.Source to the page's word.
+// nameKinds maps zone.Entry.Source to the term that the page displays.
 var nameKinds = map[string]string{"host": "container", "service": "service", "record": "record", "machine": "node"}
 
-// nameRow is the DNS entries of one name and kind.
+// nameRow groups the DNS entries that have the same name and kind.
 type nameRow struct {
-	Name     string       `json:"name"`  // in full
-	Short    string       `json:"short"` // without network and domain
+	Name     string       `json:"name"`  // the fully qualified name
+	Short    string       `json:"short"` // the name without network and domain
 	Kind     string       `json:"kind"`
 	Shared   bool         `json:"shared"`
-	Entries  []zone.Entry `json:"entries"` // the first of Count, those that are not answered first
+	Entries  []zone.Entry `json:"entries"` // up to maxListed entries, beginning with any that DNS withholds
 	Count    int          `json:"count"`
-	Replicas int          `json:"replicas"` // containers; one can have an A and an AAAA entry
-	Answered int          `json:"answered"` // of Replicas
+	Replicas int          `json:"replicas"` // the number of containers with this name
+	Answered int          `json:"answered"` // the number of replicas that DNS answers include
 
 	all []zone.Entry
 }
 
 var domainSuffix = "." + strings.TrimSuffix(zone.Domain, ".")
 
-// bareName returns NAME of NAME.NETWORK.stellar.internal. NAME may have dots.
+// bareName extracts NAME from NAME.NETWORK.stellar.internal. NAME may contain dots.
 func bareName(full string) string {
 	name := strings.TrimSuffix(full, domainSuffix)
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
@@ -83,8 +83,8 @@ func (r *nameRow) add(e zone.Entry) {
 	}
 }
 
-// nameContainers replaces NAMESPACE/ID in each entry by the id or, for a generated id, by the
-// container's longest DNS name.
+// nameContainers replaces NAMESPACE/ID in each entry with a readable name. It uses the ID if the user chose it, and
+// otherwise the container's longest DNS name.
 func nameContainers(entries []zone.Entry) {
 	names := map[string]string{}
 	for _, e := range entries {
@@ -101,7 +101,8 @@ func nameContainers(entries []zone.Entry) {
 	}
 }
 
-// names lists one row per name, or with ?name=FULL one row per entry of that name.
+// names returns one row per DNS name. If the query has a "name" parameter, it returns one row for each entry of that
+// name instead.
 func (s *Server) names(ctx context.Context, query url.Values) (page[nameRow], error) {
 	rows, err := s.views.names.get(ctx)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxListed bounds a list inside one row. The row links to a table with all.
+// maxListed is the maximum number of items shown within one table row. The row links to the complete list.
 const maxListed = 8
 
-// networkRow is a network with the first of its containers.
+// networkRow describes a network and up to maxListed of its containers.
 type networkRow struct {
 	api.Network
 	Containers []networkContainer `json:"containers"`
@@ -27,7 +27,7 @@ type networkContainer struct {
 	Name  string `json:"name"`
 	Node  string `json:"node"`
 	State string `json:"state"`
-	Down  bool   `json:"down"` // its machine is
+	Down  bool   `json:"down"` // the container's machine is down
 }
 
 type networkView struct {
@@ -110,8 +110,8 @@ var grantListing = listing[api.NetworkGrant]{
 	},
 }
 
-// containerName returns the name that users know a container by: its client's name for it, or
-// its id. For a generated id it falls back on the DNS name, which is replicated.
+// containerName returns a container's display name. It prefers the name from Docker or nerdctl, then an ID that the
+// user chose, then the DNS name, and finally the short ID.
 func containerName(e api.Endpoint) string {
 	if e.Name != "" {
 		return e.Name

@@ -12,26 +12,27 @@ import (
 )
 
 const (
-	// peerInterval is the least time between two requests to one node. The page polls every 5 s.
+	// peerInterval is the minimum time between two requests to the same node. It is just below the page's polling
+	// interval of 5 seconds.
 	peerInterval = 4 * time.Second
 	// maxPeerRequests bounds the requests in flight. In a larger cluster the nodes take turns.
 	maxPeerRequests = 64
-	// peerWait is for how long a page waits for replies. Later ones show at its next poll.
+	// peerWait is how long a page request waits for the other nodes. Later replies appear at the page's next poll.
 	peerWait = 700 * time.Millisecond
-	// peerTimeout ends a request.
+	// peerTimeout is the timeout of a request to another node.
 	peerTimeout = 5 * time.Second
-	// peerMaxAge is when a reply expires. 4,096 nodes take about half of it for one turn.
+	// peerMaxAge is how long a cached reply stays valid. Querying all nodes of a 4,096-node cluster takes about half this time.
 	peerMaxAge = 10 * time.Minute
 )
 
-// peerCache holds the other nodes' endpoints with the fields that are not replicated, such as
-// published ports. It sends requests only when get is called, and a slow or dead node delays no
-// caller by more than peerWait. Safe for concurrent use.
+// peerCache caches the other nodes' endpoints, including fields that Raft does not replicate, such as published ports.
+// It sends requests only when get is called, and never blocks a caller for longer than peerWait. It is safe for
+// concurrent use.
 type peerCache struct {
 	fetch func(ctx context.Context, nodeID string) ([]api.Endpoint, error)
 	tasks sync.WaitGroup
 
-	mu       sync.Mutex       // guards what follows, and the peers
+	mu       sync.Mutex       // guards the fields below and the contents of each peer
 	peers    map[string]*peer // by node id
 	inFlight int
 	stopped  bool
@@ -40,10 +41,10 @@ type peerCache struct {
 type peer struct {
 	peerReply
 	requested time.Time
-	cancel    context.CancelFunc // of the request in flight; nil: none
+	cancel    context.CancelFunc // cancels the request in flight; nil if there is no request
 }
 
-// peerReply is the outcome of the last request to a node. The zero value means none yet.
+// peerReply is the outcome of the last request to a node. It is zero until the first request completes.
 type peerReply struct {
 	endpoints []api.Endpoint
 	problem   string // why the node has not replied
@@ -78,7 +79,8 @@ func (c *peerCache) get(ctx context.Context, nodes []api.Node) map[string]peerRe
 	return replies
 }
 
-// refresh starts the requests that are due, the oldest first, and returns those worth waiting for.
+// refresh starts the requests that are due, beginning with the least recently queried node. It returns a completion
+// channel for each request, except for nodes whose previous request failed.
 func (c *peerCache) refresh(ctx context.Context, nodes []api.Node) (pending []<-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,7 +115,7 @@ func (c *peerCache) refresh(ctx context.Context, nodes []api.Node) (pending []<-
 	return pending
 }
 
-// start sends a request that outlives the page's. The caller holds c.mu.
+// start queries a node in the background. The query continues after the browser's request has ended. The caller holds c.mu.
 func (c *peerCache) start(ctx context.Context, id string, p *peer) <-chan struct{} {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), peerTimeout)
 	p.requested, p.cancel = time.Now(), cancel
@@ -135,7 +137,7 @@ func (c *peerCache) start(ctx context.Context, id string, p *peer) <-chan struct
 	return done
 }
 
-// stop cancels the requests in flight and waits for them. No further ones start.
+// stop cancels the requests in flight, waits for them, and prevents new requests.
 func (c *peerCache) stop() {
 	c.mu.Lock()
 	c.stopped = true
@@ -151,22 +153,22 @@ func (c *peerCache) stop() {
 // maxSilentListed bounds coverage.Silent.
 const maxSilentListed = 10
 
-// coverage says for which nodes only the replicated fields of endpoints are known.
+// coverage describes the nodes that have not replied. The page shows only replicated data for their endpoints.
 type coverage struct {
-	Silent      []api.SilentNode `json:"silent"` // the first of SilentCount, by name
+	Silent      []api.SilentNode `json:"silent"` // up to maxSilentListed nodes, sorted by name
 	SilentCount int              `json:"silentCount"`
 	Pending     int              `json:"pending"` // nodes whose first reply is outstanding
 }
 
-// endpointView is the endpoints of the cluster, each as complete as it is known.
+// endpointView holds all endpoints of the cluster, with the details that their nodes have reported.
 type endpointView struct {
 	rows []api.Endpoint
 	down map[string]bool // by node name
 	coverage
 }
 
-// mergeEndpoints completes the replicated endpoints with their nodes' replies. The state decides
-// which leases exist, because a reply may be older; the replies add the endpoints without a lease.
+// mergeEndpoints adds the details from each node's reply to the replicated endpoints. The replicated state decides
+// which leases exist, because a reply may be outdated. Endpoints without a lease come only from the replies.
 func mergeEndpoints(replicated []api.Endpoint, replies map[string]peerReply) endpointView {
 	type key struct {
 		node, namespace, container string
@@ -188,7 +190,7 @@ func mergeEndpoints(replicated []api.Endpoint, replies map[string]peerReply) end
 			v.Pending++
 		}
 		for _, e := range reply.endpoints {
-			e.Node = node // a node speaks only for itself
+			e.Node = node // A node may report only its own endpoints.
 			if i, ok := index[key{node, e.Namespace, e.Container, e.Address}]; ok {
 				v.rows[i] = e
 			} else if e.State != api.StateAttached && e.State != api.StateBound {

@@ -15,16 +15,16 @@ import (
 type portRow struct {
 	api.PublishedPort
 	Node      string     `json:"node"`
-	NAT       bool       `json:"nat"` // the node is behind one
+	NAT       bool       `json:"nat"` // the node is behind a NAT
 	Container string     `json:"container"`
 	Namespace string     `json:"namespace"`
 	Network   string     `json:"network"`
-	Address   netip.Addr `json:"address"` // the container's
-	// Target is set for a forwarded port, whose Container is that name.
+	Address   netip.Addr `json:"address"` // the container's address
+	// Target is set only for a forwarded port. Container then holds the name of the forward's target.
 	Target *forwardTarget `json:"target,omitempty"`
 }
 
-// forwardTarget is where a forwarded port leads, and why it does not answer.
+// forwardTarget holds the target node of a forwarded port, and the port's problem, if any.
 type forwardTarget struct {
 	Node    string            `json:"node"`
 	Problem *api.CheckFinding `json:"problem,omitempty"`

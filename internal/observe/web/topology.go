@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	// maxDrawn bounds the machines in the diagram. The table has all.
+	// maxDrawn is the maximum number of machines in the diagram. The table still lists every machine.
 	maxDrawn = 64
-	// maxLinkedSites is the number of sites above which the diagram has no lines.
+	// maxLinkedSites is the maximum number of sites between which the diagram draws lines.
 	maxLinkedSites = 8
 )
 
 // Topology is the part of the replicated state that decides the paths between nodes.
 type Topology struct {
 	Policy  routes.Policy
-	Relay   string            // id of the relay node; empty: none
+	Relay   string            // the ID of the relay node, if any
 	Members map[string]Member // by node id
 }
 
-// Member is one node's part of a Topology.
+// Member describes one node in a Topology.
 type Member struct {
 	Side    routes.Side
-	Router  netip.Addr // its infrastructure router; zero: none
-	Clients []string   // names of its WireGuard clients
+	Router  netip.Addr // the node's infrastructure router, if any
+	Clients []string   // the names of the node's WireGuard clients
 }
 
 // TopologyOf returns the topology in s. The result shares no memory with s.
@@ -50,8 +50,8 @@ func TopologyOf(s *ipam.State) Topology {
 	return t
 }
 
-// machine is a node with its place in the topology. Path and Why are those from the selected
-// node. Machine, RoundTripMs and LastAnswerMs are always this node's measurements.
+// machine describes a node in the topology view. Path and Why describe the path from the node that the user selected.
+// Machine, RoundTripMs and LastAnswerMs are always measured from the local node.
 type machine struct {
 	api.Node
 	Self    bool       `json:"self"`
@@ -64,18 +64,18 @@ type machine struct {
 	side routes.Side
 }
 
-// isDown reports whether a node's machine is dead, or lost and not known to be alive.
+// isDown reports whether a node's machine is down. A lost node counts as down unless its machine answers probes.
 func isDown(n api.Node) bool {
 	return n.Machine == string(monitor.Dead) || n.Status == api.NodeLost && n.Machine != string(monitor.Alive)
 }
 
 func (m machine) down() bool { return isDown(m.Node) }
 
-// machineView is the members of the cluster, sorted by name.
+// machineView holds the members of the cluster, sorted by name.
 type machineView struct {
 	all    []machine
 	policy routes.Policy
-	relay  string // name
+	relay  string // the name of the relay node
 }
 
 func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (machineView, error) {
@@ -116,7 +116,7 @@ func (v machineView) between(a, b machine) (path, why string) {
 	return string(p), why
 }
 
-// from returns all machines with their paths from the named one, or else from this node.
+// from returns all machines, each with its path from the named machine. If the name is unknown, the paths start at this node.
 func (v machineView) from(name string) (selected string, all []machine) {
 	i := slices.IndexFunc(v.all, func(m machine) bool { return m.Name == name })
 	if i < 0 {
@@ -160,7 +160,7 @@ var machineListing = listing[machine]{
 	},
 }
 
-// tagText lets a search find a flag by the word that the page shows for it.
+// tagText returns word if set is true, so that users can search for tags such as "NAT".
 func tagText(set bool, word string) string {
 	if set {
 		return word
@@ -168,32 +168,32 @@ func tagText(set bool, word string) string {
 	return ""
 }
 
-// diagram is what the page draws.
+// diagram is the data for the page's topology drawing.
 type diagram struct {
 	From    string `json:"from"` // the selected node
 	Sites   []site `json:"sites"`
-	Links   []link `json:"links"` // empty above maxLinkedSites
+	Links   []link `json:"links"` // empty if there are more than maxLinkedSites sites
 	Total   int    `json:"total"`
-	Omitted int    `json:"omitted"` // machines beyond maxDrawn
+	Omitted int    `json:"omitted"` // the number of machines that are not drawn
 	Relay   string `json:"relay"`
 	Encrypt bool   `json:"encrypt"`
 }
 
-// site is the machines of one LAN that are all behind a NAT or all reachable, or the
-// infrastructure routers.
+// site is a group of machines in the diagram that have the same LAN and the same NAT status. The infrastructure routers
+// form a separate site.
 type site struct {
 	NAT      bool      `json:"nat"`
 	Routers  bool      `json:"routers"`
-	Paths    []string  `json:"paths"` // between its machines
+	Paths    []string  `json:"paths"` // the kinds of paths within the site
 	Machines []machine `json:"machines"`
 }
 
-// link is the paths between two sites.
+// link describes the paths between two sites.
 type link struct {
-	A     int      `json:"a"` // indexes of Sites
+	A     int      `json:"a"` // A and B are indexes into diagram.Sites
 	B     int      `json:"b"`
 	Paths []string `json:"paths"`
-	Down  bool     `json:"down"` // all machines at one end are down, or the relay is
+	Down  bool     `json:"down"` // the required relay or all machines of one site are down
 }
 
 func (s *Server) topology(ctx context.Context, query url.Values) (diagram, error) {
@@ -221,8 +221,8 @@ func (s *Server) topology(ctx context.Context, query url.Values) (diagram, error
 	return d, nil
 }
 
-// selectDrawn returns at most maxDrawn machines, by name. It prefers this node, the selected
-// one and the relay, and then those with a problem.
+// selectDrawn picks at most maxDrawn machines for the diagram, sorted by name. It always includes this node, the
+// selected node and the relay, and then prefers machines with a problem.
 func selectDrawn(all []machine, from string) []machine {
 	essential := func(m machine) bool { return m.Self || m.Relay || m.Name == from }
 	drawn := slices.SortedStableFunc(slices.Values(all), func(a, b machine) int {
@@ -233,7 +233,7 @@ func selectDrawn(all []machine, from string) []machine {
 	return drawn
 }
 
-// groupSites returns the sites in the order of their first machines.
+// groupSites groups machines into sites, in order of first appearance.
 func groupSites(machines []machine) []site {
 	type key struct {
 		lan          string

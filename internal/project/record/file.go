@@ -1,6 +1,6 @@
-// Package record reads and writes the file that records which compose services belong to this node. The agent
-// writes the file. `stellar compose` reads the file while the agent is down, to avoid starting another machine's
-// services.
+// Package record reads and writes the file that records which compose services belong to this node. The agent writes
+// the file. `stellar compose` reads the file while the agent is down, to avoid starting another machine's services.
+// Start reading in file.go.
 package record
 
 import (

@@ -33,9 +33,9 @@ func (f File) Verdict(c workload.Container, all []api.Placement) workload.Verdic
 	return verdict
 }
 
-// Joins classifies the local projects that are not marked as joined, although another machine's project of the same
-// name is. Either that machine has joined the local project, or the two projects are unrelated. Joins calls placements
-// only if there is a project to classify.
+// Joins examines each local project whose name is marked as joined on another machine, but not on this machine. It
+// decides whether the other machine has joined the local project or runs an unrelated project. It calls placements only
+// if there is a project to examine.
 func (f File) Joins(published []project.Published, placements func() []api.Placement) (joined, unrelated []string) {
 	for _, own := range f.Projects {
 		namesakeIsJoined := slices.ContainsFunc(published, func(p project.Published) bool { return p.Joined && p.Project == own.Project })
