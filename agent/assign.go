@@ -66,7 +66,8 @@ func (s *assigner) assign(c *events.Container, list []membership, refused *label
 	for _, r := range s.c.former() {
 		if refused == nil || !s.c.isOwn(r) {
 			listed := slices.ContainsFunc(list, func(m membership) bool { return m.network == r.shared.network })
-			r.dropped = s.c.isOwn(r) && (unwanted || r.shared.network != "" && !listed)
+			leftNetwork := r.shared.network != "" && !listed
+			r.dropped = s.c.isOwn(r) && (unwanted || leftNetwork)
 		}
 		if !r.dropped {
 			r.shared.shown = Endpoint{}
@@ -79,7 +80,9 @@ func (s *assigner) assign(c *events.Container, list []membership, refused *label
 func (s *assigner) keptMemberships(refused *labels.RejectError) (list []membership) {
 	for _, r := range s.c.shared.records {
 		lease, leased := s.agent.cfg.Leases.Lookup(r.owner)
-		if leased && s.c.isOwn(r) && !r.dropped && !slices.ContainsFunc(list, func(m membership) bool { return m.network == lease.Network }) {
+		listed := slices.ContainsFunc(list, func(m membership) bool { return m.network == lease.Network })
+		keepsLease := leased && s.c.isOwn(r) && !r.dropped
+		if keepsLease && !listed {
 			list = append(list, membership{network: lease.Network, refused: refused, request: s.c.requested.about(lease.Network, lease.Network)})
 		}
 	}
@@ -126,8 +129,12 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 			if n < 0 {
 				name = prefix + strconv.Itoa(position)
 			}
+			usedByOther := inUse(name) && name != a.ifname
+			if isWanted(name) || usedByOther || s.c.foreignIfnames[name] {
+				continue
+			}
 			// A rejected network must not reuse the interface name of a network that is still being removed.
-			if !isWanted(name) && (!inUse(name) || name == a.ifname) && !s.c.foreignIfnames[name] && (a.refused == nil || len(all) == 1 || !s.hasLease(name)) {
+			if a.refused == nil || len(all) == 1 || !s.hasLease(name) {
 				return name
 			}
 		}
@@ -179,19 +186,29 @@ func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 	if a.had == nil {
 		return false
 	}
+	if a.config == nil {
+		return true
+	}
 	name := a.had.owner.Interface
-	misplaced := c.ownNetwork && name == defaultIfname || c.foreignIfnames[name] || a.wantsOtherIfname()
-	return a.config == nil || a.had.endpoint != nil && !misplaced && (c.nsByPath || !a.had.taskOver(now))
+	nameIsTaken := c.ownNetwork && name == defaultIfname || c.foreignIfnames[name]
+	if a.had.endpoint == nil || nameIsTaken || a.wantsOtherIfname() {
+		return false
+	}
+	return c.nsByPath || !a.had.taskOver(now)
 }
 
 // wantsOtherIfname reports whether the interface must be replaced immediately instead of at the container's next start.
 // That is necessary if a waiting client has requested a different name, or if Docker has moved the container to another
 // bridge.
 func (a *assignment) wantsOtherIfname() bool {
-	if a.had != nil && a.config != nil && (a.had.onDockerBridge() || dockerstate.IsBridgeName(a.config.Ifname)) {
+	if a.had == nil {
+		return false
+	}
+	if a.config != nil && (a.had.onDockerBridge() || dockerstate.IsBridgeName(a.config.Ifname)) {
 		return a.config.Ifname != a.had.owner.Interface
 	}
-	return a.had != nil && a.refused == nil && a.request != nil && !a.request.Down && a.request.Ifname != "" && a.request.Ifname != a.had.owner.Interface
+	hasActiveRequest := a.refused == nil && a.request != nil && !a.request.Down
+	return hasActiveRequest && a.request.Ifname != "" && a.request.Ifname != a.had.owner.Interface
 }
 
 // taskOver reports whether the endpoint's task is known to have exited.
@@ -276,13 +293,13 @@ func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
 // applyRequest configures an attachment's record from the request r.
 func (s *assigner) applyRequest(rec *record, r Request) {
 	rec.role, r.Publish = s.agent.attachmentRole(r)
-	wish, err := r.wish()
+	config, err := r.wish()
 	s.agent.mu.Lock()
 	rec.shared.request, rec.shared.network = &r, r.network()
 	s.agent.mu.Unlock()
-	rec.config, s.c.requested = wish, requestList{r}
+	rec.config, s.c.requested = config, requestList{r}
 	rec.refused, _ = asRejection(err)
-	if names := s.agent.cfg.Networks.Names(); wish != nil && !slices.Contains(names, wish.Network) {
-		rec.refused = labels.NoNetwork(wish.Network, names)
+	if names := s.agent.cfg.Networks.Names(); config != nil && !slices.Contains(names, config.Network) {
+		rec.refused = labels.NoNetwork(config.Network, names)
 	}
 }

@@ -94,7 +94,8 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 // is down, because it opens the namespace through the container's known process.
 func (p *pass) updateRoutes(ctx context.Context) (err error) {
 	for _, rec := range p.c.order {
-		settled := rec.endpoint != nil && rec.config != nil && rec.refused == nil && !rec.down() && rec.routesFor == rec.role
+		wanted := rec.config != nil && rec.refused == nil && !rec.down()
+		settled := wanted && rec.endpoint != nil && rec.routesFor == rec.role
 		if !settled || !rec.alive() || p.agent.networkGone(rec) || !p.inspector.routesStale(rec) {
 			continue
 		}
@@ -160,6 +161,7 @@ const maxForeignIfnames = 16
 func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.Spec) error {
 	all, err := endpointsIn(ctx, p.task.ns)
 	chosen := rec.config.Ifname != ""
+	canRenumber := p.c.shared.more > 0 || spec.Ifname != secondaryIfname
 	switch {
 	case err != nil:
 		return err
@@ -167,7 +169,7 @@ func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.S
 		rec.sharesNS = true
 	case !chosen && spec.Ifname == defaultIfname && len(all) == 0:
 		p.c.ownNetwork = true
-	case !chosen && (p.c.shared.more > 0 || spec.Ifname != secondaryIfname) && len(p.c.foreignIfnames) < maxForeignIfnames:
+	case !chosen && canRenumber && len(p.c.foreignIfnames) < maxForeignIfnames:
 		if p.c.foreignIfnames == nil {
 			p.c.foreignIfnames = map[string]bool{}
 		}
@@ -245,7 +247,8 @@ func (p *pass) finishArrivals(ctx context.Context) {
 		return
 	}
 	rec := p.c.representative()
-	if p.hold.allReady() && p.files.mountCurrent(ctx, rec) && p.agent.cfg.Hold != nil && p.agent.cfg.Hold.Release(p.c.Key, p.task.pid) {
+	mayStart := p.hold.allReady() && p.files.mountCurrent(ctx, rec)
+	if mayStart && p.agent.cfg.Hold != nil && p.agent.cfg.Hold.Release(p.c.Key, p.task.pid) {
 		p.reporter.markHeld()
 	}
 	for _, a := range p.arrived {

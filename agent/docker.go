@@ -80,7 +80,8 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 			w.Service = ""
 		}
 		for _, name := range aliases {
-			known := slices.Contains(w.Aliases, name) || slices.Contains(w.Names, name) || name == w.Service || strings.HasPrefix(c.ID, name) && len(name) == shortID
+			isShortID := strings.HasPrefix(c.ID, name) && len(name) == shortID
+			known := slices.Contains(w.Aliases, name) || slices.Contains(w.Names, name) || name == w.Service || isShortID
 			if !known && labels.ValidName(name) && len(strings.Join(w.Aliases, ","))+len(name) < ipam.MaxNameList {
 				w.Aliases = append(slices.Clip(w.Aliases), name)
 			}
@@ -94,7 +95,8 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 		}
 		// If the container also has a network outside Docker, that network publishes the ports.
 		publishes := len(w.Publish) > 0 && len(links) >= len(list)
-		if !publishes && w.MAC == nil && w.Ifname == "" && w.MTU == 0 {
+		configuresInterface := w.MAC != nil || w.Ifname != "" || w.MTU != 0
+		if !publishes && !configuresInterface {
 			w.Ifname = dockerstate.BridgeName(links[at].DockerNetwork)
 		}
 	}

@@ -28,17 +28,17 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	for _, link := range in.c.dockerLinks {
 		trust.Added = append(trust.Added, link.Network)
 	}
-	wish, err := in.c.requested.parse(c, trust, in.agent.cfg.Networks.Names())
-	list := in.agent.memberships(c.Namespace, wish, in.c.requested)
+	config, err := in.c.requested.parse(c, trust, in.agent.cfg.Networks.Names())
+	list := in.agent.memberships(c.Namespace, config, in.c.requested)
 	if useDockerLinks(list, in.c.dockerLinks, c); len(list) == 0 {
-		wish = nil
+		config = nil
 	}
-	if first && wish != nil && !c.CNI && in.agent.cfg.ClientCNI != nil {
+	if first && config != nil && !c.CNI && in.agent.cfg.ClientCNI != nil {
 		in.c.initial.cni = in.agent.cfg.ClientCNI(in.c.Key)
 	}
 	c.CNI = c.CNI || in.c.initial.cni
 	in.c.misspelt = nil
-	if wish == nil && err == nil && len(in.c.requested) == 0 {
+	if config == nil && err == nil && len(in.c.requested) == 0 {
 		in.c.misspelt = labels.Misspelt(c, trust)
 	}
 	in.c.nsByPath = c.NetNS == events.NetNSPath
@@ -46,7 +46,7 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 		list[i].refused = cmp.Or(list[i].refused, unattachable(c))
 	}
 	invalid, _ := asRejection(err)
-	return &evaluation{config: wish, refused: cmp.Or(invalid, fatalRefusal(list), in.c.misspelt), invalid: invalid}, list
+	return &evaluation{config: config, refused: cmp.Or(invalid, fatalRefusal(list), in.c.misspelt), invalid: invalid}, list
 }
 
 // unattachable returns a rejection if the container's network mode or runtime rules out every Stellar network.
@@ -91,7 +91,10 @@ func (in *inspector) reset(c *events.Container) {
 		if leased && !neededNoLabel {
 			in.c.initial.prior = true
 		}
-		in.c.ownNetwork = in.c.ownNetwork || numbered(o.Interface, secondaryPrefix) && c.Labels[labels.Ifname] != o.Interface && c.Annotations[labels.Ifname] != o.Interface
+		userChoseIfname := c.Labels[labels.Ifname] == o.Interface || c.Annotations[labels.Ifname] == o.Interface
+		if numbered(o.Interface, secondaryPrefix) && !userChoseIfname {
+			in.c.ownNetwork = true
+		}
 	}
 }
 
@@ -122,7 +125,8 @@ func (in *inspector) notePID(c *events.Container, seen time.Time) {
 	if same && stateOf(c.Task) == taskUnknown && in.hint.exited != in.c.pid {
 		return
 	}
-	first := pid != in.c.pid || !same || pid == in.hint.exited && in.hint.exit.After(in.c.pidSeen)
+	exitedSinceSeen := pid == in.hint.exited && in.hint.exit.After(in.c.pidSeen)
+	first := pid != in.c.pid || !same || exitedSinceSeen
 	if first {
 		in.c.pid, in.c.pidSeen = pid, seen
 	}

@@ -104,8 +104,12 @@ func (e *inspectError) Unwrap() error { return e.err }
 //   - the namespace may contain another container's endpoint.
 func (in *inspector) inspectNewTask(ctx context.Context, rec *record) (facts, bool) {
 	h := in.hint
-	if !in.c.known || rec.config == nil || rec.refused != nil || in.c.nsByPath || len(in.c.former()) > 0 ||
-		h.pid == 0 || h.created.UnixNano() < rec.owner.Created || h.record || h.repair {
+	accepted := in.c.known && rec.config != nil && rec.refused == nil
+	if !accepted || in.c.nsByPath || len(in.c.former()) > 0 {
+		return facts{}, false
+	}
+	hasTaskEvent := h.pid != 0 && h.created.UnixNano() >= rec.owner.Created
+	if !hasTaskEvent || h.record || h.repair {
 		return facts{}, false
 	}
 	if rec.alive() {

@@ -77,27 +77,27 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 	case base != nil && !base.off():
 		t.Asked, t.AskedNetwork = base.Source, base.Realm
 	}
-	wish, err := labels.Parse(c, t, networks)
-	if wish == nil {
+	config, err := labels.Parse(c, t, networks)
+	if config == nil {
 		return nil, err
 	}
 	for _, r := range l {
 		asked, _ := r.wish() // The request was validated when it was stored.
-		if refused := wish.Add(&labels.Wish{Hostname: asked.Hostname, Publish: asked.Publish, Source: r.Source}); refused != nil {
-			refused.Strict = wish.Strict && !r.pending
+		if refused := config.Add(&labels.Wish{Hostname: asked.Hostname, Publish: asked.Publish, Source: r.Source}); refused != nil {
+			refused.Strict = config.Strict && !r.pending
 			return nil, refused
 		}
 	}
-	return wish, nil
+	return config, nil
 }
 
 // memberships splits a container's requested configuration by network. It omits networks that the user has detached manually.
-func (a *Agent) memberships(namespace string, wish *labels.Wish, requests requestList) (list []membership) {
-	if wish == nil {
+func (a *Agent) memberships(namespace string, config *labels.Wish, requests requestList) (list []membership) {
+	if config == nil {
 		return nil
 	}
-	for _, network := range wish.Networks() {
-		m := membership{network: network, config: wish.In(network), request: requests.about(network, wish.Network)}
+	for _, network := range config.Networks() {
+		m := membership{network: network, config: config.In(network), request: requests.about(network, config.Network)}
 		switch {
 		case m.request.off():
 			continue
@@ -109,7 +109,7 @@ func (a *Agent) memberships(namespace string, wish *labels.Wish, requests reques
 			m.config.Ifname = cmp.Or(asked.Ifname, m.config.Ifname)
 			// A failed `endpoint attach --network` must not kill a strict container.
 			m.config.Strict = m.config.Strict && !m.request.pending
-		case wish.Source == SourceCNI || wish.Source == SourceManual:
+		case config.Source == SourceCNI || config.Source == SourceManual:
 			m.config.Source = "label"
 		}
 		if m.refused = cmp.Or(a.admit(network, namespace), m.refused); m.refused != nil {

@@ -17,7 +17,8 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		f.endpoint = placeNone
 	case rec.alive() && rec.nsid == in.task.ns.ID():
 		f.endpoint = placeHere
-		f.joined = in.c.byCNI() && in.hint.pid == in.task.pid || in.routesStale(rec) || in.c.followsDocker(rec)
+		hasCNITaskEvent := in.c.byCNI() && in.hint.pid == in.task.pid
+		f.joined = hasCNITaskEvent || in.routesStale(rec) || in.c.followsDocker(rec)
 		// Switching networks removes the link briefly, so keep other containers from attaching meanwhile.
 		if f.switched && !in.task.claimNS() {
 			return errUnknown
@@ -39,7 +40,9 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		rec.host, rec.sharesNS = nil, false
 		return err
 	}
-	if rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) && !in.hint.repair && !in.c.nsByPath && !rec.sharesNS && !left && !in.ifnamesDiffer(rec) {
+	inherited := rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) && !in.hint.repair
+	mayHaveOtherEndpoint := in.c.nsByPath || rec.sharesNS || left
+	if inherited && !mayHaveOtherEndpoint && !in.ifnamesDiffer(rec) {
 		// An earlier agent created the endpoint, most likely in this namespace. Assuming so avoids listing all links
 		// for each adopted endpoint. If the namespace contains another container's endpoint instead, the attach fails
 		// because the interface name is taken.

@@ -168,9 +168,12 @@ func (pub *publisher) othersPorts() (picked, fixed portSet) {
 	pub.agent.mu.Lock()
 	defer pub.agent.mu.Unlock()
 	for s, pick := range pub.agent.picker.picks {
-		switch c := pub.agent.containers[s]; {
+		c := pub.agent.containers[s]
+		removed := c == nil && listed
+		recreated := c != nil && !c.shared.created.IsZero() && c.shared.created.UnixNano() != pick.created
+		switch {
 		case s == pub.c.subject:
-		case c == nil && listed, c != nil && !c.shared.created.IsZero() && c.shared.created.UnixNano() != pick.created:
+		case removed, recreated:
 			delete(pub.agent.picker.picks, s)
 			pub.agent.picker.unsaved = true
 		default:

@@ -69,7 +69,9 @@ func (r *restarter) update(ctx context.Context) {
 		return
 	}
 	pid := r.c.shared.taskPID
-	if !s.policy.Active || ownerPID == 0 || !r.endedForRestart() && !r.agent.inOtherNamespaces(pid, ownerPID) {
+	mayRestart := s.policy.Active && ownerPID != 0
+	needsRestart := mayRestart && (r.endedForRestart() || r.agent.inOtherNamespaces(pid, ownerPID))
+	if !needsRestart {
 		s.due = time.Time{}
 		r.finish(nil)
 		return
@@ -97,7 +99,11 @@ func (r *restarter) update(ctx context.Context) {
 // does not restart a container after a reboot, which leaves no exit status.
 func (r *restarter) endedForRestart() bool {
 	s := r.c.restart
-	return s.ended && (!s.policy.OnFailure || s.failed && (s.policy.MaxRetries == 0 || s.failures < s.policy.MaxRetries))
+	if !s.policy.OnFailure {
+		return s.ended
+	}
+	hasRetriesLeft := s.policy.MaxRetries == 0 || s.failures < s.policy.MaxRetries
+	return s.ended && s.failed && hasRetriesLeft
 }
 
 // start restarts the sidecar in a separate goroutine, because a worker must be free to release the new task from the
@@ -174,7 +180,8 @@ func (a *Agent) DetachedSidecars() (list []DetachedSidecar) {
 	var all []candidate
 	a.mu.Lock()
 	for _, c := range a.containers {
-		if c.shared.networkOf == "" || c.shared.gone || c.shared.taskPID == 0 && !c.shared.hasPolicy {
+		staysStopped := c.shared.taskPID == 0 && !c.shared.hasPolicy
+		if c.shared.networkOf == "" || c.shared.gone || staysStopped {
 			continue
 		}
 		s := candidate{DetachedSidecar{Key: c.Key, Name: cmp.Or(c.shared.name, c.ID), Docker: c.shared.docker != nil, RestartErr: c.shared.restartErr}, c.shared.taskPID, 0, c.shared.byAgent}
@@ -185,7 +192,8 @@ func (a *Agent) DetachedSidecars() (list []DetachedSidecar) {
 	}
 	a.mu.Unlock()
 	for _, s := range all {
-		if s.Owner == "" || s.RestartErr != nil || !s.byAgent && a.inOtherNamespaces(s.pid, s.ownerPID) {
+		cannotRestart := s.Owner == "" || s.RestartErr != nil
+		if cannotRestart || !s.byAgent && a.inOtherNamespaces(s.pid, s.ownerPID) {
 			list = append(list, s.DetachedSidecar)
 		}
 	}

@@ -54,7 +54,11 @@ func (s *assigner) choosePrimary(records []*record) int {
 		return 0
 	}
 	allowed := func(r *record) bool { // A rejected record keeps its role as long as its endpoint exists.
-		return !r.down() && (r.refused == nil || r.endpoint != nil && !s.agent.networkGone(r)) && (!r.unavailable || r.alive())
+		if r.down() {
+			return false
+		}
+		staysInNetwork := r.refused == nil || r.endpoint != nil && !s.agent.networkGone(r)
+		return staysInNetwork && (!r.unavailable || r.alive())
 	}
 	linked := func(r *record) bool { return allowed(r) && r.endpoint != nil && (r.proc == nil || r.alive()) }
 	anyLinked := slices.ContainsFunc(records, linked)
@@ -87,7 +91,11 @@ func (p *pass) noteAvailability(rec *record, err error) {
 // routesStale reports whether the endpoint's routes need an update because its role or the node's networks have
 // changed. Changes to the networks do not affect an endpoint that has only a default route.
 func (in *inspector) routesStale(rec *record) bool {
-	return rec.routesFor != rec.role || (rec.role.multihomed || !rec.routed) && rec.routesVersion != in.agent.networkVersion(rec.shared.network)
+	if rec.routesFor != rec.role {
+		return true
+	}
+	hasNetworkRoutes := rec.role.multihomed || !rec.routed
+	return hasNetworkRoutes && rec.routesVersion != in.agent.networkVersion(rec.shared.network)
 }
 
 // passOrder returns the current records in the order in which a pass handles them. Records that may still hold the
@@ -95,7 +103,8 @@ func (in *inspector) routesStale(rec *record) bool {
 func (c *container) passOrder() []*record {
 	var first, rest []*record
 	for _, r := range c.current() {
-		if !r.role.primary && (r.endpoint != nil || r.published.unknown || len(r.published.ports) > 0) {
+		mayHoldRouteOrPorts := r.endpoint != nil || r.published.unknown || len(r.published.ports) > 0
+		if !r.role.primary && mayHoldRouteOrPorts {
 			first = append(first, r)
 		} else {
 			rest = append(rest, r)

@@ -50,7 +50,10 @@ func endpointFor(req Request) selector {
 			return firstEndpoint(c)
 		}
 		e := firstMatch(c.current(), func(r *record) bool {
-			return req.Source == SourceCNI && r.owner.Interface == req.Ifname || req.Source == SourceManual && r.shared.network == req.Realm
+			if req.Source == SourceCNI {
+				return r.owner.Interface == req.Ifname
+			}
+			return req.Source == SourceManual && r.shared.network == req.Realm
 		})
 		if e.State == "" && c.shared.evaluated != nil && c.shared.evaluated.invalid != nil {
 			return Endpoint{Key: c.Key, State: StateRejected, Reason: c.shared.evaluated.invalid.Reason}

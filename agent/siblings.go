@@ -19,7 +19,9 @@ func (a *Agent) siblings(r Request) (list []Request) {
 		return nil
 	}
 	all := a.requests.list(func(o *Request) bool {
-		return o.ContainerID == r.ContainerID && o.NetNS == r.NetNS && o.subject().isAttachment() && !o.Down && !o.IPAMOnly
+		sameNamespace := o.ContainerID == r.ContainerID && o.NetNS == r.NetNS
+		hasInterface := !o.Down && !o.IPAMOnly
+		return sameNamespace && o.subject().isAttachment() && hasInterface
 	})
 	for _, o := range requestList(all).sorted() {
 		if !slices.ContainsFunc(list, func(have Request) bool { return have.network() == o.network() }) {

@@ -16,7 +16,11 @@ type mountedFiles struct {
 }
 
 func (m *mounter) isSidecar(rec *record) bool {
-	return m.agent.cfg.NameFiles != nil && m.c.choice.networkOf != "" && rec.config == nil && rec.refused == nil && !m.c.choice.declined
+	if m.agent.cfg.NameFiles == nil || m.c.choice.networkOf == "" {
+		return false
+	}
+	requestsNetwork := rec.config != nil || rec.refused != nil
+	return !requestsNetwork && !m.c.choice.declined
 }
 
 // queueSidecars queues the container's sidecars. The caller holds the agent's lock.

@@ -87,7 +87,8 @@ func (c *Client) stillWanted(ctx context.Context, r SidecarRestart) error {
 		return err
 	}
 	owner, err := c.task(ctx, Key{Namespace: r.Namespace, ID: r.Owner})
-	if err == nil && (!r.Wanted(&record) || owner == nil || owner.Status != TaskRunning || int(owner.PID) != r.OwnerPID) {
+	ownerUnchanged := owner != nil && owner.Status == TaskRunning && int(owner.PID) == r.OwnerPID
+	if err == nil && (!r.Wanted(&record) || !ownerUnchanged) {
 		return errWithdrawn
 	}
 	return err

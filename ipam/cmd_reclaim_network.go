@@ -58,7 +58,8 @@ func (s *State) Lost(n Network, created Revision) bool {
 		if o.Same(n) && order > 0 && o.extendedBy(n) != o {
 			continue
 		}
-		if o.Conflicts(n) && (o.Same(n) || o.First() || order < 0 || order == 0 && n.ID <= o.ID) {
+		superseded := order < 0 || order == 0 && n.ID <= o.ID
+		if o.Conflicts(n) && (o.Same(n) || o.First() || superseded) {
 			return false
 		}
 	}

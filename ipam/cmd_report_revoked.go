@@ -63,7 +63,8 @@ func (c ReportRevoked) missing(s *State) bool {
 	case c.Member != "":
 		reporter, _ := s.nodes.get(c.Node)
 		m, _ := s.nodes.get(c.Member)
-		return !m.Removed && c.Member != c.Node && (m.Role != RoleServer || reporter.Role == RoleServer)
+		roleSuffices := m.Role != RoleServer || reporter.Role == RoleServer
+		return !m.Removed && c.Member != c.Node && roleSuffices
 	case c.Client != [32]byte{}:
 		return c.At.after(s.age(clientObject(c.Client), s.clientWith(c.Client) != ""))
 	}

@@ -109,7 +109,8 @@ func (c UpProject) apply(t *tx) Result {
 // claimFormer gives the subnet k to a node, if k is free and the node has no subnet in that network.
 func (t *tx) claimFormer(k SubnetKey, node Node) {
 	n, _ := t.networks.get(k.Network)
-	if _, held := t.SubnetIn(k.Network, node.ID); held || k.Prefix.Bits() != n.SubnetBits || k.Prefix != k.Prefix.Masked() || !n.covers(k.Prefix) {
+	isSubnetOfNetwork := k.Prefix.Bits() == n.SubnetBits && k.Prefix == k.Prefix.Masked() && n.covers(k.Prefix)
+	if _, held := t.SubnetIn(k.Network, node.ID); held || !isSubnetOfNetwork {
 		return
 	}
 	sub, known := t.subnets.get(k)
@@ -161,7 +162,7 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 		return step, nil
 	}
 	a := t.Access(d.Name)
-	_, takesPart := t.SubnetIn(d.Name, c.Node)
+	_, hasSubnet := t.SubnetIn(d.Name, c.Node)
 	others, was := t.otherHolders(c.Node, n), n.Definition(a)
 	subnets := t.subnetsIn(n)
 	quarantined := slices.IndexFunc(subnets, func(sub Subnet) bool { return sub.State == Quarantined })
@@ -182,7 +183,7 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 		return step, refusal(ErrNetworkInUse, "the subnet of network %s cannot change while containers are in it", d.Name)
 	case changed:
 		return step, nil
-	case d.Internal != was.Internal && others != "" && (was.Internal || !takesPart):
+	case d.Internal != was.Internal && others != "" && (was.Internal || !hasSubnet):
 		// An outdated compose file on one node must not open an internal network.
 		return step, refusal(ErrNetworkInUse, "network %s has internal: %t on %s", d.Name, was.Internal, others)
 	}
@@ -193,8 +194,8 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 // place returns the step's network with prefixes that contain a subnet for the node. It picks a new prefix if necessary.
 func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
 	n = s.Network
-	switch _, takesPart := t.SubnetIn(n.Name, c.Node); {
-	case !s.create && takesPart:
+	switch _, hasSubnet := t.SubnetIn(n.Name, c.Node); {
+	case !s.create && hasSubnet:
 	case !s.create:
 		n, _, err = t.pickSubnet(n, taken)
 	case t.cluster.Reclaim:
@@ -228,7 +229,7 @@ func (c UpProject) joins(s *State) (created, joined int) {
 		if _, exists := s.networks.get(d.Name); !exists {
 			created++
 		}
-		if _, takesPart := s.SubnetIn(d.Name, c.Node); !takesPart {
+		if _, hasSubnet := s.SubnetIn(d.Name, c.Node); !hasSubnet {
 			joined++
 		}
 	}

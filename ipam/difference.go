@@ -28,15 +28,21 @@ func Differences(snapshot, before, after *State) (out []Difference) {
 		all[k] = ""
 	}
 	for k := range all {
-		if k.kind == "token" && s[k] != tokenUnused || s[k] == a[k] && b[k] == a[k] {
+		unusableToken := k.kind == "token" && s[k] != tokenUnused
+		unchanged := s[k] == a[k] && b[k] == a[k]
+		if unusableToken || unchanged {
 			continue
 		}
 		// If a whole network is added or removed, omit its attributes. Do show --allow-from and --discovery of an added
 		// network, because they grant access.
 		network, flag, attribute := strings.Cut(k.name, " ")
 		n := label{k.kind, network}
-		opens := (flag == "--allow-from" || flag == "--discovery") && b[n] == "" && a[n] != ""
-		if k.kind == "network" && attribute && !opens && (s[k] == a[k] || s[n] == "" || a[n] == "") && (b[k] == a[k] || b[n] == "" || a[n] == "") {
+		networkAdded := b[n] == "" && a[n] != ""
+		opens := networkAdded && (flag == "--allow-from" || flag == "--discovery")
+		differsFromSnapshot := s[k] != a[k] && s[n] != "" && a[n] != ""
+		changedByRestore := b[k] != a[k] && b[n] != "" && a[n] != ""
+		worthShowing := opens || differsFromSnapshot || changedByRestore
+		if k.kind == "network" && attribute && !worthShowing {
 			continue
 		}
 		out = append(out, Difference{k.kind, k.name, s[k], b[k], a[k]})

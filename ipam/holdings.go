@@ -27,7 +27,8 @@ func (s *State) Holdings(node NodeID) Holdings {
 		n, _ := s.networks.get(own.Network)
 		held := n.Held(s.Access(n.Name), s.Created(n))
 		for _, sub := range (&tx{State: s}).subnetsIn(n) {
-			if sub.Node == node && sub.State == Held || sub.State == Held && !n.First() && len(held.Holders) < MaxNodes-1 {
+			includesOthers := !n.First() && len(held.Holders) < MaxNodes-1
+			if sub.State == Held && (sub.Node == node || includesOthers) {
 				held.Holders = append(held.Holders, sub.Fence())
 			}
 		}
@@ -93,7 +94,8 @@ func (h Holdings) Reclaim(s *State) (commands []Command) {
 func (s *State) Claimable(f Fence) bool {
 	sub, _ := s.subnets.get(f.Subnet)
 	order := f.Epoch.Compare(sub.Epoch)
-	return order > 0 || order == 0 && sub.State == Quarantined && sub.Node == f.Node
+	ownIsQuarantined := order == 0 && sub.State == Quarantined && sub.Node == f.Node
+	return order > 0 || ownIsQuarantined
 }
 
 // unrecorded infers removals of clients and grants from before revisionLevel, when removals left no tombstone. An

@@ -44,8 +44,9 @@ type PortForward struct {
 
 // Overlaps reports whether one packet could match both ranges.
 func (l ListenPort) Overlaps(o ListenPort) bool {
-	return l.Node == o.Node && l.Protocol == o.Protocol && rangesOverlap(l.Port, l.Count, o.Port, o.Count) &&
-		(l.Address == o.Address || !l.Address.IsValid() || !o.Address.IsValid())
+	portsOverlap := l.Protocol == o.Protocol && rangesOverlap(l.Port, l.Count, o.Port, o.Count)
+	addressesOverlap := l.Address == o.Address || !l.Address.IsValid() || !o.Address.IsValid()
+	return l.Node == o.Node && portsOverlap && addressesOverlap
 }
 
 func rangesOverlap(a, aCount, b, bCount uint16) bool {
@@ -69,7 +70,9 @@ func (l ListenPort) validate() error {
 }
 
 func (f PortForward) validate() error {
-	if f.Network == "" || !plainText(f.Network, maxHostname) || f.Target == "" || !plainText(f.Target, maxHostname) || !validRange(f.TargetPort, f.Count) {
+	validNetwork := f.Network != "" && plainText(f.Network, maxHostname)
+	validTarget := f.Target != "" && plainText(f.Target, maxHostname)
+	if !validNetwork || !validTarget || !validRange(f.TargetPort, f.Count) {
 		return fmt.Errorf("target %.64q, port %d, in network %.64q", f.Target, f.TargetPort, f.Network)
 	}
 	return f.ListenPort.validate()
@@ -128,7 +131,9 @@ func (t *tables) portForwards() (all []PortForward) {
 // checkPortSetting validates a stored port forward. If value is empty, it checks only the key.
 func (t *tables) checkPortSetting(key, value string) error {
 	_, validKey := parseListenPort(key)
-	if _, valid := parsePortForward(key, value); !validKey || value != "" && (!valid || t.cluster.Level < portForwardLevel) {
+	_, parsed := parsePortForward(key, value)
+	validValue := value == "" || parsed && t.cluster.Level >= portForwardLevel
+	if !validKey || !validValue {
 		return errors.New("invalid port forward")
 	}
 	return nil

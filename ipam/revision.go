@@ -204,7 +204,9 @@ func (d *decoder) revision() (object, Revision) {
 func (t *tables) checkRevisions() error {
 	for _, table := range [...]*tree[object, Revision]{&t.revisions, &t.tombstones, &t.removedClients} {
 		for o, r := range table.all() {
-			if o.Kind > kindReclaimed || len(o.ID) > maxObjectID || r.Generation == 0 || r.Generation > t.cluster.Generation || t.cluster.Level < revisionLevel {
+			validObject := o.Kind <= kindReclaimed && len(o.ID) <= maxObjectID
+			validGeneration := r.Generation != 0 && r.Generation <= t.cluster.Generation
+			if !validObject || !validGeneration || t.cluster.Level < revisionLevel {
 				return fmt.Errorf("revision %v of %.50q at level %d", r, o.ID, t.cluster.Level)
 			}
 		}

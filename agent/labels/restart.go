@@ -25,8 +25,9 @@ const (
 func RestartedByContainerd(c *events.Container) bool {
 	policy := c.Labels[restartPolicy]
 	succeeded := c.Task != nil && c.Task.Status == events.TaskStopped && c.ExitStatus == 0
-	return c.Labels[restartStatus] == "running" && c.Labels[explicitlyStopped] != "true" &&
-		policy != "no" && !(strings.HasPrefix(policy, "on-failure") && succeeded)
+	shouldRun := c.Labels[restartStatus] == "running" && c.Labels[explicitlyStopped] != "true"
+	completed := strings.HasPrefix(policy, "on-failure") && succeeded
+	return shouldRun && policy != "no" && !completed
 }
 
 // RestartPolicy is the value of SidecarRestart.
@@ -41,6 +42,7 @@ func RestartPolicyOf(c *events.Container) (p RestartPolicy) {
 	name, retries, _ := strings.Cut(OfUser(c, Trust{Prior: true}, SidecarRestart), ":")
 	p.OnFailure = name == "on-failure"
 	p.MaxRetries, _ = strconv.Atoi(retries) // A missing number means no limit.
-	p.Active = (name == "always" || name == "unless-stopped" || p.OnFailure) && c.Labels[explicitlyStopped] == "false" && c.Docker == nil
+	restarts := name == "always" || name == "unless-stopped" || p.OnFailure
+	p.Active = restarts && c.Labels[explicitlyStopped] == "false" && c.Docker == nil
 	return p
 }

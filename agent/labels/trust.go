@@ -33,7 +33,9 @@ type Trust struct {
 func OfUser(c *events.Container, t Trust, key string) string {
 	value, ok := c.Labels[key]
 	image, inImage := c.ImageLabels[key]
-	if !ok || inImage && image == value || c.HasImage && !c.ImageKnown && !t.Prior {
+	fromImage := inImage && image == value
+	originUnknown := c.HasImage && !c.ImageKnown && !t.Prior
+	if !ok || fromImage || originUnknown {
 		return ""
 	}
 	return value

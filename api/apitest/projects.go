@@ -19,7 +19,7 @@ func (b *Backend) UpProject(_ context.Context, s api.ProjectSpec) (up api.Projec
 	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true}
 	for _, n := range s.Networks {
 		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
-		if _, takesPart := b.state.SubnetIn(n.Name, NodeID); !takesPart {
+		if _, hasSubnet := b.state.SubnetIn(n.Name, NodeID); !hasSubnet {
 			up.Added = append(up.Added, n.Name)
 		}
 	}

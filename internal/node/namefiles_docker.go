@@ -86,7 +86,9 @@ func (f nameFiles) useDockerResolvers(ctx context.Context, c *resolvconf.Contain
 	d := n.Docker
 	// If the file is missing, the host's name servers are used.
 	chosen, _ := resolvconf.Read(filepath.Join(d.Dir, "resolv.conf"))
-	if !d.Networked || n.OwnResolver || !n.ClientResolvConf || len(chosen.Servers) == 0 || len(c.Servers) == 0 {
+	userChoseDNS := n.OwnResolver || !n.ClientResolvConf
+	lacksServers := len(chosen.Servers) == 0 || len(c.Servers) == 0
+	if !d.Networked || userChoseDNS || lacksServers {
 		f.offers.SetFallback(n.Addr, d.ID, nil)
 		return nil
 	}

@@ -38,7 +38,7 @@ func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func())
 		switch l := h.leases[a]; {
 		case h.kept[a] || h.borrowed[a] != nil || a == except:
 		case l == nil:
-			return a, h.lend(a, revoke), nil
+			return a, h.markBorrowed(a, revoke), nil
 		case !l.active && !l.attached:
 			released = cmp.Or(released, a)
 		}
@@ -46,7 +46,7 @@ func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func())
 	if !released.IsValid() {
 		return netip.Addr{}, nil, fmt.Errorf("%w in %s", ipam.ErrNoAvailableIP, subnet)
 	}
-	return released, h.lend(released, revoke), nil
+	return released, h.markBorrowed(released, revoke), nil
 }
 
 // BorrowBroadcast borrows the subnet's last address, which Bind never allocates. The caller must ensure that no
@@ -57,11 +57,11 @@ func (h *Holder) BorrowBroadcast() (a netip.Addr, giveBack func(), err error) {
 	if a = lastAddr(h.cfg.Subnet.Prefix); h.borrowed[a] != nil {
 		return netip.Addr{}, nil, fmt.Errorf("%w in %s", ipam.ErrNoAvailableIP, h.cfg.Subnet.Prefix)
 	}
-	return a, h.lend(a, func() {}), nil
+	return a, h.markBorrowed(a, func() {}), nil
 }
 
-// lend records a borrowed address. The caller holds h.mu.
-func (h *Holder) lend(a netip.Addr, revoke func()) (giveBack func()) {
+// markBorrowed records a borrowed address. The caller holds h.mu.
+func (h *Holder) markBorrowed(a netip.Addr, revoke func()) (giveBack func()) {
 	b := &borrowing{revoke: revoke, returned: make(chan struct{})}
 	h.borrowed[a] = b
 	return func() {

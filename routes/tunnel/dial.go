@@ -61,7 +61,9 @@ func (a attempt) suspected(now time.Time) attempt {
 
 // update resets the attempt if the peer has answered, and schedules a dial if the peer has a new endpoint.
 func (a *attempt) update(p Peer, h has, now time.Time) {
-	answered := a.tries > 0 && h.Alive(now) || !a.suspect.IsZero() && h.Heard.After(a.suspect)
+	dialSucceeded := a.tries > 0 && h.Alive(now)
+	heardSinceSuspected := !a.suspect.IsZero() && h.Heard.After(a.suspect)
+	answered := dialSucceeded || heardSinceSuspected
 	if answered || !p.Used {
 		*a = attempt{since: a.since, at: a.at}
 	}

@@ -26,14 +26,14 @@ var (
 // Checked returns text unchanged unless it contains an invalid address or an empty name. Otherwise it drops the faulty
 // alternative and all later alternatives, which may depend on it. If nothing remains, it returns Unknown.
 func Checked(text string) string {
-	ways := strings.Split(text, alternative)
-	switch i := slices.IndexFunc(ways, incomplete); i {
+	alternatives := strings.Split(text, alternative)
+	switch i := slices.IndexFunc(alternatives, incomplete); i {
 	case -1:
 		return text
 	case 0:
 		return Unknown
 	default:
-		return strings.Join(ways[:i], alternative)
+		return strings.Join(alternatives[:i], alternative)
 	}
 }
 

@@ -23,8 +23,8 @@ func (p Port) Allows(q Port) bool {
 	if q.Family == Both {
 		q.Family = p.Family
 	}
-	return p.HostPort <= q.HostPort && q.HostPort <= p.Last && p.At(q.HostPort) == q &&
-		q.Reserved() == ""
+	inRange := p.HostPort <= q.HostPort && q.HostPort <= p.Last
+	return inRange && p.At(q.HostPort) == q && q.Reserved() == ""
 }
 
 // dynamicString formats a dynamic port in the syntax of Parse.

@@ -106,9 +106,15 @@ func (p Port) Reach() string {
 
 // Overlaps reports whether one packet could match both ports. A dynamic port never overlaps another port.
 func (p Port) Overlaps(q Port) bool {
-	return !p.Dynamic() && !q.Dynamic() && p.Protocol == q.Protocol && p.HostPort == q.HostPort &&
-		(p.Host == q.Host || !p.Host.IsValid() || !q.Host.IsValid()) &&
-		(p.ServesIPv4() && q.ServesIPv4() || p.ServesIPv6() && q.ServesIPv6())
+	if p.Dynamic() || q.Dynamic() {
+		return false
+	}
+	if p.Protocol != q.Protocol || p.HostPort != q.HostPort {
+		return false
+	}
+	addressesOverlap := p.Host == q.Host || !p.Host.IsValid() || !q.Host.IsValid()
+	familiesOverlap := p.ServesIPv4() && q.ServesIPv4() || p.ServesIPv6() && q.ServesIPv6()
+	return addressesOverlap && familiesOverlap
 }
 
 // String formats the port in the syntax of Parse, and always includes the protocol.
