@@ -15,26 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The wait for what a killed child leaves running. After SIGINT that is work in progress; after
-// other signals it may be commands that follow logs for ever.
+// These timeouts limit the wait for the descendants of a killed child. The wait is long after SIGINT, to let their work
+// finish. After other signals it is short, because a descendant may be following logs forever.
 const (
 	interruptedTimeout = time.Minute
 	descendantTimeout  = 10 * time.Second
 )
 
-// RunChild runs a program on this process's terminal, and passes on the signals that ask it to
-// end. If a signal kills the program, RunChild also waits for the commands that it has started,
-// because they may still create containers. monitor, which may be nil, runs beside the program and
-// must return once ended is closed; if it returns true, the program gets SIGINT.
+// RunChild runs a program on this process's terminal, and forwards termination signals to it. If a signal kills the program,
+// RunChild also waits for the commands that it has started, because they may still create containers.
+//
+// The optional monitor function runs concurrently, and must return once ended is closed. If it returns true, the program gets SIGINT.
 func (e *Env) RunChild(path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
 	return e.RunChildTo(e.Stderr, path, args, monitor)
 }
 
-// RunChildTo is RunChild with another standard error.
+// RunChildTo is like RunChild, but sends the child's standard error to stderr.
 func (e *Env) RunChildTo(stderr io.Writer, path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
 	signals := make(chan os.Signal, 4)
 	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		if !signal.Ignored(sig) { // as under nohup
+		if !signal.Ignored(sig) { // Leave ignored signals ignored, as nohup requires.
 			signal.Notify(signals, sig)
 		}
 	}
@@ -43,12 +43,12 @@ func (e *Env) RunChildTo(stderr io.Writer, path string, args []string, monitor f
 	if err := unix.Pipe(pipe[:]); err != nil {
 		return nil, fmt.Errorf("create a pipe: %w", err)
 	}
-	defer func() { _ = unix.Close(pipe[0]) }() // nothing is read
+	defer func() { _ = unix.Close(pipe[0]) }() // The pipe carries no data, so errors do not matter.
 	unix.CloseOnExec(pipe[0])
 	cmd := exec.Command(path, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = e.Stdin, e.Stdout, stderr, descendantTimeout
 	err := cmd.Start()
-	_ = unix.Close(pipe[1]) // nothing is written
+	_ = unix.Close(pipe[1]) // The pipe carries no data, so errors do not matter.
 	if err != nil {
 		return nil, err
 	}
@@ -91,12 +91,12 @@ func ignoresSIGINT(pid int) bool {
 	return err == nil && sigintIgnored.Match(status)
 }
 
-// signalChild sends SIGTERM in place of a SIGINT that the child would ignore.
+// signalChild sends sig to the child. If the child ignores SIGINT, it sends SIGTERM instead.
 func signalChild(child *os.Process, sig os.Signal) {
 	if sig == syscall.SIGINT && ignoresSIGINT(child.Pid) {
 		sig = syscall.SIGTERM
 	}
-	_ = child.Signal(sig) // fails if it has ended
+	_ = child.Signal(sig) // Signal fails if the child has already exited.
 }
 
 // awaitHangup waits until a pipe has no writer, the timeout has passed, or a signal comes.
@@ -108,11 +108,11 @@ func awaitHangup(fd int, timeout time.Duration, signals <-chan os.Signal) {
 	}
 }
 
-// ExitStatus is the error of a command whose child has failed and has said why. This process
-// ends in the same way, without a message.
+// ExitStatus is the error for a child process that has failed and printed its own message. This process should exit with the
+// same status and print nothing more.
 type ExitStatus struct{ status syscall.WaitStatus }
 
-// ExitStatusOf returns nil for a child that has succeeded.
+// ExitStatusOf returns a failed child's status as an ExitStatus error, or nil if the child succeeded.
 func ExitStatusOf(state *os.ProcessState) error {
 	if status, ok := state.Sys().(syscall.WaitStatus); ok && !state.Success() {
 		return ExitStatus{status}
@@ -120,7 +120,7 @@ func ExitStatusOf(state *os.ProcessState) error {
 	return nil
 }
 
-// ExitCode returns the error of a command that is to end with a container's exit code; nil for 0.
+// ExitCode returns an error that makes this process exit with the given code, or nil if the code is 0.
 func ExitCode(code int) error {
 	if code == 0 {
 		return nil
@@ -137,13 +137,13 @@ func (e ExitStatus) code() int {
 	return e.status.ExitStatus()
 }
 
-// Exit returns the exit code. If a signal ended the child it raises that signal first, which is
-// what makes a shell stop its script after Ctrl-C.
+// Exit returns the exit code for this process. If a termination signal killed the child, Exit first raises the same signal,
+// so that a calling shell script stops after Ctrl-C.
 func (e ExitStatus) Exit() int {
 	if sig := e.status.Signal(); slices.Contains([]syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}, sig) {
 		signal.Reset(sig)
 		if unix.Kill(os.Getpid(), sig) == nil {
-			time.Sleep(time.Second) // another thread may take the signal
+			time.Sleep(time.Second) // Wait, because the signal may be delivered to another thread.
 		}
 	}
 	return e.code()

@@ -19,12 +19,13 @@ import (
 	"stellar.io/stellar/agent/labels"
 )
 
-// Client is the path of an engine, followed by its global flags. It uses commands that both engines have.
+// Client runs commands that both Docker and nerdctl support. Its elements are the program's path and its global flags.
 type Client []string
 
 var errNoContainer = errors.New("no such container")
 
-// Output runs a command of the engine, where Ctrl-C does not reach it. After an error, too, it returns the output.
+// Output runs an engine command and returns its standard output, even after an error. The command gets its own process
+// group, so that Ctrl-C does not interrupt it.
 func (n Client) Output(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, n[0], slices.Concat(n[1:], args)...)
 	var stderr bytes.Buffer
@@ -45,23 +46,23 @@ func (n Client) Output(ctx context.Context, args ...string) ([]byte, error) {
 	}
 }
 
-// PassOn writes the engine's own message for an error of Output, and returns its exit status.
+// PassOn takes an error from Client.Output, prints the engine's error message, and returns the engine's ExitStatus.
 func PassOn(err error, stderr io.Writer) error {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	if !ok {
 		return err
 	}
-	_, _ = stderr.Write(exit.Stderr) // the exit status follows
+	_, _ = stderr.Write(exit.Stderr) // The exit status still reports the failure.
 	return ExitStatusOf(exit.ProcessState)
 }
 
-// Running returns the IDs of the running strict containers that pass a filter of `nerdctl ps`.
+// Running returns the IDs of the running containers that have Stellar's strict label and match the given `ps` filter.
 func (n Client) Running(ctx context.Context, filter string) ([]string, error) {
 	out, err := n.Output(ctx, "ps", "--quiet", "--no-trunc", "--filter", filter, "--filter", "label="+labels.Strict+"=true")
 	return strings.Fields(string(out)), err
 }
 
-// Container is a part of the output of `nerdctl container inspect`.
+// Container holds the fields of `container inspect` output that Stellar uses.
 type Container struct {
 	ID, Name string
 	Created  time.Time
@@ -74,18 +75,18 @@ type Container struct {
 	Mounts []struct{ Type, Name, Destination string }
 }
 
-// HasProcess is also true for a task that is created and not yet started.
+// HasProcess reports whether the container has a task, including a task that is paused or not yet started.
 func (c Container) HasProcess() bool {
 	return c.State.Running || c.State.Paused || c.State.Pid != 0 && c.State.FinishedAt == ""
 }
 
-// Started is zero if nerdctl does not tell.
+// Started returns the container's start time, or the zero time if the engine does not report it.
 func (c Container) Started() time.Time {
 	started, _ := time.Parse(time.RFC3339Nano, c.State.StartedAt) // zero after an error
 	return started
 }
 
-// Inspect describes those of the containers that exist.
+// Inspect returns the details of the given containers, and skips any that do not exist.
 func (n Client) Inspect(ctx context.Context, ids ...string) ([]Container, error) {
 	if len(ids) == 0 {
 		return nil, nil
@@ -101,7 +102,7 @@ func (n Client) Inspect(ctx context.Context, ids ...string) ([]Container, error)
 	case len(ids) == 1:
 		return nil, nil
 	}
-	for _, id := range ids { // nerdctl prints nothing if one is missing
+	for _, id := range ids { // Inspect them one by one, because nerdctl prints nothing if any is missing.
 		one, err := n.Inspect(ctx, id)
 		if err != nil {
 			return nil, err
@@ -111,13 +112,13 @@ func (n Client) Inspect(ctx context.Context, ids ...string) ([]Container, error)
 	return list, nil
 }
 
-// Image is a part of the output of `nerdctl image inspect`.
+// Image holds the fields of `image inspect` output that Stellar uses.
 type Image struct {
 	ID     string
 	Config struct{ Volumes map[string]struct{} }
 }
 
-// Image returns the zero Image for one that nerdctl cannot inspect, such as one for another platform.
+// Image inspects an image. It returns the zero Image if that fails, for example because the image is for another platform.
 func (n Client) Image(ctx context.Context, name string) Image {
 	var list []Image
 	out, err := n.Output(ctx, "image", "inspect", "--", name)
@@ -127,10 +128,10 @@ func (n Client) Image(ctx context.Context, name string) Image {
 	return list[0]
 }
 
-// logLine is what an engine logs to anything but a terminal.
+// logLine matches the log format that the engines use when standard error is not a terminal.
 var logLine = regexp.MustCompile(`^time="[^"]*" level=(\w+) msg=("(?:[^"\\]|\\.)*"|\S*)(.*)`)
 
-// ParseLog returns no level for a line that is not of the log.
+// ParseLog splits an engine's log line into its level and message. Any other line is returned unchanged, with an empty level.
 func ParseLog(line string) (level, message string) {
 	m := logLine.FindStringSubmatch(line)
 	if m == nil {

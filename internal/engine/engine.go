@@ -1,5 +1,5 @@
-// Package engine runs Docker and nerdctl for `stellar run` and `stellar compose`. It has what both
-// engines share. The packages docker and nerdctl below it have all that Stellar knows of each.
+// Package engine runs Docker and nerdctl for `stellar run` and `stellar compose`. It holds the code common to both engines,
+// and the subpackages docker and nerdctl hold the rest. It runs in the CLI. Start with engine.go.
 package engine
 
 import (
@@ -18,16 +18,16 @@ import (
 // Name is the name of an engine's command.
 type Name string
 
-// The engines.
+// The supported container engines.
 const (
 	Nerdctl Name = "nerdctl"
 	Docker  Name = "docker"
 )
 
-// Variable chooses the engine of `stellar run` and of new compose projects.
+// Variable is the environment variable that selects the engine for `stellar run` and for new compose projects.
 const Variable = "STELLAR_ENGINE"
 
-// Installed has the paths of the installed engines.
+// Installed maps each installed engine to the path of its program.
 type Installed map[Name]string
 
 // Find looks for the engines in $PATH.
@@ -45,7 +45,8 @@ func Find() Installed {
 	return found
 }
 
-// Parse reads the name of an installed engine, or "", from a flag or variable called source.
+// Parse validates an engine name, and checks that the engine is installed. An empty name is allowed. source names the flag
+// or variable for error messages.
 func (e Installed) Parse(source, name string) (Name, error) {
 	switch engine := Name(strings.ToLower(strings.TrimSpace(name))); {
 	case engine != "" && engine != Docker && engine != Nerdctl:
@@ -65,7 +66,7 @@ func (e Installed) Preferred() Name {
 	return Docker
 }
 
-// Exec replaces this process, and returns only if it cannot.
+// Exec replaces this process with the given program. It returns only on failure.
 func Exec(path string, args []string) error {
 	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{filepath.Base(path)}, args...), os.Environ()))
 }

@@ -16,23 +16,24 @@ import (
 
 // Timeouts of calls to the agent and to an engine.
 const (
-	CallTimeout = 10 * time.Second // one query
-	WaitTimeout = 60 * time.Second // a call that waits for a change
+	CallTimeout = 10 * time.Second // for a single query
+	WaitTimeout = 60 * time.Second // for a call that waits for a change
 )
 
-// Env is what an engine needs from the command that runs it.
+// Env gives an engine access to the CLI's terminal, environment and agent connection.
 type Env struct {
 	Stdin          *os.File
 	Stdout, Stderr io.Writer
 	Terminal       bool // Stdin and Stdout are terminals
 	Getenv         func(string) string
-	// Say prints progress, and Warn a warning. Their text may come from a file or another program.
+	// Say prints a progress message, and Warn prints a warning. The text may be untrusted, because it can come from a file or
+	// another program.
 	Say, Warn func(format string, args ...any)
-	// Dial returns a client of the agent. Connect first waits for an agent that is starting.
+	// Dial and Connect return a client for the agent. Connect also waits if the agent is still starting.
 	Dial    func() (*client.Client, error)
 	Connect func(context.Context) (*client.Client, error)
 
-	// Confirm asks "Really ACTION?" on a terminal, and returns an error for a no. Without a terminal it returns nil.
+	// Confirm asks "Really ACTION?" on a terminal, and returns an error if the user declines. Without a terminal it returns nil.
 	Confirm func(action string) error
 	// DataDir returns the agent's data directory.
 	DataDir func() string
@@ -51,7 +52,8 @@ func (e *Env) ConfirmAll(actions []string) error {
 	return e.Confirm(strings.Join(actions, ", and "))
 }
 
-// ConnectOrDial is Connect for a command that goes on without an agent that does not come up.
+// ConnectOrDial is like Connect, but returns a client even if the agent does not start. It is for commands that can work
+// without the agent.
 func (e *Env) ConnectOrDial(ctx context.Context) (*client.Client, error) {
 	if cl, err := e.Connect(ctx); err == nil {
 		return cl, nil
@@ -59,8 +61,8 @@ func (e *Env) ConnectOrDial(ctx context.Context) (*client.Client, error) {
 	return e.Dial()
 }
 
-// Rereadable returns a copy of standard input or of a pipe, which the engine has to read several
-// times, and any other path as it is. A second call for the same path returns the same copy.
+// Rereadable returns a path from which the engine can read a file several times. Standard input and pipes are copied into
+// memory, once per path. Any other path is returned unchanged.
 func (e *Env) Rereadable(path string) (string, error) {
 	if copied, ok := e.copies[path]; ok {
 		return copied, nil
@@ -86,13 +88,13 @@ func (e *Env) Rereadable(path string) (string, error) {
 	return copied, err
 }
 
-// MemoryFiles is the directory of what MemoryFile returns.
+// MemoryFiles is the prefix of the paths that MemoryFile returns.
 const MemoryFiles = "/proc/self/fd/"
 
-// MemoryFile returns a path at which this process and its descendants can read text. Nothing is
-// left on disk, however they end.
+// MemoryFile stores text in an in-memory file, and returns a path that this process and its descendants can open. Nothing is
+// left on disk, even after a crash.
 func MemoryFile(text []byte) (string, error) {
-	fd, err := unix.MemfdCreate("stellar-compose", 0) // inherited, and open until the process ends
+	fd, err := unix.MemfdCreate("stellar-compose", 0) // The descriptor is never closed, so that children inherit it.
 	if err != nil {
 		return "", fmt.Errorf("create a file in memory: %w", err)
 	}
@@ -100,7 +102,7 @@ func MemoryFile(text []byte) (string, error) {
 	return path, os.WriteFile(path, text, 0o600)
 }
 
-// Status asks the agent once, for a command that reports a missing agent by itself.
+// Status returns the agent's status, without waiting for the agent to start.
 func (e *Env) Status(ctx context.Context) (api.StatusReport, error) {
 	cl, err := e.Dial()
 	if err != nil {

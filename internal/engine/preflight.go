@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// CheckMappings refuses a port that can never be published, and warns of one that publishes nothing yet. It
-// leaves a malformed mapping to the engine or the agent.
+// CheckMappings returns an error for a port mapping that can never work, and warns about mappings that currently have no
+// effect. Syntax errors are left for the engine or the agent to report.
 func (e *Env) CheckMappings(ctx context.Context, mappings []string, warn func(format string, args ...any)) error {
 	ports, _ := publish.Parse(strings.Join(slices.DeleteFunc(slices.Clone(mappings), func(m string) bool { return m == "" }), ","))
 	for _, r := range publish.Ranges(ports) {
@@ -25,7 +25,7 @@ func (e *Env) CheckMappings(ctx context.Context, mappings []string, warn func(fo
 			return p.ServesIPv4() && p.Protocol == r.Protocol && p.Container == r.Container
 		}
 		switch {
-		case r.Host == netip.IPv6Loopback() && !slices.ContainsFunc(ports, twin): // with one, clients of localhost fall back to it
+		case r.Host == netip.IPv6Loopback() && !slices.ContainsFunc(ports, twin): // Clients of localhost can fall back to an IPv4 mapping.
 			return api.Errorf(api.CodeInvalid, "port %s cannot be published: Linux cannot forward from ::1", r).WithHint("use 127.0.0.1")
 		case r.Host.Is4() && errors.Is(tryListen(netip.AddrPortFrom(r.Host, 0), syscall.IPPROTO_UDP), syscall.EADDRNOTAVAIL):
 			return api.Errorf(api.CodeInvalid, "port %s cannot be published: this host does not have the address %s", r, r.Host).
@@ -44,9 +44,9 @@ func (e *Env) CheckMappings(ctx context.Context, mappings []string, warn func(fo
 	return nil
 }
 
-// HostListens reports whether a socket of the host has the port. Port 53 is left to the agent,
-// which knows that its own server and systemd-resolved are no obstacle. So is a port for IPv6 alone,
-// which has none while IPv6 is off.
+// HostListens reports whether a socket on the host already uses the port. It leaves two cases to the agent and returns false
+// for them: port 53, where Stellar's DNS server and systemd-resolved are not conflicts, and IPv6-only ports, which cannot
+// conflict while IPv6 is off.
 func HostListens(p publish.Port) bool {
 	if p.HostPort == publish.DNSPort || !p.ServesIPv4() {
 		return false
@@ -54,7 +54,7 @@ func HostListens(p publish.Port) bool {
 	return errors.Is(tryListen(netip.AddrPortFrom(cmp.Or(p.Host, netip.IPv4Unspecified()), p.HostPort), p.Protocol), syscall.EADDRINUSE)
 }
 
-// tryListen returns why no socket can be bound to an IPv4 address.
+// tryListen briefly binds a socket to an IPv4 address, and returns the error, if any.
 func tryListen(address netip.AddrPort, protocol uint8) (err error) {
 	var socket io.Closer
 	if protocol == syscall.IPPROTO_UDP {
@@ -71,9 +71,9 @@ func tryListen(address netip.AddrPort, protocol uint8) (err error) {
 // maxNodeSubnet is the prefix length of the largest subnet that a node can hold.
 const maxNodeSubnet = 16
 
-// MakeRoom lets this node give out fixed addresses anywhere in a network of `stellar network create`, as
-// Docker would: the only node of a cluster takes the whole range. With more nodes it returns an error for an address
-// outside this node's subnet. It leaves all other faults to the agent, which rejects the container.
+// MakeRoom makes sure that this node can assign the given static addresses in an operator-created network. In a single-node
+// cluster it grows the node's subnet to the network's whole range, to match Docker. With several nodes, it returns an error
+// for an address outside this node's subnet. The agent reports all other problems.
 func (e *Env) MakeRoom(ctx context.Context, network string, addrs ...netip.Addr) error {
 	if len(addrs) == 0 || network == ipam.DefaultNetwork || network == "true" {
 		return nil
@@ -108,7 +108,7 @@ func (e *Env) MakeRoom(ctx context.Context, network string, addrs ...netip.Addr)
 	return nil
 }
 
-// isHostIn reports whether addr is in the subnet, and neither its first nor its last.
+// isHostIn reports whether addr is in the subnet, and neither its first nor its last address.
 func isHostIn(subnet netip.Prefix, addr netip.Addr) bool {
 	return subnet.Contains(addr.Prev()) && subnet.Contains(addr.Next())
 }

@@ -38,7 +38,7 @@ type Cluster struct {
 	Keep  []string // this node stays in these networks even after Down
 	Share *Share   // which services belong to which machine; set by Locate
 
-	before project.Project     // the project as Select found it
+	before project.Project     // the project's state before Select changed it
 	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
 	// dockerAllowFrom is the agent's default --allow-from value for new networks of Docker projects. Cluster.Leave sets
 	// this field.

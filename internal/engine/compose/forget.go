@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// ForgetHint suggests the command that calls Forget.
+// ForgetHint returns a hint that suggests `stellar service forget` for the project.
 func ForgetHint(name string) string {
 	return "if you have deleted the project, type `stellar service forget " + runline.Quote(name) + "`"
 }
@@ -125,7 +125,8 @@ func leaveUnused(ctx context.Context, env *engine.Env, cl *client.Client, own ap
 // isNeededByOthers reports whether a local project other than own may use the network at its next start.
 func isNeededByOthers(n api.Network, own api.Placement, all []api.Placement) bool {
 	return slices.ContainsFunc(all, func(other api.Placement) bool {
-		// The record names only the owner of a borrowed network. A running project shows which networks it has borrowed.
+		// Placement.Uses lists projects rather than networks. Use the exact network list if the other project is running, and
+		// otherwise assume that it needs the network.
 		mayBeBorrowed := len(other.Networks) == 0 || slices.Contains(other.Networks, n.Name)
 		borrows := slices.Contains(other.Uses, n.Project) && mayBeBorrowed
 		isOtherLocal := other.Local && other.Project != own.Project

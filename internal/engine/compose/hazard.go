@@ -41,8 +41,8 @@ func (s *Share) fileHazards(local []string) []string {
 // Hazards returns the warnings about the compose file for all of this machine's services.
 func (s *Share) Hazards() []string { return s.fileHazards(s.Here()) }
 
-// RecordedHazards replaces Share.Hazards for a caller that cannot read the compose file. It returns the warnings that
-// `up` has recorded, unless the services that a warning names have since left their machines.
+// RecordedHazards is the fallback for Share.Hazards when the compose file is unreadable. It returns the warnings that `up`
+// has recorded, except for warnings about services that have since moved.
 func RecordedHazards(p project.Project) []string {
 	var remote []string
 	for _, peer := range p.Peers() {

@@ -134,7 +134,7 @@ func (p *Plan) Select(services []string) (Selection, error) {
 // shop-web-run-1f.
 var containerSuffix = regexp.MustCompile(`-(\d+|run-[0-9a-f]+)$`)
 
-// ServiceOf returns the service whose container has this name, "" if there is none.
+// ServiceOf returns the service whose container has this name, or "" if there is none.
 func (p *Plan) ServiceOf(container string) string {
 	if p.run != nil && container != "" && container == p.run.Name {
 		return p.run.Service

@@ -70,8 +70,8 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 	return services, s.requireLocalProfile()
 }
 
-// upCommand returns the `up` command for the hint of an error. A refused command has joined nothing, so its --join is
-// needed again.
+// upCommand returns the `up` command to suggest in an error's hint. It repeats --join, because the failed command has not
+// joined the project.
 func (s *Share) upCommand() string {
 	if s.line.Switch("join") {
 		return "stellar compose up -d --join"

@@ -4,8 +4,10 @@
 //   - It manages the project's networks.
 //   - It computes Stellar's labels for each service.
 //
-// An Engine applies the labels through a compose override file. That file must be deterministic, because compose
-// recreates a container whenever its configuration changes.
+// An Engine applies the labels through a compose override file. That file must be deterministic, because compose recreates a
+// container whenever its configuration changes.
+//
+// The package runs in the CLI. Start with plan.go for the translation, and cluster.go for the calls to the agent.
 package compose
 
 import (

@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// Share combines a project.Project with the compose file and the command line. Its methods make decisions, which
-// Cluster carries out. The rules for starting a service are in decision.go.
+// Share determines which of a compose project's services run on this machine. It combines the cluster's placements with the
+// compose file and the command line. Its methods only make decisions, which Cluster carries out. The rules for starting a
+// service are in decision.go.
 type Share struct {
 	line *Line
 	plan *Plan // the services that compose loaded for this command

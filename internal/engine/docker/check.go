@@ -65,7 +65,7 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 	}
 }
 
-// projectCheck is the check of one project.
+// projectCheck holds the inputs and results of checking one compose project.
 type projectCheck struct {
 	cl     *client.Client
 	docker string

@@ -1,7 +1,7 @@
 // Package docker implements `stellar compose` for Docker. It also builds the Docker command line for `stellar run`.
 // Stellar adds its networks alongside Docker's networks.
 //
-// The agent uses the subpackage dockerstate to inspect containers.
+// This package runs in the CLI. Start with compose.go. The agent uses the subpackage dockerstate to inspect containers.
 package docker
 
 import (
@@ -115,7 +115,7 @@ func (c *Compose) setFound(files []string) error {
 	return errors.Join(os.Setenv("COMPOSE_FILE", strings.Join(files, fileSeparator)), os.Setenv("COMPOSE_PATH_SEPARATOR", fileSeparator))
 }
 
-// docker runs a command of Docker, and returns its output.
+// docker runs a Docker command, and returns its output.
 func (c *Compose) docker(ctx context.Context, args ...string) (string, error) {
 	out, err := engine.Client{c.path}.Output(ctx, args...)
 	return string(out), err
@@ -128,7 +128,7 @@ func (c *Compose) labelValues(ctx context.Context, label string, list ...string)
 	return strings.Fields(out), err
 }
 
-// ProjectName returns the project's name, "" if Docker cannot read the files.
+// ProjectName returns the project's name, or "" if Docker cannot read the files.
 func (c *Compose) ProjectName(ctx context.Context) string {
 	if name := cmp.Or(c.line.Value("project-name"), c.env.Getenv("COMPOSE_PROJECT_NAME")); name != "" {
 		return name

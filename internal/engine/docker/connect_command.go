@@ -32,8 +32,8 @@ func (c Connector) List(ctx context.Context) ([]api.DockerNetwork, error) {
 	return c.Client.ListDocker(ctx, c.hostNetworkID(ctx))
 }
 
-// hostNetworkID identifies the daemon of the user's docker command. It returns "" if that command is missing or fails.
-// That is no error, because the agent reads Docker's state itself.
+// hostNetworkID identifies the daemon of the user's docker command. It returns "" if that command is missing or fails. That
+// is not an error, because the agent reads Docker's state itself.
 func (c Connector) hostNetworkID(ctx context.Context) string {
 	if c.Docker == "" {
 		return ""
@@ -47,8 +47,8 @@ func (c Connector) hostNetworkID(ctx context.Context) string {
 	return inDocker["host"].id
 }
 
-// Connect connects Docker networks. On a terminal, it first asks if the containers would become reachable from other
-// machines' containers, or visible to proxies.
+// Connect connects Docker networks. On a terminal, it asks for confirmation if the containers would become reachable from
+// other machines' containers, or visible to proxies.
 func (c Connector) Connect(ctx context.Context, names []string, join bool) (ConnectionReport, error) {
 	call := api.DockerConnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), Join: join, DryRun: true}
 	plan, err := c.Client.ConnectDocker(ctx, call)
@@ -74,7 +74,7 @@ func (c Connector) Connect(ctx context.Context, names []string, join bool) (Conn
 	return c.carryOut(plan, actions, func() (api.DockerConnectionResult, error) { return c.Client.ConnectDocker(ctx, call) })
 }
 
-// Disconnect disconnects Docker networks. On a terminal, it asks first.
+// Disconnect disconnects Docker networks. On a terminal, it asks for confirmation first.
 func (c Connector) Disconnect(ctx context.Context, names []string) (ConnectionReport, error) {
 	call := api.DockerDisconnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), DryRun: true}
 	plan, err := c.Client.DisconnectDocker(ctx, call)

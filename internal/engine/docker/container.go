@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// Compose records in these labels of a container where the project's files are.
+// Compose stores the paths of the project's files in these container labels.
 const (
 	workingDirLabel  = "com.docker.compose.project.working_dir"
 	configFilesLabel = "com.docker.compose.project.config_files"
@@ -37,8 +37,8 @@ func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
 func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }
 
-// projectContainers inspects the containers of a project's services, running or not. For "" it inspects all projects.
-// The flags are passed to `docker ps`.
+// projectContainers inspects the containers of a project's services, running or not. If project is "", it inspects all
+// projects. The flags are passed to `docker ps`.
 func projectContainers(ctx context.Context, docker, project string, flags ...string) ([]container, error) {
 	ps := []string{"ps", "--all", "--quiet", "--filter", compose.ProjectFilter(project), "--filter", "label=com.docker.compose.oneoff=False"}
 	out, err := engine.Client{docker}.Output(ctx, append(ps, flags...)...)

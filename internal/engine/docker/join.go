@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// joining is the plan by which a command brings its Docker networks into the cluster. A network is converted if that
-// loses nothing, and is connected otherwise.
+// joining is a command's plan for bringing its Docker networks into the cluster. A network is converted if that would break
+// nothing. Otherwise it is connected in place.
 type joining struct {
 	networks []compose.Network       // the Stellar networks to create or join
 	specs    []api.DockerNetworkSpec // all Docker networks that the command needs

@@ -16,11 +16,11 @@ import (
 // The agent checks Docker's state for obstacles to a conversion. This file checks what else a conversion could break.
 // These checks run in the CLI, because they need the compose project and its files.
 
-// stakes holds what a conversion of the project's networks could break.
+// stakes holds the containers, settings and processes that a conversion of the project's networks could break.
 type stakes struct {
 	project   *compose.Project
 	restarted []container // the running containers that the conversion would restart
-	settings  []setting   // the settings of the services and of the restarted containers that contain addresses
+	settings  []setting   // the service and container settings that contain IP addresses
 	attached  []string    // the project directories in which a `docker compose up` runs in the foreground
 }
 
@@ -59,8 +59,8 @@ func (c *Compose) convertsPlainNetwork(n api.DockerNetworkOutcome) bool {
 	return wantsConversion && existing.id != "" && existing.managedFor == ""
 }
 
-// hookKeys are the keys of a service whose commands compose runs. Docker does not run them when the agent restarts a
-// container.
+// hookKeys lists compose's lifecycle hooks. Only compose runs them, so they are skipped when the agent restarts a container
+// through Docker.
 var hookKeys = []string{"post_start", "pre_stop"}
 
 // loss returns the reason not to convert a plain network, worded to follow "because". It returns "" if there is none.
@@ -108,8 +108,8 @@ func attachedDirectories() (dirs []string) {
 	return dirs
 }
 
-// resolveProjectDirectory returns the real path of a result of attachedDirectory, for a process with the working
-// directory cwd. Like compose, it searches the parent directories if the working directory has no compose file.
+// resolveProjectDirectory returns the real path of a project directory, which may be relative to cwd. If dir is ".", it
+// searches upwards for a compose file, as compose does.
 func resolveProjectDirectory(cwd, dir string) (string, error) {
 	path := dir
 	if !filepath.IsAbs(dir) {

@@ -17,9 +17,9 @@ import (
 // that Docker picked into the new container, and Docker stores that copy like an address that the user chose. Only the
 // compose files can tell the two apart.
 
-// previewReplacingMACs predicts a conversion in which copied MAC addresses do not block the replacement of a managed
-// network. It sets call.ReplaceableMACs, and warns of each address that would be lost. An address counts as copied if
-// Docker could have picked it, and no readable compose file gives the service a MAC address.
+// previewReplacingMACs previews a conversion, and lets it discard MAC addresses that an updater has copied. It sets
+// call.ReplaceableMACs, and warns about each address that would be lost. An address is considered copied if Docker could
+// have generated it and the service's compose files specify no MAC address.
 func previewReplacingMACs(ctx context.Context, env *engine.Env, cl *client.Client, docker string, call *api.DockerConversion) (api.DockerConversionResult, error) {
 	blocked, err := preview(ctx, env, cl, *call)
 	uncertain := map[string]string{}
@@ -69,7 +69,8 @@ func declaresMAC(ctx context.Context, docker string, k container) bool {
 	text, err := configAsOwner(ctx, docker, k.Config.Labels[compose.ProjectLabel], files)
 	project, parseErr := parseProject(text)
 	if err != nil || parseErr != nil {
-		// A required variable may be unset here. Any MAC address in the files could then be this service's.
+		// The files cannot be evaluated, perhaps because a variable is unset. To be safe, assume that any mac_address in them
+		// belongs to this service.
 		return slices.ContainsFunc(files.Files, func(path string) bool {
 			content, _ := os.ReadFile(path) // An unreadable file declares nothing.
 			return strings.Contains(string(content), "mac_address")

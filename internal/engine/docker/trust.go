@@ -30,7 +30,7 @@ func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
 	}
 	remoteWarnings, connected := remoteClientWarnings(j.settings, j.spared)
 	warnings = append(warnings, remoteWarnings...)
-	if c.line.Switch("dry-run") { // A real run connects these networks without a question, so a suggestion would come too late.
+	if c.line.Switch("dry-run") { // Suggest a subnet only in a dry run, because a real run connects without asking.
 		maps.Copy(affected, connected)
 	}
 	for _, warning := range warnings {

@@ -20,7 +20,7 @@ func (d *deployment) update(ctx context.Context, service string) error {
 	return d.apply(ctx, want, planUpdate(want, d.containers, o))
 }
 
-// startExisting is the step of the verb start.
+// startExisting starts a service's existing containers, for `compose start`.
 func (d *deployment) startExisting(ctx context.Context, service string) error {
 	want := Creation{Service: service}
 	o, err := d.options(ctx, want)
@@ -41,7 +41,7 @@ func (d *deployment) options(ctx context.Context, want Creation) (updateOptions,
 	}, err
 }
 
-// apply takes the steps for a service, and stops at the first error.
+// apply performs the update steps for a service, and stops at the first error.
 func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (err error) {
 	if len(steps) == 0 {
 		if !d.createOnly {
@@ -70,7 +70,7 @@ func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (er
 		case actionStart:
 			command := "start"
 			if d.plan.services[want.Service].ownerName != "" {
-				command = "restart" // which first keeps the agent from restarting the sidecar, too
+				command = "restart" // Unlike start, restart keeps the agent from restarting the sidecar concurrently.
 			}
 			err = d.each(ctx, "Starting", s.containers, command)
 		}
@@ -81,16 +81,16 @@ func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (er
 	return d.refresh(ctx)
 }
 
-// replace creates a service's containers in place of old ones, which have stopped.
+// replace creates new containers for a service, replacing the old containers. The old containers must already be stopped.
 func (d *deployment) replace(ctx context.Context, recreateFlag string, want Creation, old []Container) error {
 	outsiders, err := d.stopOutsiders(ctx, old)
-	if d.stopped = append(outsiders, d.stopped...); err != nil { // after a failure they start last
+	if d.stopped = append(outsiders, d.stopped...); err != nil { // Prepend them, so that recover starts them last.
 		return err
 	}
 	return d.create(ctx, recreateFlag, want)
 }
 
-// restart is the step of the verb restart.
+// restart restarts a service's containers, for `compose restart`.
 func (d *deployment) restart(ctx context.Context, service string) error {
 	return d.each(ctx, "Restarting", replicasOf(d.containers, service), d.withTimeout("restart")...)
 }

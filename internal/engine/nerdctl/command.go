@@ -17,15 +17,15 @@ import (
 
 // The flags of nerdctl, in the form of a compose.FlagTable.
 const (
-	// globalFlags are nerdctl's own. Their letters are valid before the verb only.
+	// globalFlags lists nerdctl's global flags. Their short forms are valid only before the verb.
 	globalFlags = "address/a= host/H= namespace/n= bridge-ip= cdi-spec-dirs= cgroup-manager= cni-netconfpath= cni-path= data-root= " +
 		"host-gateway-ip= hosts-dir= log-file= snapshotter= storage-driver= userns-remap= " +
 		"debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled"
-	// projectFlags are those of `nerdctl compose`, and Stellar's --join and --engine.
+	// projectFlags lists the flags of `nerdctl compose`, and Stellar's --join and --engine.
 	projectFlags = "project-name/p= file= env-file= profile= project-directory= ipfs-address= help/h join engine="
 )
 
-// verbFlags has each verb's flags of nerdctl that take a value or that Stellar reads.
+// verbFlags lists nerdctl's flags for each verb. A boolean flag needs an entry only if Stellar reads it.
 var verbFlags = map[string]string{
 	"build": "build-arg= progress=", "config": "hash=", "cp": "index=", "create": "pull=", "down": "volumes/v",
 	"exec": "env/e= index= user/u= workdir/w=", "images": "format=", "kill": "signal/s=", "logs": "tail/n=",
@@ -34,7 +34,7 @@ var verbFlags = map[string]string{
 	"run": "pull=", "up": "pull=", "version": "format/f=",
 }
 
-// ownFlags has each verb's flags that Stellar implements. nerdctl does not get them.
+// ownFlags lists, for each verb, the flags that Stellar implements itself. They are not passed to nerdctl.
 var ownFlags = map[string]string{
 	"create": "join no-deps remove-orphans scale=", "down": "remove-orphans timeout/t=", "restart": "no-deps timeout/t=",
 	"run": "join no-deps remove-orphans detach/d entrypoint= env/e= interactive/i label/l= name= no-TTY/T no-tty publish= rm " +
@@ -45,15 +45,15 @@ var ownFlags = map[string]string{
 // Command is a command line of `nerdctl compose`, with the flags that Stellar adds.
 type Command struct {
 	*compose.Line
-	// What selects the project. The caller may replace them before it calls Argv.
+	// These fields select the project. The caller may change them before calling Argv.
 	Files, Profiles    []string
 	Directory, EnvFile string
 
-	// The other flags that nerdctl gets: its global ones, those of `compose`, and those of the verb.
+	// These fields hold the remaining flags for nerdctl: global flags, `compose` flags, and the verb's flags.
 	global, project, passed []string
 }
 
-// ParseCommand reads what follows `stellar compose`.
+// ParseCommand parses the arguments of `stellar compose`.
 func ParseCommand(args []string) (*Command, error) {
 	line, err := compose.ParseLine(args, func(verb string, long bool) string {
 		table := ownFlags[verb] + " " + verbFlags[verb] + " " + projectFlags
@@ -72,7 +72,7 @@ func ParseCommand(args []string) (*Command, error) {
 			return nil, fmt.Errorf("--%s: %q is not true or false", f.Name, f.Value)
 		}
 		if _, err := publish.Parse(f.Value); f.AfterVerb && c.Verb == "run" && f.Name == "project-name" && f.Short && err == nil {
-			f.Name = "publish" // Docker's meaning of -p
+			f.Name = "publish" // As in Docker, `run -p` means --publish.
 		}
 		c.add(*f)
 	}
@@ -123,7 +123,7 @@ func (c *Command) Argv() []string {
 	return append(args, c.Args...)
 }
 
-// Compose returns nerdctl's arguments for another verb on the project, with more files.
+// Compose returns the nerdctl arguments that run the given verb on the project. The given files are added after the project's own files.
 func (c *Command) Compose(files []string, verb ...string) []string {
 	args := slices.Concat(c.global, []string{"compose"}, c.project)
 	add := func(name string, values ...string) {
@@ -147,22 +147,22 @@ func (c *Command) Namespace(getenv func(string) string) string {
 	return cmp.Or(c.Value("namespace"), readConfig(getenv).Namespace)
 }
 
-// Address returns containerd's socket that nerdctl will use.
+// Address returns the containerd socket that nerdctl will use.
 func (c *Command) Address(getenv func(string) string) string {
 	return cmp.Or(c.Value("address"), c.Value("host"), readConfig(getenv).Address)
 }
 
-// config is what nerdctl takes from its environment, or else from nerdctl.toml.
+// config holds nerdctl's settings from the environment and from nerdctl.toml. The environment takes precedence.
 type config struct {
 	Namespace     string `toml:"namespace"`
-	Address       string `toml:"address"` // of containerd
+	Address       string `toml:"address"` // containerd's socket
 	HostGatewayIP string `toml:"host_gateway_ip"`
 }
 
-// hostGatewayVariable sets config.HostGatewayIP.
+// hostGatewayVariable is the environment variable that sets config.HostGatewayIP.
 const hostGatewayVariable = "NERDCTL_HOST_GATEWAY_IP"
 
-// readConfig leaves it to nerdctl to report a file that cannot be read.
+// readConfig returns nerdctl's effective settings. It ignores an unreadable configuration file, because nerdctl reports that itself.
 func readConfig(getenv func(string) string) config {
 	var file config
 	text, err := os.ReadFile(cmp.Or(getenv("NERDCTL_TOML"), "/etc/nerdctl/nerdctl.toml"))
@@ -176,7 +176,7 @@ func readConfig(getenv func(string) string) config {
 	}
 }
 
-// SetHostGateway tells nerdctl the address for host-gateway, unless the user has.
+// SetHostGateway sets the address that nerdctl substitutes for "host-gateway", unless the user has already configured it.
 func SetHostGateway(getenv func(string) string) error {
 	if addr := hostaddr.ForContainers(); addr.IsValid() && readConfig(getenv).HostGatewayIP == "" {
 		return os.Setenv(hostGatewayVariable, addr.String())
@@ -184,7 +184,7 @@ func SetHostGateway(getenv func(string) string) error {
 	return nil
 }
 
-// HasIptables reports whether nerdctl finds iptables, without which it refuses each port.
+// HasIptables reports whether iptables is in $PATH. nerdctl refuses to publish ports without it.
 func HasIptables() bool {
 	_, err := exec.LookPath("iptables")
 	return err == nil

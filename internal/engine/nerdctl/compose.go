@@ -1,6 +1,7 @@
-// Package nerdctl has what Stellar knows of nerdctl: the engine of `stellar compose`, and the arguments of
-// `stellar run`. With nerdctl, Stellar's networks replace the engine's. Package nerdctlstate below it names
-// what nerdctl records about a container.
+// Package nerdctl implements `stellar compose` for nerdctl, and builds the nerdctl command line for `stellar run`. Stellar's
+// networks replace nerdctl's own networks.
+//
+// The package runs in the CLI. Start with compose.go. The subpackage nerdctlstate defines nerdctl's container labels.
 package nerdctl
 
 import (
@@ -24,7 +25,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// FlagsHelp describes the flags of Docker that Stellar implements for nerdctl.
+// FlagsHelp describes the Docker Compose flags that Stellar implements for nerdctl.
 const FlagsHelp = "With nerdctl it adds flags of Docker: --no-deps, --no-start, --exit-code-from, -t, -V, --wait and\n" +
 	"--wait-timeout to up; -p, -P, -T, --pull and --use-aliases to run; --no-deps and -t to restart;\n" +
 	"-t to down. It needs nerdctl 2.2 or later.\n"
@@ -32,17 +33,17 @@ const FlagsHelp = "With nerdctl it adds flags of Docker: --no-deps, --no-start, 
 // Compose is one call of `stellar compose` with nerdctl.
 type Compose struct {
 	env     *engine.Env
-	path    string // of nerdctl
+	path    string // the path of the nerdctl program
 	line    *Command
 	plan    *plan
 	oneOff  *oneOff // nil unless the verb is run
-	files   int     // how many of line.Files are the user's
+	files   int     // the number of entries in line.Files that come from the user
 	log     composeLog
 	cluster *compose.Cluster
-	invalid error // why nerdctl cannot take the command line
+	invalid error // the error from parsing the command line
 }
 
-// NewCompose reads a command line. path is that of nerdctl. Run reports a malformed line.
+// NewCompose parses the arguments of `stellar compose`. path is the path of the nerdctl program. Parse errors are reported later, by Run.
 func NewCompose(env *engine.Env, path string, args []string) *Compose {
 	c := &Compose{env: env, path: path, log: composeLog{To: env.Stderr}}
 	if c.line, c.invalid = ParseCommand(args); c.invalid != nil {
@@ -66,7 +67,7 @@ func (c *Compose) Run(ctx context.Context) error {
 	}
 	verb := c.line.Verb
 	if c.line.Switch("help") && c.line.Creates() {
-		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n%s\n", compose.OwnFlagsHelp, FlagsHelp) // nerdctl's help follows
+		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n%s\n", compose.OwnFlagsHelp, FlagsHelp) // Ignore errors, so that nerdctl still prints its help.
 	}
 	if c.line.Switch("help") || !c.line.Known() || verb == "version" || verb == "run" && len(c.line.Args) == 0 {
 		return c.exec()
@@ -117,7 +118,7 @@ func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
 			return c.exec()
 		}
 		return c.execWithOverride(nil)
-	case "logs": // nerdctl would wait for ever
+	case "logs": // Without any container, `nerdctl compose logs` would hang.
 		if err := c.requireServices(c.line.Args...); err != nil {
 			return err
 		}
@@ -133,7 +134,7 @@ func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
 	return c.execWithOverride(c.namedServices())
 }
 
-// namedServices returns those of the command line, or else all.
+// namedServices returns the services named on the command line, or all services if none are named.
 func (c *Compose) namedServices() []string {
 	if names := c.line.Services(); len(names) > 0 {
 		return names
@@ -151,20 +152,20 @@ func (c *Compose) execWithOverride(ordered []string) error {
 	return c.exec()
 }
 
-// addOverride adds the override to the command line; see compose.Plan.Override.
+// addOverride adds Stellar's override file to the command line; see plan.Override.
 func (c *Compose) addOverride(ordered []string) error {
 	override := c.plan.Override(ordered)
 	if c.line.Switch("debug") || c.line.Switch("debug-full") {
-		_, _ = fmt.Fprintf(c.env.Stderr, "# Stellar's override\n%s", override) // the verb runs anyway
+		_, _ = fmt.Fprintf(c.env.Stderr, "# Stellar's override\n%s", override) // Debug output is best effort.
 	}
 	path, err := engine.MemoryFile(override)
 	c.line.Files = append(c.line.Files, path)
 	return err
 }
 
-// runCompose runs nerdctl with its log filtered. It keeps Ctrl-C from the commands that nerdctl starts: an
-// interrupted `nerdctl run` can leave its container's name reserved for good. They inherit an ignored
-// SIGINT, and runChild ends nerdctl itself with SIGTERM.
+// runCompose runs nerdctl and filters its log output. It makes nerdctl and its children ignore SIGINT, because an
+// interrupted `nerdctl run` can leave a container name reserved forever. On Ctrl-C, RunChildTo stops nerdctl with SIGTERM
+// instead.
 func (c *Compose) runCompose(args []string) error {
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, syscall.SIGINT)
@@ -180,10 +181,10 @@ func (c *Compose) runCompose(args []string) error {
 	return engine.ExitStatusOf(state)
 }
 
-// execFailure is how nerdctl reports the exit code of `exec`. Its own is always 1.
+// execFailure matches the log line that contains the exit code of a failed `exec`. nerdctl itself always exits with 1.
 var execFailure = regexp.MustCompile(`level=fatal msg="exec failed with exit code (\d+)"\n(time=.*\n)?$`)
 
-// execIn serves `exec`, and ends with the exit code of its command.
+// execIn implements `compose exec`. It returns the exit status of the executed command.
 func (c *Compose) execIn() error {
 	stderr := &tailWriter{w: c.env.Stderr}
 	state, err := c.env.RunChildTo(stderr, c.path, c.line.Argv(), nil)
@@ -197,7 +198,7 @@ func (c *Compose) execIn() error {
 	return engine.ExitStatusOf(state)
 }
 
-// tailWriter remembers the end of what it passes on.
+// tailWriter forwards writes to w and keeps the last 512 bytes.
 type tailWriter struct {
 	w    io.Writer
 	tail []byte
@@ -209,12 +210,12 @@ func (t *tailWriter) Write(p []byte) (int, error) {
 	return t.w.Write(p)
 }
 
-// client runs nerdctl with the user's global flags.
+// client returns a Client that runs nerdctl with the user's global flags.
 func (c *Compose) client() engine.Client {
 	return append(engine.Client{c.path}, c.line.global...)
 }
 
-// containers lists the project's containers by name, also stopped ones and orphans.
+// containers returns all of the project's containers, including stopped containers and orphans, sorted by name.
 func (c *Compose) containers(ctx context.Context) ([]Container, error) {
 	ids, err := c.containerIDs(ctx)
 	if err != nil {
@@ -223,15 +224,15 @@ func (c *Compose) containers(ctx context.Context) ([]Container, error) {
 	return c.inspect(ctx, ids...)
 }
 
-// inspect returns those of the containers that exist, by name.
+// inspect returns the details of the given containers, sorted by name. It skips containers that do not exist.
 func (c *Compose) inspect(ctx context.Context, ids ...string) (list []Container, err error) {
 	found, err := c.client().Inspect(ctx, ids...)
 	for _, k := range found {
-		netNS, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", k.State.Pid)) // empty if it has just ended
+		netNS, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", k.State.Pid)) // The link is missing if the process has exited.
 		list = append(list, Container{k, netNS})
 	}
 	slices.SortFunc(list, func(a, b Container) int {
-		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name)) // replica 10 follows 9
+		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name)) // Compare lengths first, so that replica 10 sorts after 9.
 	})
 	return list, err
 }
@@ -241,7 +242,7 @@ func (c *Compose) containerIDs(ctx context.Context) ([]string, error) {
 	return strings.Fields(string(out)), err
 }
 
-// replicasOf returns the services' containers, without those of `run`.
+// replicasOf returns the services' containers, except for one-off containers.
 func replicasOf(all []Container, services ...string) []Container {
 	return where(all, func(k Container) bool { return slices.Contains(services, k.Service()) && !k.OneOff() })
 }
@@ -250,7 +251,7 @@ func where(all []Container, match func(Container) bool) []Container {
 	return slices.DeleteFunc(slices.Clone(all), func(k Container) bool { return !match(k) })
 }
 
-// each runs a command of nerdctl on containers, and announces that with a word such as "Stopping".
+// each runs a nerdctl command for each container in parallel. It prints a progress line that starts with doing, such as "Stopping".
 func (c *Compose) each(ctx context.Context, doing string, containers []Container, args ...string) error {
 	var group errgroup.Group
 	for _, k := range containers {
@@ -263,7 +264,7 @@ func (c *Compose) each(ctx context.Context, doing string, containers []Container
 	return group.Wait()
 }
 
-// stop ends containers by their stop signal, within their grace period or that of --timeout.
+// stop stops containers gracefully. The flag --timeout overrides their configured grace period.
 func (c *Compose) stop(ctx context.Context, containers []Container) error {
 	return c.each(ctx, "Stopping", where(containers, Container.HasProcess), c.withTimeout("stop")...)
 }
@@ -286,7 +287,7 @@ func (c *Compose) remove(ctx context.Context, containers []Container) error {
 	return c.each(ctx, "Removing", containers, "rm", "--force")
 }
 
-// locate finds out which machines have the project.
+// locate initializes c.cluster, and determines which machines run the project's services.
 func (c *Compose) locate(ctx context.Context, cl *client.Client) error {
 	c.cluster = &compose.Cluster{
 		Env: c.env, Plan: c.plan.Plan, Line: c.line.Line, Namespace: c.line.Namespace(c.env.Getenv), Containers: c.containerIDs,
@@ -306,6 +307,6 @@ func (c *Compose) locate(ctx context.Context, cl *client.Client) error {
 		},
 		ReadWhole: c.readWhole,
 	}
-	all, offline, _ := compose.Placements(ctx, c.env, cl) // nerdctl creates no container without the agent
+	all, offline, _ := compose.Placements(ctx, c.env, cl) // Errors are harmless, because creating containers requires the agent anyway.
 	return c.cluster.Locate(ctx, all, offline)
 }

@@ -9,39 +9,40 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// The labels of compose, which Docker has defined.
+// These are the standard Docker Compose labels.
 const (
 	serviceLabel = "com.docker.compose.service"
 	hashLabel    = "com.docker.compose.config-hash"
 	imageLabel   = "com.docker.compose.image"
 )
 
-// oneOffSuffix follows the service in the serviceLabel of a one-off container. nerdctl would take it for
-// a replica: `start` would run its command again, and `exec` might choose it.
+// oneOffSuffix is appended to the service label of a one-off container. Otherwise nerdctl would treat the container as a
+// replica: `start` would rerun its command, and `exec` might select it.
 const oneOffSuffix = nerdctlstate.OneOffSuffix
 
-// Container is a container of a project on nerdctl.
+// Container is a nerdctl container that belongs to a compose project.
 type Container struct {
 	engine.Container
-	netNS string // identifies its network namespace; empty without a process
+	netNS string // identifies the network namespace; empty if the container is not running
 }
 
-// Service returns the service that it was created from.
+// Service returns the name of the container's compose service.
 func (c Container) Service() string {
 	return strings.TrimSuffix(c.Config.Labels[serviceLabel], oneOffSuffix)
 }
 
-// OneOff reports whether `compose run` has created it. Those of earlier releases show it only by their name.
+// OneOff reports whether the container was created by `compose run`. Containers from earlier releases are recognized by name.
 func (c Container) OneOff() bool {
 	return nerdctlstate.IsOneOff(c.Config.Labels[serviceLabel], c.Name)
 }
 
-// Outdated reports whether it was created from another configuration or image. An unknown image counts as unchanged.
+// Outdated reports whether the container's configuration hash or image differs from the given values. An unknown image is
+// treated as unchanged.
 func (c Container) Outdated(hash string, image engine.Image) bool {
 	return c.Config.Labels[hashLabel] != hash || image.ID != "" && c.Config.Labels[imageLabel] != image.ID
 }
 
-// OwnerID returns the ID of the container in whose network namespace it was created, "" for none.
+// OwnerID returns the ID of the container whose network namespace c shares, or "".
 func (c Container) OwnerID() string {
 	for _, name := range c.Networks() {
 		if id, ok := strings.CutPrefix(name, "container:"); ok {
@@ -51,18 +52,19 @@ func (c Container) OwnerID() string {
 	return ""
 }
 
-// Joins reports whether it was created in the network namespace of owner.
+// Joins reports whether c was created in the network namespace of owner.
 func (c Container) Joins(owner Container) bool { return c.OwnerID() == owner.ID }
 
-// Networks returns nerdctl's: none, container:ID or the names of CNI networks.
+// Networks returns the container's networks according to nerdctl: "none", "container:ID", or CNI network names.
 func (c Container) Networks() (names []string) {
-	_ = json.Unmarshal([]byte(c.Config.Labels[nerdctlstate.Networks]), &names) // none without the label
+	_ = json.Unmarshal([]byte(c.Config.Labels[nerdctlstate.Networks]), &names) // A missing label yields nil.
 	return names
 }
 
 var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// AnonymousVolumes returns their names by mount point, including those that it has inherited.
+// AnonymousVolumes returns the names of the container's anonymous volumes, keyed by mount point. It includes volumes
+// inherited from a replaced container.
 func (c Container) AnonymousVolumes() map[string]string {
 	volumes := map[string]string{}
 	for _, m := range c.Mounts {

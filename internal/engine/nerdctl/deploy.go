@@ -15,29 +15,29 @@ import (
 	"stellar.io/stellar/internal/engine/startwatch"
 )
 
-// deployment brings services up to date. nerdctl alone would not notice a new image, wait
-// for no dependency, kill a container that it replaces, and drop its anonymous volumes. So the deployment decides
-// what happens to each service, and nerdctl creates the containers.
+// deployment brings a project's services up to date. It decides what happens to each service, and uses nerdctl only to carry
+// that out. On its own, nerdctl would ignore new images and depends_on conditions, kill replaced containers, and lose their
+// anonymous volumes.
 type deployment struct {
 	*Compose
-	services         []string    // selected, sorted
-	followers        []string    // those of services that nobody asked for: they only follow a dependency
-	orphans          []Container // to remove
+	services         []string    // the selected services, sorted
+	followers        []string    // the services that were selected only because they depend on a selected service
+	orphans          []Container // the orphaned containers to remove
 	scale            map[string]int
 	createOnly       bool
 	ignoreConditions bool
-	watch            *startwatch.Watch // nil: no container needs the agent
+	watch            *startwatch.Watch // nil if no container needs a Stellar network
 
-	containers []Container       // of the project, as of the last refresh
-	hashes     map[string]string // by service
+	containers []Container       // the project's containers at the last refresh
+	hashes     map[string]string // the configuration hash of each service
 	images     map[string]engine.Image
 	replaced   map[string]bool // services that have been recreated or restarted
-	stopped    []Container     // for a recreation
-	surplus    []Container     // stopped; to remove once their successors have their networks
+	stopped    []Container     // containers that were stopped in order to be recreated
+	surplus    []Container     // stopped containers to remove once their replacements are attached
 
-	checks   map[string]*Healthcheck // of the containers that the command waits for, by ID
-	verdicts map[string]error        // of those checks; nil: healthy
-	told     map[string]bool         // see once
+	checks   map[string]*Healthcheck // the health checks being waited for, by container ID
+	verdicts map[string]error        // the result of each finished health check; nil means healthy
+	told     map[string]bool         // the keys of the messages that were already printed
 }
 
 func (c *Compose) emptyDeployment() *deployment {
@@ -52,7 +52,8 @@ func (d *deployment) refresh(ctx context.Context) (err error) {
 	return err
 }
 
-// addFollowers selects the running dependents of the services, by dependencies that match.
+// addFollowers adds the running services that depend on a selected service. It follows only the dependencies for which match
+// returns true.
 func (d *deployment) addFollowers(match func(service string, dep compose.Dependency) bool) {
 	d.followers = d.plan.Dependents(d.services, func(service string, dep compose.Dependency) bool {
 		return match(service, dep) && slices.ContainsFunc(replicasOf(d.containers, service), Container.HasProcess)
@@ -60,7 +61,8 @@ func (d *deployment) addFollowers(match func(service string, dep compose.Depende
 	d.services = slices.Sorted(slices.Values(slices.Concat(d.services, d.followers)))
 }
 
-// deploy returns when the containers have their networks, and a one-off command has ended.
+// deploy updates the selected services. It blocks until their containers are attached and, for `compose run`, until the
+// command has exited.
 func (d *deployment) deploy(ctx context.Context, cl *client.Client) error {
 	err := d.getImages(ctx)
 	if err == nil {
@@ -100,8 +102,8 @@ func (d *deployment) awaitOtherMachines(ctx context.Context, cl *client.Client) 
 	return err
 }
 
-// recover starts the containers that were stopped for a recreation that has not happened. It names the
-// volumes of those that are gone without a successor.
+// recover cleans up after a failed deployment. It restarts the containers that were stopped but not replaced. If a service
+// has lost all its containers, it prints the names of their anonymous volumes.
 func (d *deployment) recover(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
@@ -112,18 +114,18 @@ func (d *deployment) recover(ctx context.Context) {
 		successor := func(o Container) bool { return o.ID != k.ID && o.HasProcess() }
 		switch now := replicasOf(d.containers, k.Service()); {
 		case k.Config.Labels[compose.ProjectLabel] != d.plan.Project:
-			_, _ = d.client().Output(ctx, "start", k.ID) // fails if its owner has been replaced
+			_, _ = d.client().Output(ctx, "start", k.ID) // This fails if the sidecar's owner has been replaced.
 		case len(now) == 0:
 			for target, name := range k.AnonymousVolumes() {
 				d.env.Warn("the data of service %s at %s is in the volume %s, which no container uses now", k.Service(), target, name)
 			}
-		case !slices.ContainsFunc(now, successor): // two must not run on one volume
-			_, _ = d.client().Output(ctx, "start", k.ID) // fails if it, or its owner, has been replaced
+		case !slices.ContainsFunc(now, successor): // Old and new containers must not use a volume at the same time.
+			_, _ = d.client().Output(ctx, "start", k.ID) // This fails if the container or its owner has been replaced.
 		}
 	}
 }
 
-// finish waits until the containers have their networks. A rejection takes precedence over err.
+// finish waits until the containers have their networks. If the agent has rejected a container, finish returns that error instead of err.
 func (d *deployment) finish(ctx context.Context, err error) error {
 	if errors.Is(err, context.Canceled) {
 		err = engine.ErrInterrupted
@@ -131,7 +133,7 @@ func (d *deployment) finish(ctx context.Context, err error) error {
 	if d.watch == nil {
 		return err
 	}
-	defer d.watch.Close() // what happens to the containers later is not this command's
+	defer d.watch.Close() // Later failures do not concern this command.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.WaitTimeout)
 	defer cancel()
 	ids, listErr := d.client().Running(ctx, compose.ProjectFilter(d.plan.Project))
@@ -145,8 +147,8 @@ func (d *deployment) finish(ctx context.Context, err error) error {
 	return cmp.Or(rejected, err)
 }
 
-// getImages has nerdctl check the services and its flags, and pull or build the images. It then reads
-// what the containers are compared with.
+// getImages makes nerdctl validate the project and pull or build the images. It then records the image IDs and configuration
+// hashes, which identify outdated containers.
 func (d *deployment) getImages(ctx context.Context) error {
 	if err := d.runCreations(ctx, nil, slices.Concat([]string{"up", "--detach"}, d.line.passed, []string{"--"}, d.services)...); err != nil {
 		return err
@@ -175,7 +177,7 @@ func (d *deployment) getImages(ctx context.Context) error {
 	return err
 }
 
-// runCreations runs a verb of nerdctl with the override for the creations.
+// runCreations runs a `nerdctl compose` verb with an extra override file that describes the containers to create.
 func (d *deployment) runCreations(ctx context.Context, creations []Creation, verb ...string) error {
 	file, err := engine.MemoryFile(d.plan.CreationOverride(creations))
 	if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -184,7 +186,7 @@ func (d *deployment) runCreations(ctx context.Context, creations []Creation, ver
 	return d.runCompose(d.line.Compose([]string{file}, verb...))
 }
 
-// create creates containers, and starts them unless createOnly is set. recreateFlag says what happens to existing ones.
+// create creates containers, and starts them unless createOnly is set. recreateFlag is --no-recreate or --force-recreate.
 func (d *deployment) create(ctx context.Context, recreateFlag string, creations ...Creation) error {
 	args := []string{"up", "--detach"}
 	if d.createOnly {
@@ -209,7 +211,7 @@ func (d *deployment) createNew(ctx context.Context, services []string) error {
 	return d.refresh(ctx)
 }
 
-// isNew reports whether a service needs containers and has none. A one-off command is no service.
+// isNew reports whether a service needs containers and has none yet. It is false for the target of `compose run`.
 func (d *deployment) isNew(service string) bool {
 	return len(replicasOf(d.containers, service)) == 0 && d.creation(service).Replicas > 0 && (d.oneOff == nil || service != d.oneOff.Service)
 }
@@ -225,19 +227,19 @@ func (d *deployment) creation(service string) Creation {
 	return Creation{Service: service, Replicas: replicas, Hash: d.hashes[service], Image: d.images[d.plan.Image(service)], Iptables: HasIptables()}
 }
 
-// keeps reports whether the service is selected only for the sake of another, and keeps its containers if it can.
+// keeps reports whether a service should keep its existing containers, because it was selected only on behalf of another service.
 func (d *deployment) keeps(service string) bool {
 	return d.oneOff != nil || slices.Contains(d.followers, service)
 }
 
-// updateNext is the step of up, create and run. Each call of nerdctl loads the whole project, so new services that
-// are ready are created together. None of them overtakes an existing service, which may have to release a port first.
+// updateNext is the stepFunc for up, create and run. It batches new services that are ready, because each nerdctl call
+// reloads the whole project. A batch stops at the first existing service, which may have to release a port first.
 func (d *deployment) updateNext(ctx context.Context, pending []string, next int) (done []string, err error) {
 	for _, service := range pending[next:] {
 		if !d.isNew(service) {
 			break
 		}
-		if ready, _ := d.ready(ctx, service, pending); ready { // an error is reported in the service's own turn
+		if ready, _ := d.ready(ctx, service, pending); ready { // Any error is reported when the service's turn comes.
 			done = append(done, service)
 		}
 	}

@@ -14,7 +14,7 @@ func (c *Compose) abortsOnExit() bool {
 	return c.line.Switch("abort-on-container-exit") || c.line.Value("exit-code-from") != ""
 }
 
-// follow serves `up` in the foreground: it shows the logs until the containers have exited, and stops them after Ctrl-C.
+// follow implements `up` in the foreground: it shows the logs until the containers have exited, and stops them after Ctrl-C.
 func (d *deployment) follow(ctx context.Context) error {
 	services := slices.DeleteFunc(slices.Clone(d.services), func(name string) bool { return slices.Contains(d.followers, name) })
 	if len(replicasOf(d.containers, services...)) == 0 {
@@ -25,7 +25,7 @@ func (d *deployment) follow(ctx context.Context) error {
 		args = append(args, "--"+flag+"="+strconv.FormatBool(d.line.Switch(flag)))
 	}
 	ctx = context.WithoutCancel(ctx)
-	var first []Container // that have exited by themselves
+	var first []Container // the first containers that exited on their own
 	monitor := func(_ int, ended <-chan struct{}) bool {
 		for last := false; d.abortsOnExit() && !last; {
 			last = chans.Closed(ended)
@@ -33,13 +33,13 @@ func (d *deployment) follow(ctx context.Context) error {
 				first = where(replicasOf(d.containers, services...), func(k Container) bool { return !k.HasProcess() && !d.isJob(k.Service()) })
 			}
 			if len(first) > 0 {
-				return d.stopInOrder(ctx, services) != nil // else the logs end by themselves, and are complete
+				return d.stopInOrder(ctx, services) != nil // Interrupt the logs only on failure, so that no output is lost.
 			}
 		}
 		return false
 	}
 	state, err := d.env.RunChild(d.path, d.line.Compose(nil, slices.Concat(args, []string{"--"}, services)...), monitor)
-	stopErr := d.stopInOrder(ctx, services) // also if the logs could not be shown
+	stopErr := d.stopInOrder(ctx, services) // Stop the containers even if showing the logs failed.
 	if err = cmp.Or(err, stopErr); err != nil {
 		return err
 	}

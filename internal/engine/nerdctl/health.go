@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// Healthcheck follows a container's health check from its start, by Docker's schedule. nerdctl runs checks
-// only under systemd, and only through a shell, which some images lack.
+// Healthcheck tracks a container's health check, using Docker's timing rules. Stellar runs the checks itself, because
+// nerdctl needs systemd for them, and a shell that some images lack.
 type Healthcheck struct {
 	Command []string
 	Timeout time.Duration
@@ -21,10 +21,10 @@ type Healthcheck struct {
 	failures int
 }
 
-// Healthcheck returns nil for a container without one. The file's settings win over the image's.
+// Healthcheck returns the container's health check, or nil if it has none. Settings in the compose file override the image's settings.
 func (p *plan) Healthcheck(c Container, now time.Time) *Healthcheck {
 	var image compose.HealthConfig
-	_ = json.Unmarshal([]byte(c.Config.Labels[nerdctlstate.Healthcheck]), &image) // zero without the label
+	_ = json.Unmarshal([]byte(c.Config.Labels[nerdctlstate.Healthcheck]), &image) // A missing label yields the zero value.
 	file := p.services[c.Service()].Config.Healthcheck
 	if len(file.Test) == 0 {
 		file.Test = image.Test

@@ -22,8 +22,8 @@ var (
 	mergeNerdctl = Version{2, 0}
 )
 
-// load lets nerdctl read the project, and plans it. If nerdctl refuses the files, its message and
-// its exit code are the result.
+// load reads the project through nerdctl and builds c.plan. If nerdctl rejects the files, load prints nerdctl's message and
+// returns its exit status.
 func (c *Compose) load(ctx context.Context) (err error) {
 	if err := errors.Join(c.checkVersion(ctx), c.line.FindFiles(c.env.Getenv)); err != nil {
 		return err
@@ -57,8 +57,8 @@ func (c *Compose) checkVersion(ctx context.Context) error {
 	return nil
 }
 
-// readWithProfiles enables the profiles that Docker would and nerdctl does not: those of COMPOSE_PROFILES,
-// and of the named services.
+// readWithProfiles reads the project with the same profiles that Docker would enable. nerdctl on its own ignores
+// COMPOSE_PROFILES and the profiles of services named on the command line.
 func (c *Compose) readWithProfiles(ctx context.Context) (*compose.Project, error) {
 	project, err := c.read(ctx, c.line.Profiles)
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *Compose) readWithProfiles(ctx context.Context) (*compose.Project, error
 		c.line.Profiles = strings.Fields(strings.ReplaceAll(project.Profiles, ",", " "))
 	}
 	if slices.ContainsFunc(c.line.Services(), func(name string) bool { _, ok := project.Services[name]; return !ok }) {
-		if all, err := c.read(ctx, []string{"*"}); err == nil { // else the service is reported as missing
+		if all, err := c.read(ctx, []string{"*"}); err == nil { // After an error, the service is reported as missing.
 			for _, name := range c.line.Services() {
 				c.line.Profiles = append(c.line.Profiles, all.Services[name].Profiles...)
 			}
@@ -81,7 +81,7 @@ func (c *Compose) readWithProfiles(ctx context.Context) (*compose.Project, error
 	return c.read(ctx, c.line.Profiles)
 }
 
-// read returns the project of the user's files with some profiles.
+// read loads the project from the user's compose files, with the given profiles enabled.
 func (c *Compose) read(ctx context.Context, profiles []string) (*compose.Project, error) {
 	line := *c.line
 	line.Profiles, line.Files = profiles, slices.Clone(line.Files[:c.files])
@@ -92,7 +92,7 @@ func (c *Compose) read(ctx context.Context, profiles []string) (*compose.Project
 		}
 		line.Files = append(line.Files, probe)
 	}
-	config, err := engine.Client{c.path}.Output(ctx, line.Compose(nil, "config")...) // its warnings come again with the verb
+	config, err := engine.Client{c.path}.Output(ctx, line.Compose(nil, "config")...) // Warnings are dropped here, because the main command repeats them.
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (c *Compose) readWhole(ctx context.Context) (*compose.Plan, []string, error
 	return newPlan(project, nil).Plan, c.plan.Services(nil, false), nil
 }
 
-// requireServices returns an error if one of them is not in the project.
+// requireServices returns an error if any of the named services is not in the project.
 func (c *Compose) requireServices(names ...string) error {
 	for _, name := range names {
 		if !c.plan.Has(name) {
@@ -118,8 +118,8 @@ func (c *Compose) requireServices(names ...string) error {
 	return nil
 }
 
-// orphans returns the containers whose service is in no profile of the files, if --remove-orphans asks to remove
-// them. Otherwise it warns of them.
+// orphans finds the containers whose service is no longer in the compose files, under any profile. With --remove-orphans it
+// returns them. Otherwise it prints a warning for each and returns nil.
 func (c *Compose) orphans(ctx context.Context, existing []Container) []Container {
 	list := where(existing, func(k Container) bool { return !c.plan.Has(k.Service()) })
 	if len(list) == 0 {
@@ -142,11 +142,12 @@ func (c *Compose) orphans(ctx context.Context, existing []Container) []Container
 	return nil
 }
 
-// profilesProbe is a compose file for compose.Project.Profiles. nerdctl ignores that variable, which may come from .env.
+// profilesProbe is a compose file that makes nerdctl print the value of COMPOSE_PROFILES, which may come from .env. The
+// value ends up in compose.Project.Profiles.
 const profilesProbe = `x-stellar-profiles: "${COMPOSE_PROFILES:-}"`
 
-// FindFiles fills in Files and Directory as nerdctl would, because it stops looking for files
-// once it is given the override. Files stays empty if there are none.
+// FindFiles fills in Files and Directory with nerdctl's defaults. This is needed because nerdctl no longer searches for
+// compose files once Stellar passes its override with --file. Files stays empty if none are found.
 func (c *Command) FindFiles(getenv func(string) string) error {
 	start, err := filepath.Abs(c.Directory)
 	if err != nil {
@@ -170,18 +171,18 @@ func (c *Command) FindFiles(getenv func(string) string) error {
 // Version is nerdctl's major and minor version.
 type Version [2]int
 
-// Before reports whether v is known and older.
+// Before reports whether v is older than other. It returns false if v is unknown.
 func (v Version) Before(other Version) bool { return v[0] > 0 && slices.Compare(v[:], other[:]) < 0 }
 
 func (v Version) String() string { return fmt.Sprintf("%d.%d", v[0], v[1]) }
 
 var versionLine = regexp.MustCompile(`version v?(\d+)\.(\d+)`)
 
-// version is zero for a build without one.
+// version returns nerdctl's version, or the zero Version if it cannot be determined.
 func (c *Compose) version(ctx context.Context) (v Version) {
-	out, _ := engine.Client{c.path}.Output(ctx, "--version") // the next command reports a nerdctl that does not run
+	out, _ := engine.Client{c.path}.Output(ctx, "--version") // If nerdctl cannot run, the next command reports that.
 	if m := versionLine.FindStringSubmatch(string(out)); m != nil {
-		v[0], _ = strconv.Atoi(m[1]) // 0 if it is too large
+		v[0], _ = strconv.Atoi(m[1]) // The pattern matches only digits.
 		v[1], _ = strconv.Atoi(m[2])
 	}
 	return v

@@ -8,12 +8,12 @@ import (
 	"stellar.io/stellar/internal/engine"
 )
 
-// hiddenLog matches the command line of each `nerdctl run`, which has the values of all environment
-// variables, and what is false or needless when `stellar compose` handles one service at a time.
+// hiddenLog matches the nerdctl log messages to suppress. The "Running" message would reveal the values of all environment
+// variables. The others are wrong or redundant, because Stellar updates one service at a time.
 var hiddenLog = regexp.MustCompile(`^Running \[|^found \d+ orphaned containers|^container \w+ is already running|^Ensuring image|^Ignoring: \[(DisabledServices|Profiles| )+\]`)
 
-// composeLog is the standard error of several calls of `nerdctl compose`. It prints the log without times, and
-// each warning once. Other lines pass unchanged. It is not safe for concurrent use.
+// composeLog filters the standard error of `nerdctl compose` calls. It strips timestamps and prints each warning only once.
+// Other lines pass unchanged. It is not safe for concurrent use.
 type composeLog struct {
 	To io.Writer
 
@@ -21,7 +21,7 @@ type composeLog struct {
 	warned  map[string]bool
 }
 
-// Write never fails: nerdctl must finish its work although nobody reads.
+// Write implements io.Writer. It never fails, so that nerdctl finishes its work even if the output is closed.
 func (l *composeLog) Write(p []byte) (int, error) {
 	l.partial = append(l.partial, p...)
 	for {
@@ -34,7 +34,7 @@ func (l *composeLog) Write(p []byte) (int, error) {
 	}
 }
 
-// Flush prints a last line without a newline.
+// Flush prints any buffered incomplete line.
 func (l *composeLog) Flush() {
 	if len(l.partial) > 0 {
 		l.print(string(l.partial))
@@ -57,5 +57,5 @@ func (l *composeLog) print(line string) {
 	default:
 		line = "nerdctl: " + message
 	}
-	_, _ = io.WriteString(l.To, line+"\n") // see Write
+	_, _ = io.WriteString(l.To, line+"\n") // Output errors must not stop nerdctl.
 }

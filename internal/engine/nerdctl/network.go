@@ -13,7 +13,7 @@ import (
 // planNetwork translates a network that the project creates. Stellar's network replaces nerdctl's.
 func planNetwork(n *compose.Network, c compose.NetworkConfig) {
 	if c.Driver == "macvlan" || c.Driver == "ipvlan" {
-		// nerdctl refuses to create one for a LAN in which the host has an address.
+		// nerdctl cannot provide this network either, because it rejects a subnet in which the host has an address.
 		n.Fail("driver %s puts containers into a LAN, which Stellar's networks cannot; pass --engine docker, or name a CNI network of your own in network_mode", c.Driver)
 		return
 	}
@@ -21,10 +21,10 @@ func planNetwork(n *compose.Network, c compose.NetworkConfig) {
 	ignoreOptions(n, c)
 }
 
-// derivedIPv6 says why a file cannot choose IPv6 addresses.
+// derivedIPv6 explains to the user why IPv6 addresses in a compose file are ignored.
 const derivedIPv6 = "Stellar derives each IPv6 address from the IPv4 address and the cluster's prefix"
 
-// readPools takes the first IPv4 pool.
+// readPools applies the first IPv4 pool of the ipam section to n, and warns about the other pools.
 func readPools(n *compose.Network, pools []compose.Pool) {
 	for _, pool := range pools {
 		subnet, err := netip.ParsePrefix(pool.Subnet)
@@ -85,14 +85,14 @@ func ignoreOptions(n *compose.Network, c compose.NetworkConfig) {
 
 func keys(m map[string]string) string { return strings.Join(slices.Sorted(maps.Keys(m)), ", ") }
 
-// warnIPv6Off names the networks whose enable_ipv6 has no effect yet.
+// warnIPv6Off warns about each network that has enable_ipv6 while IPv6 is off in the cluster.
 func (c *Compose) warnIPv6Off(ctx context.Context, networks []compose.Network) {
 	networks = slices.DeleteFunc(slices.Clone(networks), func(n compose.Network) bool { return !n.IPv6 })
 	if len(networks) == 0 {
 		return
 	}
 	status, err := c.env.Status(ctx)
-	if err != nil || status.IPv6Prefix.IsValid() { // the next call reports the error
+	if err != nil || status.IPv6Prefix.IsValid() { // The next call to the agent reports any error.
 		return
 	}
 	for _, n := range networks {

@@ -19,10 +19,10 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// oneOff adds the flags of `compose run` that Stellar applies for nerdctl.
+// oneOff extends compose.OneOff with the `compose run` flags that Stellar implements for nerdctl.
 type oneOff struct {
 	compose.OneOff
-	Publish []string // more ports, in the short syntax, for Stellar's label
+	Publish []string // the values of --publish
 
 	Terminal                                  bool
 	User, Workdir                             string
@@ -30,7 +30,7 @@ type oneOff struct {
 	Labels                                    map[string]string
 }
 
-// oneOff returns what `run` asks for, nil for other verbs.
+// oneOff returns the options of `compose run`, or nil for other verbs.
 func (c *Command) oneOff() *oneOff {
 	shared := c.OneOff()
 	if shared == nil {
@@ -46,7 +46,7 @@ func (c *Command) oneOff() *oneOff {
 		run.Labels[name] = text
 	}
 	for _, volume := range c.Values("volume") {
-		if source, rest, ok := strings.Cut(volume, ":"); ok && strings.HasPrefix(source, ".") { // not relative to the project
+		if source, rest, ok := strings.Cut(volume, ":"); ok && strings.HasPrefix(source, ".") { // The path is relative to the working directory, not the project.
 			if abs, err := filepath.Abs(source); err == nil {
 				volume = abs + ":" + rest
 			}
@@ -56,7 +56,7 @@ func (c *Command) oneOff() *oneOff {
 	return run
 }
 
-// lines returns what differs from the service, except for volumes and labels.
+// lines returns the YAML override lines for the one-off container, except for volumes and labels.
 func (r *oneOff) lines() []string {
 	lines := []string{"container_name: " + compose.Value(r.Name), fmt.Sprint("tty: ", r.Terminal), fmt.Sprint("stdin_open: ", r.Terminal)}
 	add := func(given bool, line string) {
@@ -69,20 +69,20 @@ func (r *oneOff) lines() []string {
 	add(len(r.Environment) > 0, "environment: "+compose.List(r.Environment))
 	add(len(r.Command) > 0 || len(r.Entrypoint) > 0, "command: !override "+compose.List(r.Command))
 	if len(r.Entrypoint) == 1 && r.Entrypoint[0] != "" {
-		return append(lines, "entrypoint: !override "+compose.Value(r.Entrypoint[0])) // compose splits it into words
+		return append(lines, "entrypoint: !override "+compose.Value(r.Entrypoint[0])) // Compose splits a string entrypoint into words.
 	}
 	add(len(r.Entrypoint) > 0, "entrypoint: !override "+compose.List(r.Entrypoint))
 	return lines
 }
 
-// newOneOff returns what `run` asks for, nil for other verbs.
+// newOneOff returns the options of `compose run`, with the container's name and terminal mode filled in. It returns nil for other verbs.
 func (c *Compose) newOneOff(project string) *oneOff {
 	run := c.line.oneOff()
 	if run == nil {
 		return nil
 	}
 	var id [6]byte
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // Read never fails.
 	run.Name = cmp.Or(run.Name, project+"-"+run.Service+"-run-"+hex.EncodeToString(id[:]))
 	run.Terminal = c.env.Terminal && c.interactive() &&
 		!c.line.Switch("no-TTY") && !c.line.Switch("no-tty") && !c.line.Switch("detach")
@@ -93,8 +93,8 @@ func (c *Compose) interactive() bool {
 	return c.line.Value("interactive") == "" || c.line.Switch("interactive")
 }
 
-// runOneOff creates and runs the container of `run`, and returns its exit code. `nerdctl compose run` needs a
-// terminal, loses the exit code, and starts a second container for each dependency.
+// runOneOff implements `compose run`, and returns the container's exit status. It avoids `nerdctl compose run`, which needs
+// a terminal, loses the exit code, and starts a duplicate of each dependency.
 func (d *deployment) runOneOff(ctx context.Context) error {
 	c := d.creation(d.oneOff.Service)
 	c.Replicas = 1
@@ -123,7 +123,7 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 		return err
 	}
 	err = ctx.Err()
-	if ctx = context.WithoutCancel(ctx); err == nil { // the container gets the signals
+	if ctx = context.WithoutCancel(ctx); err == nil { // From here on, signals are forwarded to the container.
 		err = d.attach(ctx, id)
 	}
 	if d.line.Switch("rm") {
@@ -143,7 +143,7 @@ func (d *deployment) attach(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = containerd.Close() }() // all calls have returned
+	defer func() { _ = containerd.Close() }() // No call is still in progress.
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
 	defer signal.Stop(signals)
@@ -158,16 +158,17 @@ func (d *deployment) attach(ctx context.Context, id string) error {
 	return engine.ExitCode(code)
 }
 
-// attachTerminal returns the container's exit code. nerdctl reports any but 0 as an error of its own.
+// attachTerminal starts a container on the terminal and returns its exit status. It reads the code from the container's
+// state, because nerdctl turns any nonzero code into a generic error.
 func (d *deployment) attachTerminal(ctx context.Context, id string) error {
 	var log bytes.Buffer
 	state, err := d.env.RunChildTo(&log, d.path, append(slices.Clone(d.line.global), "start", "--attach", "--interactive", id), nil)
 	if err != nil || state.Success() {
 		return err
 	}
-	if list, _ := d.client().Inspect(ctx, id); len(list) > 0 && list[0].State.ExitCode != 0 { // none after an error
+	if list, _ := d.client().Inspect(ctx, id); len(list) > 0 && list[0].State.ExitCode != 0 { // The list is empty after an error.
 		return engine.ExitCode(list[0].State.ExitCode)
 	}
-	_, _ = d.log.Write(log.Bytes()) // it never fails
+	_, _ = d.log.Write(log.Bytes()) // composeLog.Write never fails.
 	return engine.ExitStatusOf(state)
 }

@@ -14,18 +14,18 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// Override returns the file that is merged over the user's for nerdctl. nerdctl extends each command to the
-// dependencies of its services, so the override keeps only those on the services in ordered. With none,
-// it is the file that the services' hashes are computed with.
+// Override returns Stellar's compose override file for nerdctl. It keeps only the depends_on entries that point to a service
+// in ordered, because nerdctl applies every command to dependencies too. Configuration hashes are computed with
+// Override(nil).
 func (p *plan) Override(ordered []string) []byte {
 	var b bytes.Buffer
-	// A service of a disabled profile would bring `default` back, and nerdctl would create it.
+	// Redefine the default network instead of deleting it. A service in a disabled profile would otherwise make nerdctl create it.
 	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
 	p.WriteServices(&b, func(s *compose.Service) []string { return p.services[s.Name].override(ordered) })
 	return b.Bytes()
 }
 
-// override returns the lines below the service's name.
+// override returns the service's YAML lines for the override file.
 func (s *service) override(ordered []string) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if s.Mode != "" {
@@ -45,7 +45,7 @@ func (s *service) override(ordered []string) (lines []string) {
 	if s.Hostname != "" {
 		add("hostname: %s", compose.Value(s.Hostname))
 	}
-	if len(s.Networks) > 0 { // nerdctl would say that it ignores these
+	if len(s.Networks) > 0 { // Remove the settings that Stellar implements, so that nerdctl does not warn about them.
 		if len(s.Config.Links)+len(s.Config.ExternalLinks) > 0 {
 			add("links: !reset null")
 			add("external_links: !reset null")
@@ -66,14 +66,14 @@ func (s *service) override(ordered []string) (lines []string) {
 	}
 	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(s.Config.DependsOn)) {
-		if slices.Contains(ordered, name) { // nerdctl would warn of any other form
+		if slices.Contains(ordered, name) { // Use the only form that nerdctl accepts without a warning.
 			kept = append(kept, compose.Key(name)+": {condition: "+compose.Started+", required: false}")
 		}
 	}
 	if len(s.Config.DependsOn) > 0 {
 		add("depends_on: !override {%s}", strings.Join(kept, ", "))
 	}
-	if test := s.Config.Healthcheck.Test; len(test) > 1 && test[0] == "CMD" { // nerdctl would join the words unquoted
+	if test := s.Config.Healthcheck.Test; len(test) > 1 && test[0] == "CMD" { // Quote the arguments, because nerdctl joins them for a shell.
 		add("healthcheck: {test: !override [CMD-SHELL, %s]}", compose.Value(shellCommand(test[1:])))
 	}
 	return append(lines, compose.LabelLines(s.Labels)...)
@@ -91,16 +91,18 @@ func shellCommand(args []string) string {
 type Creation struct {
 	Service  string
 	Replicas int
-	Hash     string // of the service under Override alone
+	Hash     string // the service's configuration hash, without CreationOverride
 	Image    engine.Image
 	// Inherited are the anonymous volumes of the container that is replaced, by mount point.
 	Inherited map[string]string
-	// Iptables: nerdctl accepts ports. It then knows them for `nerdctl port`, and Stellar publishes them.
+	// Iptables is true if iptables is installed, so that nerdctl accepts port mappings. Stellar still publishes the ports, and
+	// passes them to nerdctl only for `nerdctl port`.
 	Iptables bool
 }
 
-// CreationOverride returns the file that follows Override. Nothing in it counts as a change of a service.
-// Services without a creation get no containers, so with none nerdctl only checks the files and gets the images.
+// CreationOverride returns a second override file, which selects the containers to create. Its content does not affect the
+// configuration hashes. Unlisted services get zero replicas, so with an empty list nerdctl only validates the project and
+// fetches the images.
 func (p *plan) CreationOverride(creations []Creation) []byte {
 	var b bytes.Buffer
 	var allMounts []string
@@ -152,7 +154,7 @@ func (s *service) mountsAnonymous(target string, image engine.Image) bool {
 	return image.ID == "" || slices.ContainsFunc(slices.Collect(maps.Keys(image.Config.Volumes)), at)
 }
 
-// undeclared returns the names of the volumes in mounts that are not the project's, sorted.
+// undeclared returns the sorted names of the volumes in mounts that the compose file does not declare.
 func (p *plan) undeclared(mounts []string) (names []string) {
 	for _, mount := range mounts {
 		source, _, hasSource := strings.Cut(mount, ":")

@@ -19,15 +19,15 @@ type plan struct {
 	services map[string]*service
 	volumes  map[string]compose.SourceConfig
 	run      *oneOff           // nil unless the verb is run
-	fixed    compose.Selection // its Ports and Addresses are those of all services
+	fixed    compose.Selection // the fixed ports and addresses of all services
 }
 
-// service adds what only nerdctl's override says about a service.
+// service extends compose.Service with the override settings that only nerdctl needs.
 type service struct {
 	*compose.Service
-	ports      []string // what nerdctl accepts of its ports, if Mode is none
-	unlabelled bool     // the label lacks these ports, for want of room
-	ownerName  string   // of the container whose network it shares, which may be outside the project
+	ports      []string // the port mappings that nerdctl accepts; used if Mode is "none"
+	unlabelled bool     // The mappings in ports did not fit into Stellar's label.
+	ownerName  string   // the container whose network the service shares; may be outside the project
 	noRestart  bool
 	noStdin    bool // tty and stdin_open are turned off
 }
@@ -46,14 +46,15 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 	for _, name := range out.Services(nil, false) {
 		out.findOwner(out.services[name])
 	}
-	if out.fixed, _ = out.Select(out.Services(nil, false)); run != nil { // an error matters only for selected services
-		out.fixed = newPlan(p, nil).fixed // a one-off container has hidden those of its service
+	if out.fixed, _ = out.Select(out.Services(nil, false)); run != nil { // Errors are reported later, for the selected services only.
+		out.fixed = newPlan(p, nil).fixed // Include the ports and addresses that the one-off container omits.
 	}
 	return out
 }
 
-// avoidLabels returns the labels that keep the agent from picking an address or a port for s that a service has
-// fixed. The order of the start cannot do that: the service may depend on s, or start with a later command.
+// avoidLabels returns labels that list the project's fixed addresses and ports, so that the agent does not assign them
+// dynamically to s. Starting their owners first would not suffice, because an owner may depend on s or be started by a later
+// command.
 func (p *plan) avoidLabels(s *service) map[string]string {
 	var addresses []string
 	for _, n := range s.Networks {
@@ -62,7 +63,7 @@ func (p *plan) avoidLabels(s *service) map[string]string {
 		}
 	}
 	var ports []publish.Port
-	picked, _ := publish.Parse(cmp.Or(s.Labels[labels.Publish], s.Setting(labels.Publish))) // Select reports a bad one
+	picked, _ := publish.Parse(cmp.Or(s.Labels[labels.Publish], s.Setting(labels.Publish))) // Select reports an invalid label.
 	for _, port := range p.fixed.Ports {
 		inRange := func(r publish.Port) bool {
 			return r.Dynamic() && r.HostPort <= port.HostPort && port.HostPort <= r.Last
@@ -76,8 +77,8 @@ func (p *plan) avoidLabels(s *service) map[string]string {
 	return avoid
 }
 
-// findOwner treats network_mode: container:NAME as service:NAME if the container is a service's. Compose
-// adds the dependency only for the latter.
+// findOwner treats `network_mode: container:NAME` like `service:NAME` if the container belongs to a service of the project.
+// It adds the implicit dependency that compose adds only for `service:NAME`.
 func (p *plan) findOwner(s *service) {
 	owner := p.ServiceOf(s.ownerName)
 	switch _, declared := s.Config.DependsOn[owner]; {
@@ -95,7 +96,7 @@ func (p *plan) findOwner(s *service) {
 
 func (s *service) translate(p *compose.Project, run *oneOff) {
 	s.shareNetwork(p)
-	if s.Run == nil { // the command line decides for a one-off container
+	if s.Run == nil { // A one-off container takes its terminal settings from the command line.
 		run = nil
 		s.dropStdin()
 	} else {
@@ -120,7 +121,7 @@ func (s *service) shareNetwork(p *compose.Project) {
 	case kind == "service" && p.Services[target].NetworkMode == "host":
 		s.Mode = "host"
 		return
-	case kind == "service": // nerdctl knows only the form with a container's name
+	case kind == "service": // nerdctl supports only container:NAME.
 		s.Owner, s.ownerName = target, compose.ContainerName(p.Name, target, p.Services[target], 1)
 		s.Mode = "container:" + s.ownerName
 	case kind == "container":
@@ -152,7 +153,7 @@ func (s *service) dropStdin() {
 	}
 }
 
-// addOptions translates what the service says about its interface in n.
+// addOptions translates the service's options for network n, such as aliases and addresses, into labels.
 func (s *service) addOptions(n *compose.Network, o compose.ServiceNetwork) {
 	s.AddAliases(n, o)
 	if o.IPv4Address != "" {
@@ -183,7 +184,7 @@ func (s *service) addOptions(n *compose.Network, o compose.ServiceNetwork) {
 	}
 }
 
-// Strict reports whether the service is in networks of Stellar and must not run without them.
+// Strict reports whether the service uses Stellar networks and must not run without them.
 func (p *plan) Strict(service string) bool {
 	s := p.services[service]
 	return s != nil && len(s.Networks) > 0 && s.Setting(labels.Strict) != "false"

@@ -12,13 +12,13 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// portRange is a run of ports that one mapping publishes.
+// portRange is a port mapping that covers consecutive ports.
 type portRange struct {
 	compose.PortConfig
-	count int // of consecutive targets, and of host ports if it has one; 0 means 1
+	count int // the number of consecutive ports; 0 means 1
 }
 
-// String is the short syntax.
+// String formats the mapping in compose's short syntax, such as 8080:80/tcp.
 func (p portRange) String() string {
 	text := fmt.Sprint(p.Target)
 	if p.count > 1 {
@@ -38,13 +38,14 @@ func (p portRange) String() string {
 	return text + "/" + p.Protocol
 }
 
-// hostPort is 0 unless it has a fixed one.
+// hostPort returns the first fixed host port, or 0 if the host port is chosen dynamically.
 func (p portRange) hostPort() int {
-	port, _ := strconv.Atoi(p.Published) // 0 for a range, or for none
+	port, _ := strconv.Atoi(p.Published) // A range or an empty string yields 0.
 	return port
 }
 
-// planPorts puts the ports into Stellar's label. `compose run` publishes none of the file's unless asked to.
+// planPorts copies the service's port mappings into Stellar's publish label. For `compose run`, the compose file's ports are
+// used only with --service-ports.
 func (s *service) planPorts(run *oneOff) {
 	if run != nil && !run.ServicePorts {
 		s.Unset(labels.Publish)
@@ -71,7 +72,7 @@ func (s *service) planPorts(run *oneOff) {
 		all = needed
 	}
 	s.Extend(labels.Publish, all)
-	if own, err := publish.Parse(s.Setting(labels.Publish)); err == nil { // checkLabels reports a bad one
+	if own, err := publish.Parse(s.Setting(labels.Publish)); err == nil { // checkLabels reports an invalid label.
 		s.Fixed = append(s.Fixed, own...)
 	}
 }
@@ -105,7 +106,7 @@ func (s *service) publishable() (ports []portRange) {
 	return ports
 }
 
-// mergeRanges joins consecutive ports again, so that the label stays short.
+// mergeRanges merges consecutive ports into ranges, so that the label stays short.
 func mergeRanges(ports []portRange) (merged []portRange) {
 	slices.SortStableFunc(ports, func(a, b portRange) int {
 		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.HostIP, b.HostIP), cmp.Compare(a.hostPort(), b.hostPort()),

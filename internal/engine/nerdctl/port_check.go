@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// checkPorts refuses a port that a container outside the services, or a program of the host, has.
+// checkPorts returns an error if a requested host port is already used by another container or by a process on the host.
 func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []compose.Port) error {
 	if len(ports) == 0 || d.createOnly {
 		return nil
@@ -25,8 +25,8 @@ func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []
 	if err != nil {
 		return err
 	}
-	replaced := map[string]bool{} // containers that are kept or removed, by id
-	unknown := false              // one of them has ports that the agent does not list
+	replaced := map[string]bool{} // the IDs of the containers that this command keeps, replaces or removes
+	unknown := false              // true if such a container may have ports that the agent does not list
 	selected := where(d.containers, func(k Container) bool {
 		return !k.OneOff() && slices.Contains(d.services, k.Service()) && (d.oneOff == nil || k.Service() != d.oneOff.Service)
 	})
@@ -51,8 +51,8 @@ func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []
 	return nil
 }
 
-// publishedPort answers `compose port` from the agent: nerdctl learns of a picked port only after
-// a detached start. The result is zero if the agent knows none; nerdctl then answers or explains.
+// publishedPort asks the agent for the answer to `compose port`, because nerdctl knows a dynamically chosen port only after
+// a detached start. It returns the zero value if the agent has no such port, and the caller then falls back to nerdctl.
 func (c *Compose) publishedPort(ctx context.Context) (address netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
@@ -61,14 +61,14 @@ func (c *Compose) publishedPort(ctx context.Context) (address netip.AddrPort) {
 		return address
 	}
 	containers = replicasOf(containers, c.line.Args[0])
-	index, _ := strconv.Atoi(cmp.Or(c.line.Value("index"), "1")) // 0 matches nothing
-	target, _ := strconv.Atoi(c.line.Args[1])                    // the same
+	index, _ := strconv.Atoi(cmp.Or(c.line.Value("index"), "1")) // An invalid index matches no container.
+	target, _ := strconv.Atoi(c.line.Args[1])                    // An invalid number matches no port.
 	cl, err := c.env.Dial()
 	if err != nil {
 		return address
 	}
 	defer cl.Close()
-	endpoints, _ := cl.Endpoints(ctx, "") // none without an agent
+	endpoints, _ := cl.Endpoints(ctx, "") // The list is empty if the agent is down.
 	for _, e := range endpoints {
 		if index < 1 || index > len(containers) || e.Container != containers[index-1].ID {
 			continue
@@ -82,7 +82,7 @@ func (c *Compose) publishedPort(ctx context.Context) (address netip.AddrPort) {
 	return address
 }
 
-// publishes reports whether e has a port of the host that overlaps p.
+// publishes reports whether e publishes a host port that overlaps p.
 func publishes(e api.Endpoint, p publish.Port) bool {
 	return slices.ContainsFunc(e.Ports, func(have api.PublishedPort) bool {
 		offset := int(p.HostPort) - have.HostPort

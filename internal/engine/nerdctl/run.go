@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// RunArgs returns the arguments of `nerdctl run` by which the container gets Stellar's
-// networks. One of nerdctl's own is the user's choice, and stays. Without iptables, nerdctl refuses each --publish.
+// RunArgs returns the `nerdctl run` arguments that attach the container to Stellar's networks. Any nerdctl network that the
+// user has named is kept. iptables says whether that program is installed, because nerdctl rejects --publish without it.
 func RunArgs(r runline.Line, iptables bool) []string {
 	r, front, theirs := r.WithNetworkLabels(func(names []string) []string { return []string{strings.Join(names, ",")} })
 	if policy := r.Last("restart"); policy != "" && policy != "no" && len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:") {
@@ -23,29 +23,29 @@ func RunArgs(r runline.Line, iptables bool) []string {
 	case slices.Equal(theirs, []string{"stellar"}):
 		r = r.WithPublishLabel(needsLabelWithCNI, nil)
 	case wanted || slices.Contains(theirs, "stellar"):
-		r = r.WithPublishLabel(hasDNSPort, nil) // nerdctl publishes the others
+		r = r.WithPublishLabel(hasDNSPort, nil) // nerdctl publishes all other ports.
 	}
 	var out []string
 	for _, f := range slices.Concat(front, r.Flags) {
 		if f.IsGlobal() && !strings.HasPrefix(f.Args[0], "--") {
-			f = runline.NewFlag(f.Name, f.Value) // nerdctl takes the letters of its own flags only before `run`
+			f = runline.NewFlag(f.Name, f.Value) // Use the long form, because short global flags are valid only before `run`.
 		}
 		out = append(out, f.Args...)
 	}
 	return append(out, r.Command...)
 }
 
-// needsLabel reports whether a mapping of --publish must go into stellar.io/publish for a
-// container under --net none. nerdctl refuses port 53, at which Stellar's DNS server listens, and
-// does not see Stellar's ports when it picks a free one. It also stores 0.0.0.0 for a mapping without
-// an address, so that the two cannot be told apart. A mapping that Stellar cannot parse stays with
-// nerdctl.
+// needsLabel reports whether a --publish mapping must move to the label stellar.io/publish for a container with --net none.
+// Mappings that Stellar cannot parse stay with nerdctl. The label is needed in three cases:
+//   - The host port is 53, which nerdctl rejects because Stellar's DNS server listens there.
+//   - The host port is dynamic, and nerdctl might pick a port that Stellar already publishes.
+//   - The mapping is for one address family. nerdctl does not distinguish 0.0.0.0 from a missing address.
 func needsLabel(mapping string) bool {
 	ports, err := publish.Parse(mapping)
 	return err == nil && slices.ContainsFunc(ports, publish.Port.Dynamic) || needsLabelWithCNI(mapping)
 }
 
-// needsLabelWithCNI is needsLabel for a container whose only network is Stellar's CNI network.
+// needsLabelWithCNI is like needsLabel, but for a container whose only network is Stellar's CNI network.
 func needsLabelWithCNI(mapping string) bool {
 	ports, err := publish.Parse(mapping)
 	return err == nil && slices.ContainsFunc(ports, func(p publish.Port) bool { return !p.ServesIPv4() || p.Family == publish.IPv4 }) || hasDNSPort(mapping)
@@ -59,13 +59,14 @@ func hasDNSPort(mapping string) bool {
 // maxLabel is containerd's limit for the key and the value of a label together.
 const maxLabel = 4096
 
-// fitsLabel reports whether containerd takes a label with the mappings.
+// fitsLabel reports whether a publish label with these mappings is within containerd's size limit.
 func fitsLabel(mappings []string) bool {
 	return len(labels.Publish)+len(strings.Join(mappings, ",")) <= maxLabel
 }
 
-// withAllPortsInLabel is for --net none. The agent may not see nerdctl's data root, so the label gets all
-// mappings that Stellar can parse. nerdctl keeps those that it accepts, for `nerdctl port`.
+// withAllPortsInLabel copies all valid port mappings into Stellar's label, for a container with --net none. The label is
+// needed because the agent may be unable to read nerdctl's data root. Mappings that nerdctl accepts also stay in --publish,
+// so that `nerdctl port` shows them.
 func withAllPortsInLabel(r runline.Line, iptables bool) runline.Line {
 	if !fitsLabel(r.Mappings()) {
 		return r.WithPublishLabel(needsLabel, nil)

@@ -11,10 +11,10 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// A sidecar runs in the network namespace of another container, its owner. While it runs, the namespace
-// exists and keeps the owner's addresses and ports, also after the owner's removal.
+// A sidecar runs in the network namespace of another container, called its owner. A running sidecar keeps that namespace
+// alive, with its addresses and ports, even after the owner is removed.
 
-// owner returns the container whose network a service shares, zero for none.
+// owner returns the container whose network a service shares, or the zero Container.
 func (d *deployment) owner(ctx context.Context, service string) (Container, error) {
 	s := d.plan.services[service]
 	if i := slices.IndexFunc(d.containers, func(k Container) bool { return k.Name == s.ownerName }); i >= 0 {
@@ -30,15 +30,15 @@ func (d *deployment) owner(ctx context.Context, service string) (Container, erro
 	return found[0], nil
 }
 
-// stranded returns the running sidecars of selected services whose owner, a container of the project, was removed.
+// stranded returns the running sidecars whose owner container was removed. It considers only owners that belong to a selected service.
 func (d *deployment) stranded() []Container {
 	return where(d.containers, func(k Container) bool {
 		return k.HasProcess() && k.OwnerID() != "" && slices.Contains(d.services, d.plan.Owner(k.Service())) && !slices.ContainsFunc(d.containers, k.Joins)
 	})
 }
 
-// stopOutsiders stops the sidecars of containers that are about to be removed, if they are not of this
-// project, and returns them. Only their own project can recreate them.
+// stopOutsiders stops and returns the containers outside this project that share a network namespace with one of owners. It
+// is called before the owners are removed. It warns the user, because this command cannot recreate those containers.
 func (c *Compose) stopOutsiders(ctx context.Context, owners []Container) ([]Container, error) {
 	if len(owners) == 0 {
 		return nil, nil

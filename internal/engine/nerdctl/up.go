@@ -16,8 +16,7 @@ import (
 	"stellar.io/stellar/internal/engine/startwatch"
 )
 
-// up serves the verbs that create containers. Whatever can be checked is checked before a running
-// container is stopped.
+// up implements the verbs that create containers. It performs all possible checks before it stops any running container.
 func (c *Compose) up(ctx context.Context) error {
 	d, err := c.newDeployment(ctx)
 	if err != nil {
@@ -57,7 +56,7 @@ func (c *Compose) up(ctx context.Context) error {
 		err = d.deploy(ctx, cl)
 		c.cluster.ForgetDeleted(ctx, cl)
 	}
-	if _, programFailed := errors.AsType[*conditionError](err); err != nil && !programFailed && len(added) > 0 { // else the user needs its logs
+	if _, programFailed := errors.AsType[*conditionError](err); err != nil && !programFailed && len(added) > 0 { // Keep a failed program's container, for its logs.
 		c.rollBack(context.WithoutCancel(ctx), cl, added, before)
 	}
 	if err != nil || c.line.Verb != "up" || d.createOnly {
@@ -100,7 +99,7 @@ func (c *Compose) newDeployment(ctx context.Context) (d *deployment, err error) 
 	return d, errors.Join(c.addOverride(nil), SetHostGateway(c.env.Getenv))
 }
 
-// selectServices selects this machine's services for the command, and the sidecars that follow them.
+// selectServices selects this machine's services for the command, and their running sidecars.
 func (d *deployment) selectServices(ctx context.Context, cl *client.Client) (err error) {
 	if err := d.locate(ctx, cl); err != nil {
 		return err
@@ -111,7 +110,8 @@ func (d *deployment) selectServices(ctx context.Context, cl *client.Client) (err
 	return err
 }
 
-// prepareNetworks returns the networks that it has added to this node, also with an error.
+// prepareNetworks checks the ports, and creates or joins the networks. It returns the networks that it has added to this
+// node, even after an error.
 func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, need compose.Selection) (map[string][]string, error) {
 	d.warnIPv6Off(ctx, need.Networks)
 	if err := errors.Join(d.env.CheckMappings(ctx, need.Mappings, d.env.Warn), d.checkPorts(ctx, cl, need.Ports)); err != nil {
@@ -129,7 +129,7 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	return added, err
 }
 
-// approveExposure announces the containers that the deployment adds to discovery. On a terminal, it asks.
+// approveExposure announces the containers that the deployment adds to discovery. On a terminal, it asks for confirmation.
 func (d *deployment) approveExposure(ctx context.Context, cl *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
@@ -142,7 +142,8 @@ func (d *deployment) approveExposure(ctx context.Context, cl *client.Client) err
 	return d.env.ConfirmAll(exposure.Announce(d.env))
 }
 
-// start serves `start` and `restart`. A service without a container may be on another machine.
+// start implements `compose start` and `compose restart`. It skips dependencies that have no container, because they may run
+// on another machine.
 func (c *Compose) start(ctx context.Context) error {
 	if flags := c.line.passed; len(flags) > 0 {
 		return api.Errorf(api.CodeInvalid, "unknown flag: %s", flags[0])
@@ -183,7 +184,7 @@ func (c *Compose) start(ctx context.Context) error {
 	}))
 }
 
-// watch follows the project's containers for rejections.
+// watch starts watching for containers of the project that the agent rejects.
 func (c *Compose) watch(ctx context.Context, cl *client.Client) (*startwatch.Watch, error) {
 	namespace := c.line.Namespace(c.env.Getenv)
 	return startwatch.Start(ctx, cl, c.client(), func(e api.Endpoint) bool {
@@ -191,8 +192,8 @@ func (c *Compose) watch(ctx context.Context, cl *client.Client) (*startwatch.Wat
 	})
 }
 
-// rollBack leaves the networks that this call added. Unless the verb is run, it first removes the
-// containers that the call created; their named volumes stay.
+// rollBack undoes a failed command by leaving the networks that it added. Except for `compose run`, it first removes the
+// newly created containers. Named volumes are kept.
 func (c *Compose) rollBack(ctx context.Context, cl *client.Client, added map[string][]string, before []Container) {
 	ctx, cancel := context.WithTimeout(ctx, 5*engine.WaitTimeout)
 	defer cancel()
@@ -217,7 +218,7 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 	created := where(now, func(k Container) bool {
 		return !slices.ContainsFunc(before, func(old Container) bool { return old.Name == k.Name })
 	})
-	_ = c.stop(ctx, created) // a database may be initialising its volume; rm kills it if this fails
+	_ = c.stop(ctx, created) // Try a graceful stop first, because a database may be initialising its volume.
 	return c.each(ctx, "Removing", created, "rm", "--force", "--volumes")
 }
 
@@ -237,7 +238,7 @@ func (c *Compose) down(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	services, all := c.namedServices(), len(c.line.Args) == 0
-	if !all { // a sidecar would keep the namespace, and with it the addresses
+	if !all { // Remove sidecars too, because they would keep the services' addresses in use.
 		services = slices.Concat(services, c.plan.Sidecars(services))
 		c.line.Args = services
 	}
@@ -262,7 +263,8 @@ func (c *Compose) down(ctx context.Context, cl *client.Client) error {
 	}
 	for _, k := range slices.Concat(own, others) {
 		if volumes := slices.Collect(maps.Values(k.AnonymousVolumes())); c.line.Switch("volumes") && len(volumes) > 0 {
-			// nerdctl has removed those that the container did not inherit, and refuses one that is in use.
+			// Remove inherited anonymous volumes, which nerdctl leaves behind. Errors are expected for volumes that are already gone or still in
+			// use.
 			_, _ = c.client().Output(ctx, append([]string{"volume", "rm"}, volumes...)...)
 		}
 	}

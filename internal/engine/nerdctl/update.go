@@ -2,15 +2,15 @@ package nerdctl
 
 import "slices"
 
-// action is what a step does.
+// action is the operation that an update step performs.
 type action string
 
 const (
 	actionRemove   action = "remove"
-	actionStop     action = "stop"   // for a recreation; if that fails, the containers are started again
-	actionCreate   action = "create" // the missing replicas
+	actionStop     action = "stop"   // stop before recreating; undone if the recreation fails
+	actionCreate   action = "create" // create the missing replicas
 	actionRecreate action = "recreate"
-	actionRetire   action = "retire" // remove, once the successors have their networks
+	actionRetire   action = "retire" // remove once the replacements are attached
 	actionRestart  action = "restart"
 	actionStart    action = "start"
 )
@@ -18,24 +18,25 @@ const (
 // step is one part of a service's update.
 type step struct {
 	action     action
-	containers []Container // for actionCreate and actionRecreate, those that the new ones replace
+	containers []Container // the containers to act on, or to replace for actionCreate and actionRecreate
 	// inherited are the anonymous volumes that the new container gets, by mount point.
 	inherited    map[string]string
-	losesVolumes bool // the old containers have anonymous volumes, which several replicas cannot inherit
+	losesVolumes bool // Anonymous volumes will be lost, because only a single replica can inherit them.
 }
 
-// updateOptions is what decides an update, besides the service and the containers.
+// updateOptions controls how planUpdate treats a service.
 type updateOptions struct {
-	names        []string  // of the replicas that the service is to have
-	owner        Container // whose network the service shares; zero for none
-	keep         bool      // a changed configuration or image is no reason to recreate
+	names        []string  // the container names of the desired replicas
+	owner        Container // the container whose network the service shares, if any
+	keep         bool      // do not recreate for a changed configuration or image
 	force        bool      // recreate even without a change
 	restart      bool      // a dependency with `restart: true` has been replaced
 	createOnly   bool
 	renewVolumes bool
 }
 
-// planUpdate returns the steps that bring a service up to date. have are all containers of the project. It is pure.
+// planUpdate returns the steps that bring a service up to date. The parameter have lists all of the project's containers.
+// planUpdate has no side effects.
 func planUpdate(want Creation, have []Container, o updateOptions) (steps []step) {
 	existing := replicasOf(have, want.Service)
 	current := where(existing, func(k Container) bool { return slices.Contains(o.names, k.Name) })
@@ -63,8 +64,8 @@ func planUpdate(want Creation, have []Container, o updateOptions) (steps []step)
 	return addStep(append(planStop(leaving, have), create), actionRetire, surplus)
 }
 
-// planStop stops containers after those that share their network: while the namespace exists, it
-// keeps the addresses and ports that the new container asks for.
+// planStop returns the steps that stop the containers, sidecars first. A running sidecar would keep the network namespace
+// alive, along with the addresses and ports that the replacement needs.
 func planStop(containers, have []Container) (steps []step) {
 	for _, k := range containers {
 		steps = append(steps, planStop(where(have, func(other Container) bool { return other.Joins(k) }), have)...)
@@ -72,8 +73,8 @@ func planStop(containers, have []Container) (steps []step) {
 	return addStep(steps, actionStop, where(containers, Container.HasProcess))
 }
 
-// planStart starts a service's containers. It restarts a running one that is left in the namespace of
-// its owner's previous task, or that asks for a restart with a replaced dependency.
+// planStart returns the steps that start a service's stopped containers. A running container is restarted if o.restart is
+// set, or if it is a sidecar that is still in its owner's old network namespace.
 func planStart(containers []Container, o updateOptions) []step {
 	steps := addStep(nil, actionRestart, where(containers, func(k Container) bool {
 		return k.HasProcess() && (o.restart || o.owner.HasProcess() && k.netNS != o.owner.netNS)
@@ -81,7 +82,7 @@ func planStart(containers []Container, o updateOptions) []step {
 	return addStep(steps, actionStart, where(containers, func(k Container) bool { return !k.HasProcess() }))
 }
 
-// addStep adds no step for no containers.
+// addStep appends a step for the given containers, unless the list is empty.
 func addStep(steps []step, a action, containers []Container) []step {
 	if len(containers) == 0 {
 		return steps

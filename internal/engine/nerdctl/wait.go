@@ -13,18 +13,20 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// pollInterval spaces the inspections of containers that a command waits for.
+// pollInterval is how often containers are inspected while a command waits for them.
 const pollInterval = 250 * time.Millisecond
 
-// conditionError is returned when a container's program has failed a condition. Its containers and networks stay.
+// conditionError means that a container can no longer meet a depends_on or --wait condition. The command does not roll back
+// after this error.
 type conditionError struct{ error }
 
 func (e *conditionError) Unwrap() error { return e.error }
 
-// stepFunc handles pending[next], which is ready, and possibly other pending services. It returns those that it has handled.
+// stepFunc processes the service pending[next], whose dependencies are ready. It may process other pending services too, and
+// returns all that it has processed.
 type stepFunc func(ctx context.Context, pending []string, next int) (done []string, err error)
 
-// inOrder takes a step for each service, as soon as its dependencies meet their conditions.
+// inOrder calls step for each service, as soon as its dependencies meet their conditions.
 func (d *deployment) inOrder(ctx context.Context, step stepFunc) error {
 	for pending := slices.Clone(d.services); len(pending) > 0; {
 		i, err := d.next(ctx, pending)
@@ -57,7 +59,7 @@ func (d *deployment) next(ctx context.Context, pending []string) (int, error) {
 	return -1, nil
 }
 
-// ready reports whether a service's dependencies meet their conditions. It returns an error if a required one never will.
+// ready reports whether a service's dependencies meet their conditions. It returns an error if a required dependency has failed.
 func (d *deployment) ready(ctx context.Context, service string, pending []string) (bool, error) {
 	dependencies := d.plan.Dependencies(service, d.services)
 	if slices.ContainsFunc(dependencies, func(dep compose.Dependency) bool { return slices.Contains(pending, dep.Service) }) {
@@ -91,7 +93,7 @@ func (d *deployment) pause(ctx context.Context) error {
 // runningOrHealthy is the condition of --wait.
 const runningOrHealthy = "running_or_healthy"
 
-// meets reports whether all containers of a service meet a condition, and returns a *conditionError if one never will.
+// meets reports whether all containers of a service meet a condition. It returns a *conditionError if a container can no longer meet it.
 func (d *deployment) meets(ctx context.Context, service, condition string) (met bool, err error) {
 	met = true
 	for _, k := range replicasOf(d.containers, service) {
@@ -119,7 +121,7 @@ func (d *deployment) meets(ctx context.Context, service, condition string) (met 
 	return met, nil
 }
 
-// once calls tell the first time for each key.
+// once calls tell, unless it was already called with this key.
 func (d *deployment) once(key string, tell func()) {
 	if !d.told[key] {
 		d.told[key] = true
@@ -127,7 +129,8 @@ func (d *deployment) once(key string, tell func()) {
 	}
 }
 
-// healthy runs a container's health check if that is due. Without one the container is healthy, unless one is required.
+// healthy runs a container's health check if it is due, and reports whether it has passed. A container without a health
+// check counts as healthy, but is an error if required is true.
 func (d *deployment) healthy(ctx context.Context, k Container, required bool) (bool, error) {
 	if verdict, decided := d.verdicts[k.ID]; decided {
 		return verdict == nil, verdict
@@ -148,18 +151,18 @@ func (d *deployment) healthy(ctx context.Context, k Container, required bool) (b
 	switch {
 	case err == nil:
 		d.verdicts[k.ID] = nil
-	case check.Fail(time.Now()): // its output and command may contain secrets
+	case check.Fail(time.Now()): // Omit the check's command and output, which may contain secrets.
 		d.verdicts[k.ID] = fmt.Errorf("container %s is unhealthy; see `stellar compose logs %s`", k.Name, k.Service())
 	}
 	return err == nil, d.verdicts[k.ID]
 }
 
-// execOverhead is added to the timeout of a health check, for the start of nerdctl.
+// execOverhead is added to the timeout of a health check, to allow for nerdctl's startup time.
 const execOverhead = time.Second
 
-// awaitServices serves --wait. A service that another waits for to complete may have exited.
+// awaitServices implements --wait. It blocks until all selected services are running or healthy, and skips one-time jobs.
 func (d *deployment) awaitServices(ctx context.Context) error {
-	if seconds, _ := strconv.Atoi(d.line.Value("wait-timeout")); seconds > 0 { // newDeployment has checked it
+	if seconds, _ := strconv.Atoi(d.line.Value("wait-timeout")); seconds > 0 { // newDeployment has validated the flag.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(seconds)*time.Second)
 		defer cancel()
@@ -185,7 +188,7 @@ func (d *deployment) awaitServices(ctx context.Context) error {
 	return err
 }
 
-// isJob reports whether a selected service has waited for this one to complete.
+// isJob reports whether any selected service depends on this service with service_completed_successfully.
 func (d *deployment) isJob(service string) bool {
 	return len(d.plan.Dependents([]string{service}, func(dependent string, dep compose.Dependency) bool {
 		return dep.Condition == compose.Completed && slices.Contains(d.services, dependent)

@@ -12,27 +12,26 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// Host is what Ctr has to know of the machine.
+// Host describes the local machine for Line.Ctr.
 type Host struct {
-	CtrHelp string                 // the output of `ctr run --help`: its flags depend on the version
-	Exists  func(path string) bool // whether there is such a file or directory
+	CtrHelp string                 // the output of `ctr run --help`, which shows the supported flags
+	Exists  func(path string) bool // reports whether a file or directory exists
 }
 
-// ctrFlags are the flags of `ctr run` that mean the same, for the values that ctrValues lets pass.
+// ctrFlags maps flags of `nerdctl run` to their equivalents in `ctr run`. ctrValues converts the values.
 var ctrFlags = map[string]string{
 	"env": "--env", "label": "--label", "annotation": "--annotation", "user": "--user", "workdir": "--cwd", "volume": "--mount",
 	"privileged": "--privileged", "read-only": "--read-only", "runtime": "--runtime", "pidfile": "--pid-file", "tty": "--tty", "detach": "--detach", "rm": "--rm",
 	"cap-add": "--cap-add", "cap-drop": "--cap-drop", "device": "--device", "hostname": "--hostname",
 }
 
-// elsewhere are flags that change nothing in what ctr does, or that Ctr translates by itself.
+// elsewhere lists the flags that ctrArgs skips, because they are irrelevant to ctr or are translated separately.
 var elsewhere = strings.Fields("name network net publish ip mac-address entrypoint interactive quiet pull namespace address host")
 
-// ctrID is the form of a container's ID in containerd.
+// ctrID matches a valid containerd container ID.
 var ctrID = regexp.MustCompile(`^[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$`)
 
-// Ctr returns the commands that do the same without nerdctl. If there are none, obstacles names
-// what ctr cannot do.
+// Ctr translates the command line into equivalent ctr commands. If that is impossible, obstacles lists the unsupported features.
 func (r Line) Ctr(h Host) (commands, obstacles []string, err error) {
 	network, obstacles, err := r.ctrNetwork()
 	if err != nil {
@@ -42,7 +41,7 @@ func (r Line) Ctr(h Host) (commands, obstacles []string, err error) {
 	obstacles = append(obstacles, missing...)
 	entrypoint := slices.DeleteFunc(r.Values("entrypoint"), func(s string) bool { return s == "" })
 	command := slices.Concat(entrypoint, r.Command[1:])
-	// Arguments of ctr replace the image's entrypoint too, which is unknown here.
+	// In ctr, arguments also replace the image's entrypoint. That entrypoint is unknown here, so the user must specify it.
 	if overridden := len(r.Values("entrypoint")) > 0; overridden != (len(command) > 0) {
 		obstacles = append(obstacles, "arguments to the image's entrypoint (give the entrypoint with --entrypoint)")
 	}
@@ -78,7 +77,7 @@ func (r Line) ctrNetwork() (args, obstacles []string, err error) {
 		args = append(args, NewLabel(labels.Network, strings.Join(ours, ",")).Args...)
 	}
 	if len(r.Networks()) == 0 {
-		return args, obstacles, nil // nerdctl ignores the other flags, too
+		return args, obstacles, nil // Without a network, nerdctl also ignores ports and addresses.
 	}
 	for _, f := range r.AddressLabels() {
 		args = append(args, f.Args...)
@@ -95,7 +94,7 @@ func (r Line) ctrNetwork() (args, obstacles []string, err error) {
 	return args, obstacles, nil
 }
 
-// ctrArgs translates the flags of ctrFlags.
+// ctrArgs translates the flags listed in ctrFlags, and returns unsupported flags as obstacles.
 func (r Line) ctrArgs(h Host) (args, obstacles []string) {
 	known := strings.FieldsFunc(h.CtrHelp, func(c rune) bool { return strings.ContainsRune(" ,\t\n", c) })
 	for _, f := range r.Flags {
@@ -119,7 +118,7 @@ func (r Line) ctrArgs(h Host) (args, obstacles []string) {
 	return args, obstacles
 }
 
-// ctrValues returns a flag's value as ctr wants it, nil if ctr has nothing like it.
+// ctrValues converts a flag's value to ctr's syntax. It returns nil if ctr has no equivalent.
 func ctrValues(f Flag, h Host) []string {
 	ok := true
 	switch f.Name {
@@ -147,7 +146,8 @@ func ctrValues(f Flag, h Host) []string {
 	return []string{f.Value}
 }
 
-// bindMount translates SOURCE:TARGET[:ro|rw]. ctr has no named volumes, and creates no source.
+// bindMount converts SOURCE:TARGET[:ro|rw] to a value for ctr's --mount. It returns nil for named volumes and missing
+// sources, which ctr does not support.
 func bindMount(volume string, h Host) []string {
 	source, target, _ := strings.Cut(volume, ":")
 	target, mode, _ := strings.Cut(target, ":")
@@ -166,14 +166,14 @@ func shellLine(parts ...[]string) string {
 	return strings.Join(args, " ")
 }
 
-// name is the container's id, which ctr does not choose itself.
+// name returns the container ID to pass to ctr. It defaults to the image's base name, because ctr does not generate IDs.
 func (r Line) name() string {
 	name, _, _ := strings.Cut(path.Base(r.Image()), "@")
 	name, _, _ = strings.Cut(name, ":")
 	return cmp.Or(r.Last("name"), name)
 }
 
-// fullName is an image's name with registry and tag, which ctr does not add itself.
+// fullName adds the default registry and tag to an image name, because ctr requires both.
 func fullName(image string) string {
 	image = strings.TrimPrefix(image, "docker.io/")
 	first, rest, many := strings.Cut(image, "/")

@@ -9,13 +9,13 @@ import (
 	"stellar.io/stellar/agent/labels"
 )
 
-// others reports whether a network is nerdctl's: its own three, the one that `stellar cni
-// install` gives it, or another container's.
+// others reports whether the engine handles a --network value itself. That is true of the built-in networks, the CNI network
+// "stellar", and values such as container:NAME.
 func others(network string) bool {
 	return slices.Contains([]string{"host", "none", "bridge", "stellar"}, network) || strings.Contains(network, ":")
 }
 
-// SplitNetworks divides what was given for --network.
+// SplitNetworks divides the --network values into Stellar's networks (ours) and the engine's networks (theirs).
 func (r Line) SplitNetworks() (ours, theirs []string) {
 	for _, value := range r.Values("network", "net") {
 		for name := range strings.SplitSeq(value, ",") {
@@ -34,7 +34,7 @@ func (r Line) SplitNetworks() (ours, theirs []string) {
 	return ours, theirs
 }
 
-// Setting returns the user's label, or else the annotation, with one of Stellar's keys.
+// Setting returns the value of the --label or --annotation with the given key. A label takes precedence.
 func (r Line) Setting(key string) (value string) {
 	for _, pair := range slices.Concat(r.Values("annotation"), r.Values("label")) {
 		if v, ok := strings.CutPrefix(pair, key+"="); ok {
@@ -44,7 +44,7 @@ func (r Line) Setting(key string) (value string) {
 	return value
 }
 
-// Networks returns the networks of Stellar that the container asks for by label.
+// Networks returns the Stellar networks that the container requests. An explicit label takes precedence over --network.
 func (r Line) Networks() []string {
 	switch own := r.Setting(labels.Network); own {
 	case "":
@@ -57,12 +57,12 @@ func (r Line) Networks() []string {
 	}
 }
 
-// Strict reports whether the container must not run without Stellar's networks. That is so unless
-// it asks for none, or its user has declined by label.
+// Strict reports whether the container must not run without its Stellar networks. That is the default for a container that
+// requests a network, and stellar.io/strict=false turns it off.
 func (r Line) Strict() bool { return len(r.Networks()) > 0 && r.Setting(labels.Strict) != "false" }
 
-// AddressLabels returns the labels for --ip and --mac-address, which nerdctl neither checks nor
-// applies under --net none. They mean the first network.
+// AddressLabels returns the labels for --ip and --mac-address, which nerdctl neither checks nor applies under --net none.
+// The labels apply to the first network.
 func (r Line) AddressLabels() (out []Flag) {
 	if ip := r.Last("ip"); ip != "" {
 		out = append(out, NewLabel(labels.IP, ip))
@@ -73,15 +73,15 @@ func (r Line) AddressLabels() (out []Flag) {
 	return out
 }
 
-// Address returns what --ip asks for in the first network, zero for nothing.
+// Address returns the static address requested for the first network, or the zero address.
 func (r Line) Address() netip.Addr {
-	addr, _ := netip.ParseAddr(cmp.Or(r.Setting(labels.IP), r.Last("ip"))) // the agent reports a bad one
+	addr, _ := netip.ParseAddr(cmp.Or(r.Setting(labels.IP), r.Last("ip"))) // The agent reports an invalid address.
 	return addr
 }
 
-// WithNetworkLabels replaces Stellar's networks in --network by labels. It returns the flags that go before the
-// others, so that a label of the user's counts more, and the engine's own networks. A container that asks
-// for none of those gets none. networkValues turns them into the values of --network.
+// WithNetworkLabels moves Stellar's networks from --network into labels. It returns the remaining command line, the flags to
+// prepend, and the engine's own networks, which default to "none". The new flags go first so that the user's labels override
+// them. networkValues formats the engine's networks as --network values.
 func (r Line) WithNetworkLabels(networkValues func([]string) []string) (rest Line, front []Flag, theirs []string) {
 	ours, theirs := r.SplitNetworks()
 	if rest = r; len(ours) > 0 {
@@ -109,8 +109,8 @@ func (r Line) Mappings() []string {
 	return mappings
 }
 
-// WithPublishLabel moves the mappings that move selects from --publish to Stellar's label. Those of them
-// that keep selects stay in --publish, too; keep may be nil.
+// WithPublishLabel moves each --publish mapping for which move returns true into Stellar's label. If the optional keep
+// function also returns true, the mapping stays in --publish as well.
 func (r Line) WithPublishLabel(move, keep func(mapping string) bool) Line {
 	var flags []Flag
 	var moved []string
@@ -138,15 +138,15 @@ func (r Line) WithPublishLabel(move, keep func(mapping string) bool) Line {
 	if moved == nil {
 		return r
 	}
-	if own := r.Setting(labels.Publish); own != "" { // the last label counts, so it has to include the user's
+	if own := r.Setting(labels.Publish); own != "" { // Include the user's value, because the new label overrides it.
 		moved = slices.Insert(moved, 0, own)
 	}
 	r.Flags = append(flags, NewLabel(labels.Publish, strings.Join(moved, ",")))
 	return r
 }
 
-// WithPublishAllLabel replaces -P by Stellar's label. It leaves the flag in place, switched off,
-// so that a nerdctl that does not list exposed ports yet refuses the command.
+// WithPublishAllLabel replaces -P with Stellar's label. It adds --publish-all=false, so that a nerdctl that is too old to
+// record exposed ports rejects the command.
 func (r Line) WithPublishAllLabel() Line {
 	if r.enabled("publish-all") {
 		off := Flag{"publish-all", "false", []string{"--publish-all=false"}}

@@ -1,5 +1,5 @@
-// Package runline parses the command line of `nerdctl run` and `docker run`, which have the same syntax.
-// It finds the flags before the image's name, and translates them into Stellar's labels. It is pure.
+// Package runline parses the command line of `nerdctl run` and `docker run`, which have the same syntax. It finds the flags
+// before the image's name, and translates them into Stellar's labels. It runs in the CLI and does no I/O. Start with run.go.
 package runline
 
 import (
@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// switches are the flags of `nerdctl run`, and nerdctl's own, that take no value. All others
-// do, in the next argument unless it is in the same.
+// switches lists the boolean flags of `nerdctl run`, including global flags. Every other flag is assumed to take a value.
 var switches = strings.Fields("detach help init interactive no-healthcheck oom-kill-disable privileged publish-all quiet read-only " +
 	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version")
 
@@ -19,36 +18,36 @@ func isSwitch(name string) bool {
 	return slices.Contains(switches, name) || name == "disable-content-trust" || name == "use-api-socket"
 }
 
-// globals are nerdctl's own flags, which all its commands take.
+// globals lists nerdctl's global flags.
 var globals = strings.Fields("address host bridge-ip cdi-spec-dirs cgroup-manager cni-netconfpath cni-path data-root debug debug-full experimental " +
 	"host-gateway-ip hosts-dir insecure-registry kube-hide-dupe log-file namespace selinux-enabled snapshotter storage-driver userns-remap")
 
-// short are the names of the flags that have a letter, too.
+// short maps one-letter flags to their long names.
 var short = map[byte]string{
 	'a': "attach", 'd': "detach", 'e': "env", 'h': "hostname", 'H': "address", 'i': "interactive", 'l': "label", 'm': "memory", 'n': "namespace",
 	'p': "publish", 'P': "publish-all", 'q': "quiet", 't': "tty", 'u': "user", 'v': "volume", 'w': "workdir",
 }
 
-// Flag is a flag with its value.
+// Flag is a parsed command-line flag.
 type Flag struct {
-	Name  string   // in full
-	Value string   // "" for a switch
-	Args  []string // as typed
+	Name  string   // the long name
+	Value string   // "" for a boolean flag without a value
+	Args  []string // the arguments as typed
 }
 
-// NewFlag returns --name value.
+// NewFlag returns the flag "--name value".
 func NewFlag(name, value string) Flag { return Flag{name, value, []string{"--" + name, value}} }
 
-// NewLabel returns --label key=value.
+// NewLabel returns the flag "--label key=value".
 func NewLabel(key, value string) Flag { return NewFlag("label", key+"="+value) }
 
 // Line is a command line of `nerdctl run`.
 type Line struct {
 	Flags   []Flag
-	Command []string // the image's name and what follows
+	Command []string // the image name, followed by the container's command
 }
 
-// Parse reads what stands behind `nerdctl run`.
+// Parse parses the arguments of `nerdctl run` or `docker run`.
 func Parse(args []string) (Line, error) {
 	var r Line
 	for i := 0; i < len(args); i++ {
@@ -75,8 +74,7 @@ func Parse(args []string) (Line, error) {
 	return r, nil
 }
 
-// split reads one argument: a long flag, or letters of which the last may have a value. open:
-// the value is the next argument.
+// split parses a long flag or a group of short flags. open is true if the last flag takes its value from the next argument.
 func split(arg string) (found []Flag, open bool) {
 	if name, ok := strings.CutPrefix(arg, "--"); ok {
 		name, value, given := strings.Cut(name, "=")
@@ -97,7 +95,7 @@ func split(arg string) (found []Flag, open bool) {
 	return found, false
 }
 
-// Values returns what was given for a flag, in order.
+// Values returns all values of the named flags, in order.
 func (r Line) Values(names ...string) (out []string) {
 	for _, f := range r.Flags {
 		if slices.Contains(names, f.Name) {
@@ -107,7 +105,7 @@ func (r Line) Values(names ...string) (out []string) {
 	return out
 }
 
-// Last returns the value that counts of a flag that may be repeated, "" for none.
+// Last returns the last value of the named flags, or "" if they are absent.
 func (r Line) Last(names ...string) string {
 	if values := r.Values(names...); len(values) > 0 {
 		return values[len(values)-1]
@@ -115,18 +113,18 @@ func (r Line) Last(names ...string) string {
 	return ""
 }
 
-// enabled reports whether a switch is on. nerdctl refuses a value that is no boolean.
+// enabled reports whether a boolean flag is set. An invalid value counts as true, and is left for nerdctl to reject.
 func (r Line) enabled(name string) bool {
 	on, err := strconv.ParseBool(r.Last(name))
 	return len(r.Values(name)) > 0 && (on || err != nil)
 }
 
-// Without returns the other flags.
+// Without returns a copy of r.Flags without the named flags.
 func (r Line) Without(names ...string) []Flag {
 	return slices.DeleteFunc(slices.Clone(r.Flags), func(f Flag) bool { return slices.Contains(names, f.Name) })
 }
 
-// Image is the name of the image; "": none was given.
+// Image returns the image name, or "" if none was given.
 func (r Line) Image() string {
 	if len(r.Command) == 0 {
 		return ""
@@ -134,19 +132,19 @@ func (r Line) Image() string {
 	return r.Command[0]
 }
 
-// Help reports whether nothing but an explanation is asked for.
+// Help reports whether --help was given.
 func (r Line) Help() bool { return len(r.Values("help")) > 0 }
 
-// Detached reports whether nerdctl ends when the container has started.
+// Detached reports whether --detach is set.
 func (r Line) Detached() bool { return r.enabled("detach") }
 
-// CIDFile returns the file to which the user has nerdctl write the container's ID, "" for none.
+// CIDFile returns the value of --cidfile, or "".
 func (r Line) CIDFile() string { return r.Last("cidfile") }
 
-// IsGlobal reports whether the flag is one of nerdctl's own, which all its commands take.
+// IsGlobal reports whether f is one of nerdctl's global flags.
 func (f Flag) IsGlobal() bool { return slices.Contains(globals, f.Name) }
 
-// Global returns nerdctl's own flags among those of run, for further commands about the container.
+// Global returns the global flags on the command line, for use in further nerdctl commands about the same container.
 func (r Line) Global() (args []string) {
 	for _, f := range r.Flags {
 		if !f.IsGlobal() {

@@ -14,26 +14,27 @@ import (
 )
 
 const (
-	// attachTimeout is how long a container may run without a verdict. An agent that knows the
-	// container kills it much sooner.
+	// attachTimeout is how long to wait for the agent to attach or reject a container. It normally expires only if the agent
+	// does not see the container.
 	attachTimeout = 20 * time.Second
 	// cleanupTimeout bounds the removal of failed containers, which goes on after ctx has ended.
 	cleanupTimeout = time.Minute
-	// inspectInterval spaces the calls of nerdctl, each of which is a process.
+	// inspectInterval limits how often containers are inspected, because each inspection starts a nerdctl process.
 	inspectInterval = time.Second
 )
 
-// Finish waits until each container of ids has all its networks, has failed or has ended. Call it
-// once, after nerdctl has started them. It then removes the failed containers that were created
-// since Start, stops the other failed ones, and returns Err. For the rest it makes `nerdctl port`
-// show the published ports.
+// Finish waits until each given container is fully attached, has failed, or has exited. Call it once, after nerdctl has
+// started the containers.
+//
+// Finish stops the failed containers, and removes them if they were created after Start. For attached containers, it records
+// the published ports for `nerdctl port`. It returns the result of Err.
 func (w *Watch) Finish(ctx context.Context, ids ...string) error {
 	up, err := w.await(ctx, ids)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	eventCtx, cancelEvents := context.WithTimeout(ctx, callTimeout)
 	defer cancelEvents()
-	_ = w.readEvents(eventCtx, false) // those that the follower has not got yet; without an agent there are none
+	_ = w.readEvents(eventCtx, false) // Catch up on recent events. If the agent is down, there are none.
 	for _, id := range w.failedIDs() {
 		delete(up, id)
 		if err := w.discard(ctx, id); err != nil {
@@ -46,15 +47,15 @@ func (w *Watch) Finish(ctx context.Context, ids ...string) error {
 	return cmp.Or(w.Err(), err)
 }
 
-// Await waits as Finish does, and returns Err. It stops no container, so the caller can report a
-// failure before Finish ends a nerdctl in the foreground.
+// Await waits like Finish and returns the result of Err, but stops no container. The caller can thus report a failure before
+// Finish causes a foreground nerdctl to exit.
 func (w *Watch) Await(ctx context.Context, ids ...string) error {
-	_, _ = w.await(ctx, ids) // Finish returns the error of ctx
+	_, _ = w.await(ctx, ids) // Finish reports a cancelled context.
 	return w.Err()
 }
 
-// await returns the endpoints of those of ids that have all their networks. It records a failure
-// for a container that is rejected, or has no verdict after attachTimeout.
+// await waits for the given containers, and returns the endpoints of each fully attached container. It records a failure for
+// a running container that is still unattached after attachTimeout.
 func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpoint, error) {
 	up := map[string][]api.Endpoint{}
 	ids = slices.Clone(ids)
@@ -94,8 +95,8 @@ func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpo
 	return up, nil
 }
 
-// isStarting reports whether the container may have a process that was started since Start. An
-// older one is not this command's, and may have been detached on purpose.
+// isStarting reports whether the container may have been started by this command. A container that was already running
+// before Start is ignored, because the user may have detached it on purpose.
 func (w *Watch) isStarting(ctx context.Context, id string) bool {
 	list, err := w.cli.Inspect(ctx, id)
 	if err != nil {
@@ -106,14 +107,14 @@ func (w *Watch) isStarting(ctx context.Context, id string) bool {
 	})
 }
 
-// discard makes sure that a failed container does not run again by itself. One from before Start
-// may have data, and stays.
+// discard stops a failed container so that it does not restart. It also removes the container, unless it existed before
+// Start and so may hold data.
 func (w *Watch) discard(ctx context.Context, id string) error {
 	list, err := w.cli.Inspect(ctx, id)
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	// First in any case: containerd's restart monitor would race with the removal.
+	// Always stop the container first, because containerd's restart monitor would race with the removal.
 	if _, err = w.cli.Output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
 		_, err = w.cli.Output(ctx, "rm", "--force", "--volumes", id)
 	}

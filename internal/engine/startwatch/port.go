@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// reportPorts writes the ports that labels have asked for into nerdctl's state of each container,
-// from which `nerdctl port` and `nerdctl ps` read. The agent's sandbox keeps it from doing so.
+// reportPorts writes the ports that Stellar has published into nerdctl's state files, so that `nerdctl port` and `nerdctl
+// ps` show them. The CLI does this, because the sandboxed agent cannot write those files.
 func reportPorts(ctx context.Context, n engine.Client, up map[string][]api.Endpoint) error {
 	ports := map[string][]api.PublishedPort{}
 	for id, list := range up {
@@ -33,7 +33,7 @@ func reportPorts(ctx context.Context, n engine.Client, up map[string][]api.Endpo
 	list, err := n.Inspect(ctx, slices.Collect(maps.Keys(ports))...)
 	errs := []error{err}
 	for _, c := range list {
-		// With a network of its own, nerdctl would publish what it finds in the file.
+		// Update only containers with --net none. For other containers, nerdctl would publish the ports a second time.
 		if l := c.Config.Labels; l[nerdctlstate.Networks] == nerdctlstate.NoNetwork && filepath.IsAbs(l[nerdctlstate.StateDir]) {
 			errs = append(errs, writePorts(filepath.Join(l[nerdctlstate.StateDir], nerdctlstate.NetworkFile), ports[c.ID]))
 		}
@@ -41,8 +41,8 @@ func reportPorts(ctx context.Context, n engine.Client, up map[string][]api.Endpo
 	return errors.Join(errs...)
 }
 
-// writePorts replaces the reported mappings in nerdctl's file, and keeps all else. nerdctl before
-// 2.1 has no such file, nor has a container that was just removed.
+// writePorts updates Stellar's port mappings in nerdctl's state file, and preserves everything else. A missing file is not
+// an error, because the container may be gone or nerdctl may be older than 2.1.
 func writePorts(path string, ports []api.PublishedPort) error {
 	const key = "portMappings"
 	file := map[string]json.RawMessage{}

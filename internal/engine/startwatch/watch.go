@@ -1,9 +1,9 @@
-// Package startwatch tells whether the containers that a nerdctl command starts get their
-// networks. nerdctl cannot: under --net none it does not wait for the agent.
+// Package startwatch reports whether the containers that a nerdctl command starts get their networks. nerdctl cannot tell,
+// because it does not wait for the agent under --net none. The package runs in the CLI. Start with watch.go.
 //
-// The containers must have the label stellar.io/strict=true. The agent then keeps a rejected one
-// from its first instruction and kills it, whether or not anybody watches. A Watch adds the reason,
-// from the agent's events, and keeps a restart policy from starting the container again.
+// The containers must have the label stellar.io/strict=true, which makes the agent kill a rejected container before its
+// program runs. A Watch reads the reason from the agent's events, and keeps a restart policy from starting the container
+// again.
 package startwatch
 
 import (
@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	agentGrace    = 3 * time.Second // for an agent that restarts
+	agentGrace    = 3 * time.Second // how long to wait for a restarting agent
 	callTimeout   = 10 * time.Second
 	retryInterval = 100 * time.Millisecond
 )
 
-// The agent's events that matter here. "bound" only tells a container's name early: under --rm it
-// may be gone soon after its rejection.
+// A Watch subscribes to these agent events. It uses "bound" only to learn a container's name early, because a container with
+// --rm may be gone soon after it is rejected.
 const (
 	eventBound    = "bound"
 	eventAttached = "attached"
@@ -36,7 +36,7 @@ const (
 	eventKill     = "kill"
 )
 
-// Watch follows the containers of one nerdctl command. Make it with Start.
+// Watch follows the containers of one nerdctl command. Create it with Start.
 type Watch struct {
 	agent    *client.Client
 	cli      engine.Client
@@ -48,20 +48,20 @@ type Watch struct {
 	follower sync.WaitGroup
 
 	mu       sync.Mutex              // guards the fields below
-	known    map[string]api.Endpoint // by an event's subject
+	known    map[string]api.Endpoint // keyed by NAMESPACE/CONTAINER
 	failures map[string]failure      // by container ID
-	firstUp  map[string]time.Time    // of the first attach, by container ID
+	firstUp  map[string]time.Time    // when each container was first attached, by ID
 	warnings []string
 }
 
-// failure is a container that has not got its networks.
+// failure records why a container did not get its networks.
 type failure struct {
 	name, reason string
 }
 
-// Start begins to watch; call it before nerdctl. match selects the command's containers by an
-// endpoint's Namespace, Container and Name, and is called concurrently. Start returns the agent's
-// error if that cannot attach containers for some seconds. The caller must call Close.
+// Start begins watching, and must be called before nerdctl runs. match selects the command's containers by Namespace,
+// Container and Name, and may be called concurrently. Start fails if the agent is not ready within a few seconds. The caller
+// must call Close.
 func Start(ctx context.Context, agent *client.Client, cli engine.Client, match func(api.Endpoint) bool) (*Watch, error) {
 	if err := AwaitAgent(ctx, agent); err != nil {
 		return nil, err
@@ -71,10 +71,10 @@ func Start(ctx context.Context, agent *client.Client, cli engine.Client, match f
 		failed: make(chan struct{}), attached: make(chan struct{}),
 		known: map[string]api.Endpoint{}, failures: map[string]failure{}, firstUp: map[string]time.Time{},
 	}
-	ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx)) // Finish follows an interrupt, too
+	ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx)) // Keep watching after Ctrl-C, because Finish still runs.
 	w.follower.Go(func() {
 		for {
-			_ = w.readEvents(ctx, true) // the agent may restart; Finish notices one that stays away
+			_ = w.readEvents(ctx, true) // Retry after errors. Finish reports an agent that stays down.
 			if !chans.Sleep(ctx, retryInterval) {
 				return
 			}
@@ -83,7 +83,7 @@ func Start(ctx context.Context, agent *client.Client, cli engine.Client, match f
 	return w, nil
 }
 
-// AwaitAgent returns nil as soon as the agent knows its endpoints, else its error after a few seconds.
+// AwaitAgent waits up to agentGrace for the agent to list its endpoints. It returns the last error if that does not happen.
 func AwaitAgent(ctx context.Context, agent *client.Client) error {
 	for deadline := time.Now().Add(agentGrace); ; {
 		_, err := endpoints(ctx, agent)
@@ -130,7 +130,7 @@ func (w *Watch) Err() error {
 	return api.Errorf(api.CodeUnhealthy, "%s", strings.Join(lines, "\n"))
 }
 
-// Warnings returns what Finish could not do, apart from its result.
+// Warnings returns the non-fatal problems that Finish encountered.
 func (w *Watch) Warnings() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +143,7 @@ func (w *Watch) warn(text string) {
 	w.warnings = append(w.warnings, text)
 }
 
-// readEvents handles the agent's events since Start. Handling one twice changes nothing.
+// readEvents handles the agent's events since Start. It is safe to process an event more than once.
 func (w *Watch) readEvents(ctx context.Context, follow bool) error {
 	query := api.EventQuery{Follow: follow, Since: w.since, Types: []string{eventBound, eventAttached, eventReject, eventKill}}
 	return w.agent.Events(ctx, query, func(event api.Event) error {
@@ -164,7 +164,7 @@ func (w *Watch) readEvents(ctx context.Context, follow bool) error {
 	})
 }
 
-// endpointOf identifies the subject of an event. The name is missing if the container is gone.
+// endpointOf returns the endpoint that an event refers to. Its Name is empty if the container is gone.
 func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 	w.mu.Lock()
 	e, ok := w.known[subject]
@@ -173,7 +173,7 @@ func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 		return e
 	}
 	ref := api.ParseEndpointRef(subject)
-	list, _ := w.agent.Endpoints(ctx, ref.Namespace) // after an error the name is missing, too
+	list, _ := w.agent.Endpoints(ctx, ref.Namespace) // An error only leaves the name empty.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, e := range list {
@@ -190,8 +190,8 @@ func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 // fail records a container's first failure.
 func (w *Watch) fail(id, name, reason string) { w.failAt(time.Now(), id, name, reason) }
 
-// failAt ignores a container that has had its networks: had one been missing, the agent would have
-// killed it long before. It may have data by now.
+// failAt records a container's first failure. It ignores failures long after the container was attached, because such a
+// container has started successfully and may hold data.
 func (w *Watch) failAt(at time.Time, id, name, reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,36 +1,35 @@
-// Package dns answers what containers are called: a zone that follows from the replicated
-// state and the nodes' own reports, and a DNS server for the containers of one node.
+// Package dns has no code, and gives an overview of how container names are resolved. Each node builds a zone from the
+// replicated state and from the nodes' own reports, and runs a DNS server for its containers.
 //
 //	own endpoints → Announcer → Report ↘
 //	          state, or the saved zone → Feeder (in the agent) → socket → Server: Zone, queries
 //	   without a leader, peers' Reports ↗
 //
-// The code is in four packages:
+// The code is in four packages. Start with zone/zone.go.
 //   - zone has the names and the lookups, and does no I/O;
 //   - server runs in the process of `stellar dns serve`;
 //   - feeder runs in the agent;
 //   - control has the protocol of the server's local socket, and its client.
 //
-// A node is the authority for the addresses in its subnets, and for no others. Missing knowledge
-// removes nothing: the saved zone gives way only to a state that is at least as new, and an
-// endpoint keeps its names and readiness until its labels are read and its port is probed.
+// A node is authoritative only for the addresses in its own subnets. Names are never removed just because information is
+// missing. The saved zone is used until the replicated state is at least as new. An endpoint keeps its previous names and
+// readiness until the agent has read its labels and probed its port.
 //
-// The server is a process of its own. It keeps the last zone, on disk too, so that nobody who
-// asks notices that the agent has died, is stopped or is being upgraded. A changed host or record
-// is sent, applied and saved alone.
+// The server runs in a separate process and saves the zone to disk, so that queries keep working while the agent is down or
+// being upgraded. Changes to hosts and records are sent, applied and saved incrementally.
 //
-// It promises:
-//   - a name that lives is never denied: NXDOMAIN is said only while the agent tells what is
-//     new. Until then what the zone lacks is REFUSED, and a type that a name lacks is NODATA;
-//   - a short name leads to an address in one of the asker's own networks;
-//   - a container has AAAA records only if it asks for them and has the address;
-//   - TTL 0: nobody keeps an address longer than its container has it;
-//   - a running container keeps its names. Docker's health status and the peer monitor, which runs
-//     in the server, only choose among replicas; see zone.Rank. A stopped agent removes no names;
-//   - a service of the asker's compose project hides the namesakes in other projects;
-//   - other names go to the host's own resolver, in its order: a server is asked only when
-//     those before it have failed, are late or are known to be silent;
-//   - no query goes there from a container whose networks are all internal, or are not known;
-//   - only this node, its containers and its clients are answered, and none can keep the others
-//     from it. The node gets the zone alone, so its resolver cannot loop with the server.
+// The server gives these guarantees:
+//   - An existing name never gets NXDOMAIN. While the agent is not keeping the zone up to date, an unknown name gets REFUSED
+//     instead, and a missing record type gets NODATA.
+//   - A short name resolves to an address in one of the client's own networks.
+//   - A container has AAAA records only if it has opted in and has an IPv6 address.
+//   - The TTL is 0, so that no client caches an address after its container is gone.
+//   - A running container keeps its names, even if the agent stops. Docker's health status and the server's peer monitor
+//     only affect which replicas are returned; see zone.Rank.
+//   - A service in the client's compose project hides services of the same name in other projects.
+//   - Other names are forwarded to the host's resolvers in order. A resolver is queried only if the earlier resolvers have
+//     failed, are slow, or are known not to answer.
+//   - Queries are not forwarded for a container whose networks are unknown or all internal.
+//   - Only this node, its containers and its laptop clients get answers, and no client can starve the others. The node's own
+//     queries are answered only from the zone, which prevents a forwarding loop with the host's resolver.
 package dns

@@ -2,7 +2,7 @@ package dockernet
 
 import "net/netip"
 
-// Cluster is what this package needs to know of the node's Stellar networks.
+// Cluster describes the node's Stellar networks and leases.
 type Cluster struct {
 	ID       string
 	Networks map[string]StellarNetwork // by name
@@ -10,8 +10,8 @@ type Cluster struct {
 	// Bridges maps Linux bridge names to Stellar network names. It covers the Docker bridges that the agent has created
 	// on this host. The value is "" if the bridge's addresses belong to none of this node's Stellar networks.
 	Bridges map[string]string
-	// Connected maps the name of each connected Docker network to its Stellar network, also if the connection is
-	// suspended. Keeper.cluster sets this field.
+	// Connected maps the name of each connected Docker network to its Stellar network, even if the connection is suspended.
+	// Keeper.cluster sets this field.
 	Connected map[string]string
 }
 

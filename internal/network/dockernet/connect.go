@@ -19,8 +19,8 @@ type Candidate struct {
 	api.DockerNetwork
 	Changed  bool // the network is not connected yet, or its connection is suspended
 	Internal bool
-	// Project is the compose project that has created the network, if any. Services are those of the project's services
-	// that have a container on this machine.
+	// Project is the compose project that has created the network, if any. Services lists the project's services that have a
+	// container on this machine.
 	Project  string
 	Services []string
 	// Members maps the IDs of the running containers that need an address to their names.
@@ -40,7 +40,7 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 // If Connect fails, no connection has changed. If it succeeds, the caller can restore the earlier connections with
 // undo. Connect also cancels earlier requests to manage these networks, and undo does not restore those requests.
 func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
-	// Unlike submit, wait for a started job even if ctx ends. The caller must learn whether there is something to undo.
+	// Once the job has started, wait for it even if ctx ends, because the caller needs the undo function.
 	done := make(chan struct{})
 	job := func(context.Context) {
 		defer close(done)
@@ -124,7 +124,7 @@ func (k *Keeper) observeForConnect(ctx context.Context, call api.DockerConnectio
 	return cluster, h, cmp.Or(refuseOtherContainerd(h.info.Containerd.Address, k.cfg.Containerd), refuseUnreadableDataRoot(h.info.DockerRootDir))
 }
 
-// observeFor reads Docker's state for a command. It fails if the command's docker uses another daemon.
+// observeFor reads Docker's state on behalf of a CLI command. It fails if the CLI and the agent use different Docker daemons.
 func (k *Keeper) observeFor(ctx context.Context, hostNetworkID string) (host, error) {
 	h, err := k.daemon.observe(ctx)
 	if err != nil {
@@ -133,7 +133,7 @@ func (k *Keeper) observeFor(ctx context.Context, hostNetworkID string) (host, er
 	return h, k.refuseOtherDaemon(api.DockerConversion{HostNetworkID: hostNetworkID}, h)
 }
 
-// candidatesOf is the pure part of PlanConnections.
+// candidatesOf validates the requested connections against the given state. It has no side effects.
 func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h host) (list []Candidate, err error) {
 	for _, spec := range call.Networks {
 		declared, err := declaredNetwork(api.DockerConversion{Declared: call.Declared}, spec.Name)
@@ -157,8 +157,9 @@ func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h
 	return list, nil
 }
 
-// refuseMismatch returns an error if the existing network or its declaration does not match the Stellar network. Both
-// count, because compose may keep the existing network or create the declared one. Each of the three may be zero.
+// refuseMismatch returns an error if the existing or the declared Docker network is incompatible with the Stellar network.
+// It checks both, because compose may either keep or recreate the network. A zero argument stands for a network that does
+// not exist.
 func refuseMismatch(call api.DockerConnection, spec api.DockerNetworkSpec, stellar StellarNetwork, current, declared network) error {
 	followsFile := stellar.Name == "" || stellar.Project == declared.Labels[composeProjectLabel]
 	if call.DryRun && declared.Name != "" && followsFile {
@@ -226,8 +227,8 @@ func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all conn
 	return nil
 }
 
-// needingAddress maps the IDs of a network's running containers to their names. It omits the containers that decline
-// Stellar's networks by a label.
+// needingAddress maps the IDs of a network's running containers to their names. It omits the containers that opt out of
+// Stellar with a label.
 func (h host) needingAddress(n network) map[string]string {
 	names := map[string]string{}
 	for _, c := range h.members(n) {
@@ -243,7 +244,7 @@ func (h host) needingAddress(n network) map[string]string {
 func (h host) servicesOf(project string) []string {
 	services := map[string]bool{}
 	for _, c := range h.containers {
-		// An image that compose has built passes the project and service labels on, but not the one-off label.
+		// Check the one-off label, because a container can inherit the project and service labels from an image that compose built.
 		isReplica := strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false")
 		if isReplica && c.labels[composeProjectLabel] == project {
 			services[c.labels["com.docker.compose.service"]] = true

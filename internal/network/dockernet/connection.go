@@ -8,10 +8,10 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// iccOption set to false makes Docker block all traffic between the containers of a network.
+// iccOption is Docker's inter-container communication option. If it is false, Docker blocks all traffic within the network.
 const iccOption = "com.docker.network.bridge.enable_icc"
 
-// connection is the record of one connected network.
+// connection records that a Docker network is connected to a Stellar network.
 type connection struct {
 	Network string `json:"network"` // the name of the Stellar network
 	// Cluster is the ID of the cluster in which the user made the connection. In any other cluster the connection is
@@ -25,8 +25,8 @@ type connection struct {
 // connections are indexed by the name of the Docker network.
 type connections map[string]connection
 
-// isolation holds the settings that decide whether a Docker network may be connected. Docker never changes the
-// settings of a network, so they hold for as long as the ID is the same.
+// isolation holds the settings that decide whether a Docker network may be connected. Docker never changes the settings of a
+// network, so they can be cached by network ID.
 type isolation struct {
 	ID          string `json:"id"`
 	Internal    bool   `json:"internal,omitempty"`

@@ -23,7 +23,7 @@ func (s *connectionStore) load() error {
 	return err
 }
 
-// all returns a map that the caller must not modify.
+// all returns the current connections. The caller must not modify the map.
 func (s *connectionStore) all() connections { return *s.current.Load() }
 
 // update applies change to a copy of the connections, and saves the copy if it differs.

@@ -69,7 +69,7 @@ func replace(from network, targets ...network) *replacement {
 	return &replacement{From: from, Targets: targets}
 }
 
-// restorationsOf returns the targets that bring back a removed network.
+// restorationsOf returns the candidates for recreating a removed network, in order of preference.
 func restorationsOf(n network) []network {
 	if n.isManaged() {
 		return []network{n}

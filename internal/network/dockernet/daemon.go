@@ -165,7 +165,7 @@ func creationOf(n network) network {
 	return n
 }
 
-// statusOf returns the HTTP status with which dockerd has rejected a call, or 0 if the error is not an answer of dockerd.
+// statusOf returns the HTTP status with which dockerd has rejected a call, or 0 if the error did not come from dockerd.
 func statusOf(err error) int {
 	if rejected, ok := errors.AsType[*dockerstate.StatusError](err); ok {
 		return rejected.Status

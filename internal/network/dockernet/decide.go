@@ -21,7 +21,7 @@ type request struct {
 // project returns the compose project that declares the network, or "" for an external network.
 func (q request) project() string { return q.declared.Labels[composeProjectLabel] }
 
-// decision is the answer to a request.
+// decision describes how to handle a request for one Docker network.
 type decision struct {
 	record record
 	// replacement is nil if the Docker network stays as it is.
@@ -66,7 +66,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	wasManaged := all.wanted(c)[r.Name].Name != ""
 	isUnknownExternal := q.spec.External && !current.exists() && !wasManaged
 	if isUnknownExternal && h.info.Swarm.hidesOverlays() {
-		// A local bridge with an overlay's name would take the overlay's place for this machine's containers.
+		// Do not create the network. A local bridge with the same name would hide the Swarm overlay from this machine's containers.
 		r.Obstacle = "it may be a Swarm overlay, which a worker does not list"
 		return decision{record: r}
 	}

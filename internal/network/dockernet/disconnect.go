@@ -32,7 +32,7 @@ func (k *Keeper) Disconnect(ctx context.Context, call api.DockerDisconnection) (
 	})
 }
 
-// disconnectionsOf is the pure part of Disconnect.
+// disconnectionsOf computes the outcome of each requested disconnection. It has no side effects.
 func disconnectionsOf(call api.DockerDisconnection, all connections, h host) (outcomes []api.DockerConnectionOutcome, err error) {
 	specs := call.Networks
 	if len(specs) == 0 {

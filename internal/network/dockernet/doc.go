@@ -1,5 +1,5 @@
-// Package dockernet manages the Docker networks that connect a node's containers to Stellar networks. No other code
-// creates, converts or removes these Docker networks.
+// Package dockernet manages the Docker networks that connect a node's containers to Stellar networks. No other code creates,
+// converts or removes these Docker networks. The package runs in the agent. Start with keeper.go.
 //
 // The package uses four terms:
 //   - A plain network is an ordinary Docker network, as the user or compose creates it.

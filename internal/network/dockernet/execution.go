@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxAttempts is how often a step may be rejected, or remain without effect, before the conversion falls back.
+	// maxAttempts limits how many times a conversion tries a step before it falls back.
 	maxAttempts = 4
 	// stepInterval is the pause after a failed step, and between two polls of dockerd or of a health check.
 	stepInterval = 500 * time.Millisecond
@@ -137,14 +137,14 @@ func (e *execution) awaitHealth(ctx context.Context, s step) {
 	}
 }
 
-// count counts an attempt of a step, and reports the first attempt as progress.
+// count records an attempt at a step. The first attempt also produces a progress message.
 func (e *execution) count(s step) {
 	if e.attempts[s.String()]++; e.attempts[s.String()] == 1 && len(e.Members) > 0 {
 		e.progress(s.String())
 	}
 }
 
-// failExhausted gives up the steps that have no attempt left, and reports whether there were any.
+// failExhausted marks the steps that have reached maxAttempts as failed, and reports whether there were any.
 func (e *execution) failExhausted(steps []step, h host) (failed bool) {
 	for _, s := range steps {
 		if e.attempts[s.String()] < maxAttempts {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// host is Docker's state at one moment.
+// host is a snapshot of the local Docker daemon's networks and containers.
 type host struct {
 	networks   map[string]network // by name
 	containers []container        // running or not, sorted by name

@@ -21,7 +21,7 @@ import (
 // retryInterval is the time between two maintenance rounds while a Docker network has a problem.
 const retryInterval = 5 * time.Second
 
-// Config is what a Keeper needs.
+// Config configures a Keeper.
 type Config struct {
 	DataDir    string
 	Docker     *dockerstate.API
@@ -63,7 +63,7 @@ type Keeper struct {
 	confirmed confirmedNetworks // has its own lock
 }
 
-// New reads the saved state. It starts nothing.
+// New returns a Keeper with its saved state loaded. Call Run to start it.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, daemon: daemon{cfg.Docker}, store: store{dir: cfg.DataDir}, wake: make(chan struct{}, 1), jobs: make(chan func(context.Context))}
 	k.problems.Store(&map[string]string{})
@@ -79,7 +79,7 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// cluster returns the result of Config.Cluster with the connections added. It adds them after an error too.
+// cluster calls Config.Cluster and fills in Cluster.Connected. That field is valid even if an error is returned.
 func (k *Keeper) cluster() (Cluster, error) {
 	cluster, err := k.cfg.Cluster()
 	cluster.Connected = map[string]string{}

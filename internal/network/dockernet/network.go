@@ -116,7 +116,7 @@ func (n network) satisfies(target network) bool {
 	return sameAddresses && sameSettings
 }
 
-// defaultNetwork returns what `docker network create NAME` creates.
+// defaultNetwork returns a network with the settings of a plain `docker network create NAME`.
 func defaultNetwork(name string) network {
 	return network{networkFields: networkFields{Name: name, Driver: "bridge"}}
 }

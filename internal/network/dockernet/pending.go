@@ -20,7 +20,7 @@ const pendingTimeout = time.Second
 // Pending returns an error if dockerd runs and has no Docker network for one of the named Stellar networks. It asks
 // dockerd, because the last maintenance round may be older than a join, a start of dockerd or a prune.
 func (k *Keeper) Pending(ctx context.Context, names []string) error {
-	names = slices.DeleteFunc(slices.Clone(names), k.Connects) // The user creates a connected network.
+	names = slices.DeleteFunc(slices.Clone(names), k.Connects) // The agent does not create connected networks.
 	names = slices.DeleteFunc(names, k.confirmed.has)
 	ignoresDocker := slices.Contains(k.cfg.IgnoredNamespaces, dockerstate.Namespace)
 	if len(names) == 0 || ignoresDocker || !k.daemon.processExists() {
@@ -46,8 +46,9 @@ func (k *Keeper) Pending(ctx context.Context, names []string) error {
 	return nil
 }
 
-// confirmedNetworks remembers the networks that dockerd has listed, for as long as their bridges exist. It spares dockerd
-// a connection at each status call and metrics scrape. Such a connection would make systemd restart a stopping dockerd.
+// confirmedNetworks caches the networks that dockerd has listed, for as long as their bridges exist. Without the cache, each
+// status call and metrics scrape would connect to dockerd, and socket activation would restart a dockerd that is being
+// stopped.
 type confirmedNetworks struct {
 	mu          sync.Mutex
 	bridgeIndex map[string]int // by the Stellar network's name

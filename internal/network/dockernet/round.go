@@ -64,9 +64,9 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	return seenErr == nil && err == nil
 }
 
-// problemsWithoutDaemon returns the networks' problems while dockerd does not answer for the given reason. A known
-// problem stays as long as the network is wanted or has its bridge. Where Docker is installed, a missing bridge is a
-// problem too.
+// problemsWithoutDaemon returns the problems to report while dockerd is unavailable. It keeps the earlier problem of each
+// network that is still wanted or still has a bridge. If Docker is installed, it also reports wanted networks that have no
+// bridge.
 func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason string) map[string]string {
 	problems := map[string]string{}
 	_, err := os.Stat(k.daemon.Socket())

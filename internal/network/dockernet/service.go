@@ -53,7 +53,7 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 
 // conversionCall is the state of one call of Convert.
 type conversionCall struct {
-	saved      records // as before the call
+	saved      records // the records before the call
 	before     host
 	requests   []request
 	decisions  []decision // one for each request

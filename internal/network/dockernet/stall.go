@@ -16,8 +16,8 @@ type stall struct {
 	ended  chan host // gets Docker's state when the conversion is complete
 }
 
-// splitStalled returns the finished part and the stalled part of c after a run, and prepares the stalled part for a
-// retry. reason is "" if no network is stalled. Both parts share their elements with c.
+// splitStalled separates the finished replacements from the stalled replacements, and returns the latter as a conversion to
+// retry. reason is "" if nothing is stalled. The results share their elements with c.
 func (c *conversion) splitStalled() (finished []*replacement, rest *conversion, reason string) {
 	rest = &conversion{Members: c.membersWhere(c.isStalled)}
 	for _, r := range c.Networks {
@@ -85,7 +85,7 @@ func (s *stall) await(ctx context.Context, progress func(string)) (host, error) 
 	}
 }
 
-// updateStall begins, narrows or ends the stall after the conversion c has run, and returns the finished part of c.
+// updateStall records which networks are still stalled after the conversion c has run. It returns the finished replacements.
 func (k *Keeper) updateStall(c *conversion) (finished []*replacement) {
 	finished, rest, reason := c.splitStalled()
 	previous := k.stalled.Load()

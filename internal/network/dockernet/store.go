@@ -48,7 +48,7 @@ func readOptional[T any](path string) (T, error) {
 	return content, nil
 }
 
-// records returns a map that the caller must not modify.
+// records returns the current records. The caller must not modify the map.
 func (s *store) records() records { return *s.current.Load() }
 
 // update applies change to a copy of the records, and saves the copy if it differs.

@@ -1,5 +1,6 @@
-// Package forwards applies the cluster's forwarded ports on this node. For each port, it finds a target container by
-// name and configures NAT in the kernel. Package portforward describes the packet path.
+// Package forwards applies the cluster's forwarded ports on this node. For each port, it finds a target container by name
+// and configures NAT in the kernel. Package portforward describes the packet path. This package runs in the agent. Start
+// with keeper.go.
 //
 // The container is chosen in two independent steps:
 //   - Clients connect to one node, called the listener. The listener picks a destination node.

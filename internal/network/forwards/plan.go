@@ -71,7 +71,7 @@ func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	return spec, all
 }
 
-// candidate is a container with the address and port by which this node would reach it.
+// candidate is a possible target container for a forwarded port.
 type candidate struct {
 	Route
 	to       netip.AddrPort       // the address and port to forward to; zero if the container is unusable

@@ -15,8 +15,7 @@ func (m *Manager) Names() []string {
 	return out
 }
 
-// OutboundSubnets returns this node's subnets in the networks that are not internal, by the
-// newest plan that the node has heard or saved.
+// OutboundSubnets returns this node's subnets in all non-internal networks, according to the latest plan.
 func (m *Manager) OutboundSubnets() (subnets []netip.Prefix) {
 	for _, n := range m.latest().named() {
 		if !n.Access.Internal && n.Subnet.Prefix.IsValid() {
@@ -43,17 +42,17 @@ func (m *Manager) HasInternal() bool {
 	return slices.ContainsFunc(m.plan.Load().Networks, func(n Network) bool { return n.Access.Internal })
 }
 
-// Fingerprints tells the agent which networks a change concerns; see Plan.fingerprints. A network
-// that this node cannot program has none.
+// Fingerprints returns a string for each network, which the agent compares to detect changes; see Plan.fingerprints.
+// Networks that have failed on this node are omitted.
 func (m *Manager) Fingerprints() map[string]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.plan.Load().without(m.failed).fingerprints()
 }
 
-// InForce waits until this node follows what the state said at an index, or ctx ends. It
-// returns the index that it follows, and why it does not follow a later one. The index of the
-// last change of a failed network is not in force.
+// InForce waits until this node has applied the network configuration at the given Raft index, or until ctx ends. It returns
+// the applied index and, if that is lower than requested, the reason. A change to a network that has failed on this node
+// does not count as applied.
 func (m *Manager) InForce(ctx context.Context, index uint64) (uint64, error) {
 	for {
 		m.mu.Lock()

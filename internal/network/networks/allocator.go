@@ -17,24 +17,25 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// adoptInterval is the time between two attempts of an allocator that needs a leader to adopt.
+// adoptInterval is the retry interval while an allocator waits for a leader in order to adopt existing endpoints.
 const adoptInterval = time.Second
 
-// errNotOurs is why an allocator is retired.
+// errNotOurs is the reason given when an allocator is retired because its subnet was taken away.
 var errNotOurs = errors.New("the subnet no longer belongs to this node")
 
 // allocator hands out the addresses of one subnet of this node.
 type allocator struct {
 	*holder.Holder
-	network Network      // with that subnet
+	network Network      // the network that the subnet belongs to
 	stop    func() error // ends Holder.Run and waits for it
-	retired atomic.Bool  // it binds no address any more, and is closed when none is left
-	gone    atomic.Bool  // its network was removed, or is a project's that this node has left: the agent detaches its endpoints
+	retired atomic.Bool  // The allocator accepts no new leases, and is closed once it is empty.
+	gone    atomic.Bool  // The network was removed, or this node left its project, so its endpoints must be detached.
 }
 
-// allocators returns the open allocators, in a list that is never modified. The default
-// network's comes first and stays: it owns the journal that all share, and where the cluster has
-// given its subnet to another node, it fences itself.
+// allocators returns the open allocators. The slice is immutable.
+//
+// The first allocator belongs to the default network. It is never removed, because it owns the journal that all allocators
+// share. If its subnet is given to another node, it stops allocating by itself.
 func (m *Manager) allocators() []*allocator {
 	if list := m.list.Load(); list != nil {
 		return *list
@@ -42,8 +43,8 @@ func (m *Manager) allocators() []*allocator {
 	return nil
 }
 
-// open adds an allocator for the node's subnet in n. It adopts the endpoints, binds addresses at
-// once, and replicates its leases from the start of Run until it is closed.
+// open creates an allocator for this node's subnet in n, and adopts the given endpoints. The allocator can assign addresses
+// immediately. It starts replicating its leases once Run is called.
 func (m *Manager) open(ctx context.Context, n Network, endpoints []netsetup.Endpoint) (err error) {
 	list, a := m.allocators(), &allocator{network: n}
 	if len(list) > 0 {
@@ -75,8 +76,9 @@ func (m *Manager) open(ctx context.Context, n Network, endpoints []netsetup.Endp
 	return nil
 }
 
-// openJournal opens the first allocator. A damaged journal is set aside: the kernel and the
-// replica are then all that is known, and adopt waits for a leader.
+// openJournal opens the journal and the default network's allocator. If the journal is corrupt, it renames the file and
+// starts a new journal. Manager.adopt then rebuilds the leases from the kernel and the replicated state, which requires a
+// leader.
 func (m *Manager) openJournal(subnet ipam.Subnet) (*holder.Holder, error) {
 	cfg := m.cfg.Allocator
 	cfg.Node, cfg.Subnet, cfg.Logger = m.cfg.Node, subnet, m.cfg.Logger
@@ -93,8 +95,8 @@ func (m *Manager) openJournal(subnet ipam.Subnet) (*holder.Holder, error) {
 	return holder.Open(cfg)
 }
 
-// adopt gives an allocator the endpoints that are attached. With a new journal that needs a
-// leader: until there is one no address is handed out, and the containers keep running.
+// adopt registers the already attached endpoints with an allocator. If the journal is new, adopt blocks until there is a
+// leader. Existing containers keep running meanwhile, but no new addresses are assigned.
 func (m *Manager) adopt(ctx context.Context, a *allocator, endpoints []netsetup.Endpoint) error {
 	var live []holder.Live
 	for _, e := range endpoints {
@@ -103,7 +105,7 @@ func (m *Manager) adopt(ctx context.Context, a *allocator, endpoints []netsetup.
 	for {
 		err := a.Adopt(ctx, live)
 		if errors.Is(err, holder.ErrConflict) || errors.Is(err, ipam.ErrOutOfSubnet) {
-			// The allocator is open, and keeps the addresses in doubt from other owners.
+			// The allocator is still usable, and will not give the conflicting addresses to other containers.
 			m.cfg.Logger.Error("addresses in use conflict with the replicated state: see `stellar ipam check`", "err", err)
 			return nil
 		}
@@ -117,13 +119,14 @@ func (m *Manager) adopt(ctx context.Context, a *allocator, endpoints []netsetup.
 	}
 }
 
-// close removes an allocator from the list and waits for its end.
+// close removes an allocator from the list, stops it, and waits for it to exit.
 func (m *Manager) close(a *allocator) {
 	m.list.Store(new(slices.DeleteFunc(slices.Clone(m.allocators()), func(other *allocator) bool { return other == a })))
-	_ = a.stop() // only the journal's owner has anything to close
+	_ = a.stop() // Only the default network's allocator can fail to close, because it owns the journal.
 }
 
-// Close ends all allocators, the journal's owner last. It is idempotent, and Run calls it.
+// Close stops all allocators. The default network's allocator stops last, because it owns the journal. Close is idempotent,
+// and Run calls it before returning.
 func (m *Manager) Close() (err error) {
 	for _, a := range slices.Backward(m.allocators()) {
 		err = errors.Join(err, a.stop())

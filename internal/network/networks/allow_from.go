@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// dockerAllowFrom returns the sources that a new network for Docker accepts. Docker keeps unpublished ports closed to
-// the LAN. But an operator who has set up an infrastructure router wants the LAN to reach the containers.
+// dockerAllowFrom returns the default --allow-from value for a new network that Docker uses. That is normally "none",
+// because Docker hides unpublished ports from the LAN. It is "private" if the cluster has an infrastructure router, whose
+// purpose is to let the LAN reach containers.
 func dockerAllowFrom(s *ipam.State) ipam.AllowFrom {
 	for n := range s.Nodes() {
 		router, _ := s.RouterOf(n.ID)
@@ -22,8 +23,9 @@ func dockerAllowFrom(s *ipam.State) ipam.AllowFrom {
 	return ipam.AllowNone
 }
 
-// proposeUpProject proposes c. While a member is too old for c.Closed, it creates the networks with the earlier default
-// and closes them afterwards, before they have containers. Only a server may do that, so another node gets notices.
+// proposeUpProject proposes c. If a member is too old to support c.Closed, it creates the networks first and sets
+// --allow-from none afterwards, before they have containers. Only servers may change that setting, so on other nodes it
+// returns a warning for each network instead.
 func proposeUpProject(ctx context.Context, m Members, c ipam.UpProject) (notices []string, err error) {
 	if err := m.Propose(ctx, c); !c.Closed || !errors.Is(err, raftstore.ErrOldMember) {
 		return nil, err
@@ -55,8 +57,8 @@ func openToLANNotice(network string) string {
 		network, setCommand(network, ipam.AllowNone))
 }
 
-// OpenToLAN returns a note for each network for Docker that accepts private sources although new ones would not.
-// names are the networks in which Docker has containers on this node.
+// OpenToLAN returns a note for each of Docker's networks that has --allow-from private although the default is now "none".
+// The parameter names lists the networks in which Docker has containers on this node.
 func OpenToLAN(s *ipam.State, names []string) (notes []string) {
 	if dockerAllowFrom(s) != ipam.AllowNone {
 		return nil
@@ -71,8 +73,8 @@ func OpenToLAN(s *ipam.State, names []string) (notes []string) {
 	return notes
 }
 
-// proposeCreate proposes c, with the default sources if it names none and the network is new.
-// While a member is too old for them it creates the network without, and returns a notice.
+// proposeCreate proposes c, and applies the default --allow-from value to a new network that specifies none. If a member is
+// too old for that option, it creates an unrestricted network and returns a notice.
 func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice string, err error) {
 	exists := false
 	m.View(func(s *ipam.State) { _, exists = s.Network(c.Name) })
@@ -90,9 +92,8 @@ func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice
 	return oldMemberNotice(c.Name, restricted.AllowFrom), m.Propose(ctx, c)
 }
 
-// proposeSet proposes c. If c names no sources, a network that becomes internal gets AllowNone,
-// as a new internal one does; nothing widens the sources implicitly. The notice says what a
-// change of Internal means for them.
+// proposeSet proposes c. A network that becomes internal also gets --allow-from none, unless c specifies a value. The
+// allowed sources are never widened implicitly. The returned notice tells the user how the change affects --allow-from.
 func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice string, err error) {
 	if c.AllowFrom != "" || c.Internal == nil {
 		return "", m.Propose(ctx, c)

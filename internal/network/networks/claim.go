@@ -17,9 +17,9 @@ const (
 	claimTimeout  = 3 * time.Second
 )
 
-// keepClaiming gets this node a subnet in each operator's network in which it has none: the
-// network was full and could not grow when the node joined, or a restored state does not know of
-// the node's subnet. It also publishes the node's services of compose projects.
+// keepClaiming periodically requests a subnet in each operator-created network where this node has none. A subnet can be
+// missing because the network was full when the node joined, or because a backup was restored. The loop also publishes this
+// node's compose services.
 func (m *Manager) keepClaiming(ctx context.Context) {
 	for ok := ctx.Err() == nil; ok; ok = m.awaitClaim(ctx) {
 		plan, caughtUp := m.read()
@@ -47,9 +47,8 @@ func (m *Manager) awaitClaim(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// claim asks for a subnet of a network. It returns an error only if an operator has to act, and
-// the error says how. It proposes nothing that the state would refuse: that would be an entry in
-// the log each time.
+// claim requests a subnet in n for this node. It returns an error only if an operator has to act. It checks the local state
+// first, so that repeated hopeless requests do not fill the Raft log.
 func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -80,7 +79,7 @@ func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 	return nil
 }
 
-// whyFull returns why this node cannot get a subnet in a network; nil if nothing is known against it.
+// whyFull returns the reason why this node cannot get a subnet in n, or nil if no reason is known.
 func (m *Manager) whyFull(n Network) error {
 	if full := m.full.Load(); full != nil && n.lacksSubnet() {
 		return (*full)[n.Name]

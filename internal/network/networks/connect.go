@@ -189,9 +189,8 @@ func (c *connector) undo(ctx context.Context) {
 	}
 }
 
-// awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then
-// waits up to publishTimeout for their DNS names to be replicated. That timeout is no error, because there may be no
-// leader.
+// awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then waits up
+// to publishTimeout for their DNS names to be replicated. That timeout is not an error, because there may be no leader.
 func (c *connector) awaitAttached(ctx context.Context) error {
 	deadline := time.Now().Add(attachTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline.Add(usableTimeout))
@@ -225,7 +224,7 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 	}
 }
 
-// unseenNotices names the running containers for which the agent has no endpoint. That is no error, because such a
+// unseenNotices names the running containers for which the agent has no endpoint. That is not an error, because such a
 // container may just have exited.
 func unseenNotices(candidates []dockernet.Candidate, endpoints []DockerEndpoint) (notices []string) {
 	for _, c := range candidates {

@@ -36,7 +36,7 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		owner := cmp.Or(n.Project.Name, c.Project, standaloneProject(c.Network))
 		own := project.Local(owner, placements)
 		if n.partOf(owner) {
-			own.Up = true // So far, the node may have used its subnet only for other projects.
+			own.Up = true // Until now, the node may have used this network only on behalf of other projects.
 		}
 		shared := project.ForCommand(own, placements, project.Command{Join: join, OwnNetworks: true})
 		elsewhere := cmp.Or(shared.UpElsewhere(), shared.JoinedElsewhere())
@@ -108,8 +108,8 @@ func refuseUnusable(n Network) error {
 	return nil
 }
 
-// exposureNotice warns that an existing Stellar network admits clients that Docker keeps out of its own networks. It
-// returns "" for a network that is closed to them, or that is yet to be created.
+// exposureNotice returns a warning if the Stellar network accepts outside clients that Docker would block. It returns "" if
+// the network blocks those clients too, or does not exist yet.
 func exposureNotice(n Network) string {
 	if n.Name == "" || n.AllowFrom == ipam.AllowNone || n.closedToGuests() {
 		return ""

@@ -13,27 +13,27 @@ import (
 // errDeparting is returned for a network whose subnet the cluster may have freed.
 var errDeparting = errors.New("`stellar compose down` has not been confirmed on this node: run `stellar compose up` or `down` again when the cluster has a leader")
 
-// departure is a subnet that this node has asked the cluster to free. The command can be committed
-// without this node hearing of it. So a departure is saved before the proposal, and until the
-// outcome is known no address is bound in the subnet and UpProject does not trust the plan.
+// departure identifies a subnet that this node has asked the cluster to free. The request may be committed without this node
+// learning the result, so the departure is saved to disk first. Until the result is known, the node assigns no addresses in
+// the subnet, and UpProject treats the subnet as missing.
 type departure struct {
-	Network uint32     `json:"network"` // its id
+	Network uint32     `json:"network"` // the network's ID
 	Fence   ipam.Fence `json:"fence"`
 }
 
 func departureOf(n Network) departure { return departure{n.ID, n.Subnet.Fence()} }
 
-// departures are the reasons for which subnets count as departing.
+// departures tracks the subnets that this node may have given up.
 type departures struct {
-	proposing []departure // one for each call in progress
-	doubtful  []departure // the subnet is free, or may be
+	proposing []departure // one entry for each proposal in progress
+	doubtful  []departure // proposals that succeeded or whose outcome is unknown
 }
 
 func (d departures) has(x departure) bool {
 	return slices.Contains(d.proposing, x) || slices.Contains(d.doubtful, x)
 }
 
-// departing returns errDeparting if the node's subnet in n may be free.
+// departing returns errDeparting if the cluster may have freed this node's subnet in n.
 func (m *Manager) departing(n Network) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -49,7 +49,7 @@ func (m *Manager) withoutDeparting(p Plan) Plan {
 	return p
 }
 
-// changeDepartures changes the departures and saves them.
+// changeDepartures applies change to m.departures under the lock, and saves the result to disk.
 func (m *Manager) changeDepartures(change func(*departures)) error {
 	m.mu.Lock()
 	change(&m.departures)
@@ -59,7 +59,7 @@ func (m *Manager) changeDepartures(change func(*departures)) error {
 	return m.write(m.saved)
 }
 
-// departuresIn returns the departures that concern a plan.
+// departuresIn returns the subnets in p that this node may have given up.
 func (m *Manager) departuresIn(p Plan) (out []departure) {
 	for _, n := range p.Networks {
 		if m.departing(n) != nil {
@@ -69,8 +69,7 @@ func (m *Manager) departuresIn(p Plan) (out []departure) {
 	return out
 }
 
-// dropFinishedDepartures forgets the departures whose subnets are neither in the plan in force nor
-// in a later one.
+// dropFinishedDepartures stops tracking a released subnet once it is absent from both the applied plan and the latest plan.
 func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.mu.Lock()
 	was := slices.Clone(m.departures.doubtful)
@@ -84,8 +83,8 @@ func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.departures.doubtful = slices.DeleteFunc(m.departures.doubtful, func(d departure) bool { return slices.Contains(was, d) && !slices.Contains(open, d) })
 }
 
-// confirmHeld ends the doubt about those networks in which the node still has its subnet. The
-// caller has just had a command applied, so the state knows the outcome of earlier ones.
+// confirmHeld cancels the pending departure from each given network in which this node still has its subnet. Call it only
+// after a successful proposal, which guarantees that the local state includes all earlier proposals.
 func (m *Manager) confirmHeld(networks ...string) {
 	latest := m.latest()
 	m.logUnsaved(m.changeDepartures(func(d *departures) {
@@ -96,7 +95,7 @@ func (m *Manager) confirmHeld(networks ...string) {
 	}))
 }
 
-// logUnsaved reports that the end of a departure is not on disk. The next round saves it.
+// logUnsaved logs a failure to save the departures, and schedules a retry. It does nothing if err is nil.
 func (m *Manager) logUnsaved(err error) {
 	if err != nil {
 		m.cfg.Logger.Warn("the networks cannot be saved, will retry", "err", err)
@@ -104,7 +103,7 @@ func (m *Manager) logUnsaved(err error) {
 	}
 }
 
-// proposeDown has the cluster free the node's subnets in networks of a project.
+// proposeDown asks the cluster to free this node's subnets in a project's networks.
 func (p *Parts) proposeDown(ctx context.Context, c ipam.DownProject) error {
 	m, plan := p.Manager, p.Manager.latest()
 	var own []departure

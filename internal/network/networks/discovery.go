@@ -46,7 +46,7 @@ func (b *Backend) EndedDiscoveryChecks() (checks []api.Check) {
 	return checks
 }
 
-// acceptEndedDiscovery ends the warnings about a network's ended discovery, and leaves discovery off.
+// acceptEndedDiscovery silences the warning that a network lost its discovery setting. Discovery stays off.
 //
 // The state records only real changes of a setting, so the function switches discovery on and off. Both commands are in
 // one log entry, and no reader sees the state between them.

@@ -12,17 +12,17 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxListed is the most failed networks that one message names.
+// maxListed is the maximum number of networks listed in one message.
 const maxListed = 5
 
-// checkReclaimed is the check of `stellar status` that names reclaimed networks.
+// checkReclaimed is the name of the status check for networks that were recovered from a node after a restore.
 const checkReclaimed = "network-reclaimed"
 
 func networkFailure(name string, err error) error {
 	return fmt.Errorf("network %s has failed on this node: %w", name, err)
 }
 
-// Failure returns what keeps this node from following the latest plan; nil if nothing does.
+// Failure returns the errors that prevent this node from applying the latest plan, or nil.
 func (m *Manager) Failure() error {
 	m.mu.Lock()
 	problem, failed := m.problem, m.failed
@@ -36,7 +36,7 @@ func (m *Manager) Failure() error {
 		}
 		errs = append(errs, networkFailure(name, failed[name]))
 		if errors.Is(problem, failed[name]) {
-			problem = nil // the same cause
+			problem = nil // Do not report the same error twice.
 		}
 	}
 	if problem != nil {
@@ -45,7 +45,7 @@ func (m *Manager) Failure() error {
 	return errors.Join(errs...)
 }
 
-// Checks returns the lines of `stellar status` about networks; none if all is well.
+// Checks returns the network warnings and errors for `stellar status`.
 func (m *Manager) Checks() (checks []api.Check) {
 	if err := m.Failure(); err != nil {
 		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})

@@ -14,11 +14,11 @@ import (
 // Limited reports whether the network refuses any source outside the cluster.
 func (n Network) Limited() bool { return n.AllowFrom != "" && n.AllowFrom != ipam.AllowAny }
 
-// limited reports whether any network does.
+// limited reports whether any network restricts connections from outside the cluster.
 func (p Plan) limited() bool { return slices.ContainsFunc(p.Networks, Network.Limited) }
 
-// setIngress has the kernel enforce the allowed sources of a plan. A node that knows no network
-// yet leaves the rules of the previous process in place.
+// setIngress applies the networks' --allow-from settings to the kernel. If the plan is still empty, it keeps the rules of
+// the previous agent process.
 func (m *Manager) setIngress(ctx context.Context, p Plan) error {
 	if len(p.Networks) == 0 {
 		return nil
@@ -35,14 +35,15 @@ func (m *Manager) setIngress(ctx context.Context, p Plan) error {
 	return m.cfg.Kernel.SetIngress(ctx, in)
 }
 
-// IsMemberSource reports whether node self accepts connections from addr whatever its networks allow.
+// IsMemberSource reports whether addr belongs to another cluster member, as seen from node self. Such addresses are exempt
+// from --allow-from.
 func IsMemberSource(s *ipam.State, self ipam.NodeID, addr netip.Addr) bool {
 	return slices.ContainsFunc(memberSources(s, self), func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// memberSources returns the source addresses of the other members: their subnets, and the link
-// addresses of those that send without the tunnel. The link address of a node at another site
-// may belong to a stranger here.
+// memberSources returns the source addresses that other members use: their subnets and, for members reachable without the
+// tunnel, their link addresses. Link addresses at other sites are excluded, because an unrelated local device may have the
+// same address.
 func memberSources(s *ipam.State, self ipam.NodeID) (sources []netip.Prefix) {
 	addHost := func(a netip.Addr) {
 		if a.Is4() {

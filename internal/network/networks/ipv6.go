@@ -8,11 +8,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// IPv6 returns the prefix that this node is to have; zero: IPv6 is off.
+// IPv6 returns the IPv6 prefix in this node's plan, or the zero prefix if IPv6 is off.
 func (m *Manager) IPv6() netip.Prefix { return m.plan.Load().IPv6 }
 
-// setIPv6 passes a changed prefix to the kernel. Only a state that has caught up switches IPv6
-// off: the saved plan may be lost. A failure holds back no network, and the Kernel retries it.
+// setIPv6 applies a changed IPv6 prefix to the kernel. It disables IPv6 only once the replica has caught up, because until
+// then a missing prefix may just mean that the saved plan was lost. Errors are only logged, because the Kernel retries by
+// itself.
 func (m *Manager) setIPv6(ctx context.Context, prefix netip.Prefix, caughtUp bool) {
 	if m.ipv6 != nil && *m.ipv6 == prefix || !prefix.IsValid() && !caughtUp {
 		return
@@ -23,14 +24,14 @@ func (m *Manager) setIPv6(ctx context.Context, prefix netip.Prefix, caughtUp boo
 	}
 }
 
-// Await gives the nodes followWait to follow the state of an index.
+// Await waits up to followWait for all nodes to apply the given Raft index.
 func (b *Backend) Await(ctx context.Context, index uint64) {
 	if p, err := b.Parts(); err == nil {
 		b.late(ctx, p, index, followWait)
 	}
 }
 
-// ipv6Subnets returns the IPv6 prefixes of a network; none while IPv6 is off.
+// ipv6Subnets returns the IPv6 prefixes of a network, or nil if IPv6 is off.
 func ipv6Subnets(s *ipam.State, n ipam.Network) (out []netip.Prefix) {
 	if prefix := ula.From(s.IPv6()); prefix.IsValid() {
 		for _, p := range n.Prefixes() {

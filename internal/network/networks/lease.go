@@ -13,13 +13,13 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// The methods in this file pass a call on to the allocator that it concerns. They are safe for
-// concurrent use once Start has succeeded.
+// The methods in this file dispatch each call to the allocator of the right subnet. They are safe for concurrent use once
+// Start has succeeded.
 
-// Default returns the default network's allocator, whose journal also numbers the node's requests.
+// Default returns the default network's allocator. Its journal also provides the sequence numbers for this node's requests.
 func (m *Manager) Default() *holder.Holder { return m.allocators()[0].Holder }
 
-// byOwner returns the allocator that has the owner's lease, the default network's if none has.
+// byOwner returns the allocator that holds the owner's lease. It falls back to the default network's allocator.
 func (m *Manager) byOwner(o ipam.Owner) *allocator {
 	list := m.allocators()
 	for _, a := range list {
@@ -30,7 +30,7 @@ func (m *Manager) byOwner(o ipam.Owner) *allocator {
 	return list[0]
 }
 
-// byAddr returns the allocator whose subnet has addr, the default network's if none has.
+// byAddr returns the allocator whose subnet contains addr. It falls back to the default network's allocator.
 func (m *Manager) byAddr(addr netip.Addr) *allocator {
 	list := m.allocators()
 	for _, a := range list[1:] {
@@ -41,8 +41,7 @@ func (m *Manager) byAddr(addr netip.Addr) *allocator {
 	return list[0]
 }
 
-// byNetwork returns the allocator that binds new addresses in a network; nil if there is none.
-// The empty name is the default network.
+// byNetwork returns the active allocator for a network, or nil if there is none. An empty name selects the default network.
 func (m *Manager) byNetwork(name string) *allocator {
 	for _, a := range m.allocators() {
 		if (name == "" || name == a.network.Name) && !a.retired.Load() {
@@ -52,8 +51,8 @@ func (m *Manager) byNetwork(name string) *allocator {
 	return nil
 }
 
-// Bind gives the owner an address of r.Network. It returns ipam.ErrNoAvailableSubnets if this
-// node has no subnet there, and the cause if it cannot program the network.
+// Bind assigns an address in r.Network to the owner. It returns ipam.ErrNoAvailableSubnets if this node has no subnet there.
+// If the network has failed on this node, it returns that error.
 func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
 	a, n, err := m.usable(r.Network)
 	switch {
@@ -67,7 +66,8 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	return a.Bind(ctx, r)
 }
 
-// Borrow is holder.Holder.Borrow in a network, with the errors of Bind. A full subnet lends its last address, if that is usable.
+// Borrow temporarily takes an address in the given network; see holder.Holder.Borrow. If the subnet is full, it uses the
+// subnet's last address where possible. It returns the same errors as Bind.
 func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBack func(), err error) {
 	a, n, err := m.usable(network)
 	if err != nil {
@@ -84,8 +84,8 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 	return addr, giveBack, err
 }
 
-// hasBroadcast reports whether containers take the last address of this node's subnet for a broadcast address. Routed
-// ones have the prefix length of the whole network.
+// hasBroadcast reports whether containers treat the last address of this node's subnet as a broadcast address. Routed
+// containers use the whole network's prefix length, so for them this applies only to the last subnet of the prefix.
 func (n Network) hasBroadcast() bool {
 	subnet := n.Subnet.Prefix
 	i := slices.IndexFunc(n.Prefixes(), subnet.Overlaps)
@@ -99,7 +99,7 @@ func (n Network) hasBroadcast() bool {
 	return last == subnet
 }
 
-// usable returns a network and its allocator, or why it gives no new address.
+// usable returns a network and its allocator. It returns an error if the network cannot assign new addresses.
 func (m *Manager) usable(network string) (*allocator, Network, error) {
 	m.mu.Lock()
 	err := m.failed[network]
@@ -119,9 +119,8 @@ func (m *Manager) usable(network string) (*allocator, Network, error) {
 	return nil, n, fmt.Errorf("this node has no subnet of network %s: %w", network, ipam.ErrNoAvailableSubnets)
 }
 
-// bindFixed binds an address in a subnet that a project has named. Such a project has fixed
-// addresses, mostly low ones, and their containers may start last. So without an ip_range the
-// others get the upper half first.
+// bindFixed assigns an address in a subnet that a compose file specifies. Unless ip_range is set, dynamic addresses come
+// from the upper half first. That leaves the low addresses free for containers with static addresses, which may start later.
 func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
 	if r.Want.IsValid() && r.Want == n.Project.Gateway {
 		return holder.Lease{}, fmt.Errorf("%s is the gateway of network %s: %w", r.Want, n.Name, ipam.ErrAddressReserved)
@@ -140,7 +139,7 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 	return l, err
 }
 
-// bindBesideDocker binds an address in the half of the subnet that Docker does not have.
+// bindBesideDocker assigns an address from the half of the subnet that is not reserved for Docker.
 func bindBesideDocker(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
 	var ofDocker netip.Prefix
 	if r.Range, ofDocker = dockerstate.Halves(n.Subnet.Prefix); ofDocker.Contains(r.Want) {
@@ -152,37 +151,37 @@ func bindBesideDocker(ctx context.Context, a *allocator, n Network, r holder.Bin
 	return a.Bind(ctx, r)
 }
 
-// Lookup is holder.Holder.Lookup.
+// Lookup returns the owner's lease in any network; see holder.Holder.Lookup.
 func (m *Manager) Lookup(o ipam.Owner) (holder.Lease, bool) { return m.byOwner(o).Lookup(o) }
 
-// Attached is holder.Holder.Attached.
+// Attached records whether the owner's interface is attached; see holder.Holder.Attached.
 func (m *Manager) Attached(o ipam.Owner, attached bool) { m.byOwner(o).Attached(o, attached) }
 
-// Release is holder.Holder.Release.
+// Release frees the owner's address; see holder.Holder.Release.
 func (m *Manager) Release(ctx context.Context, o ipam.Owner) error {
 	return m.byOwner(o).Release(ctx, o)
 }
 
-// LookupAddr is holder.Holder.LookupAddr.
+// LookupAddr returns the lease for an address in any network; see holder.Holder.LookupAddr.
 func (m *Manager) LookupAddr(a netip.Addr) (holder.Lease, bool) { return m.byAddr(a).LookupAddr(a) }
 
-// Reserve is holder.Holder.Reserve.
+// Reserve excludes an address from allocation; see holder.Holder.Reserve.
 func (m *Manager) Reserve(ctx context.Context, a netip.Addr, reason string) error {
 	return m.byAddr(a).Reserve(ctx, a, reason)
 }
 
-// Unreserve is holder.Holder.Unreserve.
+// Unreserve makes a reserved address available again; see holder.Holder.Unreserve.
 func (m *Manager) Unreserve(ctx context.Context, a netip.Addr) error {
 	return m.byAddr(a).Unreserve(ctx, a)
 }
 
-// Of returns the network of one of this node's addresses, and the default network for any other.
+// Of returns the network whose local subnet contains the address. It falls back to the default network.
 func (m *Manager) Of(a netip.Addr) Network { return m.byAddr(a).network }
 
 // Gone reports whether an address belongs to a network that was removed, or to a project that this node has left.
 func (m *Manager) Gone(a netip.Addr) bool { return m.byAddr(a).gone.Load() }
 
-// Subnets returns the subnets that this node serves, the default network's first.
+// Subnets returns this node's subnets, starting with the subnet in the default network.
 func (m *Manager) Subnets() (out []ipam.Subnet) {
 	for _, a := range m.allocators() {
 		out = append(out, a.network.Subnet)
@@ -193,14 +192,14 @@ func (m *Manager) Subnets() (out []ipam.Subnet) {
 // All returns the leases of all networks.
 func (m *Manager) All() []holder.Lease {
 	list := m.allocators()
-	leases := list[0].All() // not copied: most nodes have one network
+	leases := list[0].All() // Reuse the first slice, because most nodes have only one network.
 	for _, a := range list[1:] {
 		leases = append(leases, a.All()...)
 	}
 	return leases
 }
 
-// InUse counts the addresses that keep the node in its mode.
+// InUse counts the used and cooling addresses in all networks. The node cannot change its mode while such addresses exist.
 func (m *Manager) InUse() (used, cooling int) {
 	for _, a := range m.allocators() {
 		c := a.Counts()
@@ -209,7 +208,7 @@ func (m *Manager) InUse() (used, cooling int) {
 	return used, cooling
 }
 
-// Audit has all allocators compare journal and replica now.
+// Audit asks every allocator to compare its journal with the replicated state.
 func (m *Manager) Audit() {
 	for _, a := range m.allocators() {
 		a.Audit()

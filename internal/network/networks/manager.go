@@ -22,16 +22,16 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// Cluster is the replicated state, as far as this node has heard it.
+// Cluster gives access to this node's replica of the cluster state.
 type Cluster interface {
 	View(func(*ipam.State))
 	replica.Reader
-	// Barred returns why this node takes nothing new, nil when it does.
+	// Barred returns the reason why this node is blocked from new allocations, or nil if it is not blocked.
 	Barred() error
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 }
 
-// Kernel isolates networks.
+// Kernel applies network isolation, ingress rules and IPv6 settings to the host.
 type Kernel interface {
 	SetNetworks(ctx context.Context, specs []netsetup.NetworkSpec, grants []netsetup.Grant) error
 	InvalidNetworks(specs []netsetup.NetworkSpec) map[string]error
@@ -41,35 +41,35 @@ type Kernel interface {
 	List(ctx context.Context) ([]netsetup.Endpoint, error)
 }
 
-// Config is what a Manager needs.
+// Config configures a Manager.
 type Config struct {
 	Node    ipam.NodeID
-	File    string // keeps the plan for a start without a leader
+	File    string // stores the plan, so that the node can start without a leader
 	Cluster Cluster
 	Kernel  Kernel
 	Logger  *slog.Logger
 	// Allocator configures all allocators; the manager sets Node, Subnet and Logger.
 	Allocator holder.Config
-	// Phase is told what Start waits for.
+	// Phase receives progress messages while Start is waiting.
 	Phase func(string)
-	// HostRanges lists the ranges that the host uses for something else; nil: there are none.
+	// HostRanges, if set, lists the address ranges that the host uses outside Stellar.
 	HostRanges func() ([]HostRange, error)
-	// Docker owns the node's Docker networks, and DockerBridges is netsetup.Network.DockerBridges. Nil: the node has no Docker.
+	// Docker owns the node's Docker networks, and DockerBridges is netsetup.Network.DockerBridges. Both may be nil on a node without Docker.
 	Docker        *dockernet.Keeper
 	DockerBridges func() map[string]string
 }
 
 const (
-	// minRetry and maxRetry bound the delay before what has failed is tried again.
+	// minRetry and maxRetry bound the backoff after a failed reconciliation.
 	minRetry, maxRetry = 200 * time.Millisecond, 10 * time.Second
 	// drainInterval is how often a removed network is inspected, until it is empty.
 	drainInterval = 500 * time.Millisecond
-	// catchUpInterval is how often the plan is compared until the state has caught up.
+	// catchUpInterval is the reconciliation interval until the replica has caught up.
 	catchUpInterval = time.Second
 )
 
-// Manager makes this node follow what the cluster says of its networks. Make it with New, call
-// Start before anything is attached, and run it with Run.
+// Manager applies the cluster's network configuration to this node. Create it with New, call Start before attaching any
+// container, and then call Run.
 type Manager struct {
 	cfg      Config
 	list     atomic.Pointer[[]*allocator] // see allocators
@@ -77,28 +77,28 @@ type Manager struct {
 	wake     chan struct{}
 	logged   string               // the error that was logged last
 	retries  int                  // rounds that have failed in a row
-	plan     atomic.Pointer[Plan] // the latest that was followed
+	plan     atomic.Pointer[Plan] // the most recently applied plan
 	changed  atomic.Pointer[func()]
 	full     atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
-	settled  bool                             // the kernel has the plan in force, as a whole
-	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
+	settled  bool                             // The kernel has the complete current plan.
+	ipv6     *netip.Prefix                    // the prefix last passed to the kernel; nil before the first call
 	overlaps overlapTracker
 	projects *projects.Keeper
 	// unpublished wakes keepClaiming when this node's record of projects may need to be updated or published.
 	unpublished chan struct{}
 
-	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
-	saved  saved      // as it is on disk
+	saving sync.Mutex // guards the file and, after Start, the saved field; acquired before mu
+	saved  saved      // the content of the file
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // guards the fields below
 	departures departures
-	inForce    uint64           // index of the latest plan that is in force, but for failed
-	problem    error            // why a later plan is not in force
-	failed     map[string]error // by name, the networks that this node cannot program; never modified
+	inForce    uint64           // the index of the last applied plan, ignoring failed networks
+	problem    error            // why a later plan could not be applied
+	failed     map[string]error // the error of each failed network, by name; replaced, never modified
 	moved      chan struct{}    // closed when inForce, problem or failed has changed
 }
 
-// New returns a manager that has the saved plan.
+// New returns a Manager with the saved plan loaded.
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{}), unpublished: make(chan struct{}, 1)}
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
@@ -107,11 +107,10 @@ func New(cfg Config) *Manager {
 	return m
 }
 
-// Start opens the allocators of all networks and has them adopt the endpoints that are attached.
-// first is the default network, with the subnet and mode in which the node runs. An error concerns
-// that network; Run retries the others.
+// Start opens an allocator for each network, and adopts the already attached endpoints. The parameter first is the default
+// network, with this node's subnet and mode. Start fails only if the default network fails. Run retries any other network.
 func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup.Endpoint) error {
-	// The default network also gets the endpoints of no network, and reports them.
+	// Endpoints that match no network go to the default network's allocator, which reports them as conflicts.
 	latest := m.latest()
 	leaving := m.saved.leavingBy(latest, first)
 	named := append(latest.named(), leaving...)
@@ -121,7 +120,7 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 	if err := m.open(ctx, first, rest); err != nil {
 		return err
 	}
-	for _, n := range leaving { // before the plan's networks: an address has one allocator
+	for _, n := range leaving { // Open removed networks first, so that no new network adopts their addresses.
 		if err := m.open(ctx, n, n.filter(endpoints)); err != nil {
 			m.cfg.Logger.Warn("cannot load the addresses of a removed network", "network", n.Name, "err", err)
 		}
@@ -130,7 +129,7 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 	return nil
 }
 
-// OnChange has fn called when the networks that containers may ask for have changed.
+// OnChange registers a callback for changes to the networks that containers can use.
 func (m *Manager) OnChange(fn func()) { m.changed.Store(&fn) }
 
 func (m *Manager) notifyAgent() {
@@ -139,10 +138,10 @@ func (m *Manager) notifyAgent() {
 	}
 }
 
-// Changed has the plan compared with the state. It never blocks.
+// Changed schedules a reconciliation with the replicated state. It never blocks.
 func (m *Manager) Changed() { chans.Notify(m.wake) }
 
-// Run follows the cluster until ctx ends, and then closes the allocators.
+// Run applies changes to the cluster's networks until ctx ends, and then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
 	close(m.running)
 	var tasks sync.WaitGroup
@@ -163,7 +162,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	return m.Close()
 }
 
-// round follows the latest plan, and returns when to look again; 0: when something changes.
+// round applies the latest plan and returns the delay until the next round. Zero means that no round is needed until something changes.
 func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	if ctx.Err() != nil {
 		return 0
@@ -183,21 +182,21 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	case err != nil:
 		m.retries++
 		return backoff.Delay(m.retries-1, minRetry, maxRetry)
-	case !caughtUp: // catching up may change nothing, and still ends Ingress.Partial
+	case !caughtUp: // Poll, because Ingress.Partial must be cleared even if catching up causes no notification.
 		return catchUpInterval
-	case len(m.Unavailable()) > 0: // the host may give the range up
+	case len(m.Unavailable()) > 0: // The host may stop using the overlapping range.
 		return maxRetry
 	}
 	return 0
 }
 
-// latest returns the plan of the state, unless the plan in force is newer.
+// latest returns the plan from the replicated state, or the applied plan if that is newer.
 func (m *Manager) latest() Plan {
 	p, _ := m.read()
 	return p
 }
 
-// read is latest, with the freshness of the state that was read.
+// read returns the latest plan, and whether the replica has caught up with the leader.
 func (m *Manager) read() (p Plan, caughtUp bool) {
 	p = *m.plan.Load()
 	m.cfg.Cluster.Read(func(v replica.View) {
@@ -208,12 +207,12 @@ func (m *Manager) read() (p Plan, caughtUp bool) {
 	return p, caughtUp
 }
 
-// follow puts a plan in force: who has lost a subnet binds nothing there any more, then the
-// networks are isolated, then new subnets are opened. A network that fails at any step binds no address,
-// and the others go on. caughtUp: the plan is of a state that had caught up.
+// follow applies a plan in three steps: it stops allocating in lost subnets, updates the isolation rules, and opens new
+// subnets. A network that fails assigns no addresses, but does not affect other networks. caughtUp says whether the plan
+// comes from an up-to-date replica.
 func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	m.retireLost(p)
-	closeErr := m.closeEmpty(ctx) // first: a new network may have their addresses
+	closeErr := m.closeEmpty(ctx) // Do this first, because a new network may reuse the addresses.
 	before := *m.plan.Load()
 	p = m.overlaps.mark(p, before)
 	unavailable := p.overlaps()
@@ -258,7 +257,7 @@ func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	return errors.Join(m.Failure(), closeErr)
 }
 
-// retireLost retires the allocators of named networks whose subnets the plan does not give this node.
+// retireLost retires each named network's allocator if its subnet no longer belongs to this node.
 func (m *Manager) retireLost(p Plan) {
 	byID := make(map[uint32]ipam.Subnet, len(p.Networks))
 	for _, n := range p.Networks {
@@ -270,20 +269,21 @@ func (m *Manager) retireLost(p Plan) {
 		case !exists || now.SubnetKey != was.SubnetKey:
 			a.Retire(errNotOurs)
 			a.retired.Store(true)
-			a.gone.Store(!exists || a.network.Project.Name != "") // the next node that joins gets a project's subnet
-		case now.Epoch != was.Epoch || a.retired.Load(): // handed out to this node anew
+			a.gone.Store(!exists || a.network.Project.Name != "") // A project's subnet may go to the next node that joins.
+		case now.Epoch != was.Epoch || a.retired.Load(): // The subnet was assigned to this node again.
 			m.close(a)
 		}
 	}
 }
 
-// retired returns the allocators that bind no address any more.
+// retired returns the allocators that no longer assign addresses.
 func (m *Manager) retired() []*allocator {
 	return slices.DeleteFunc(slices.Clone(m.allocators()), func(a *allocator) bool { return !a.retired.Load() })
 }
 
-// specs is Plan.specs, with the subnet that this node once had in a network in which it has
-// none: the containers there keep running. A prefix with leftovers gets no subnet, which cuts them off.
+// specs returns p.specs with two adjustments. If this node has lost its subnet in a network, the old subnet stays
+// configured, so that its containers keep working. If a prefix still contains containers of a removed network, it gets no
+// subnet, so that those containers are isolated.
 func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	former := map[string]netip.Prefix{}
 	for _, a := range slices.Backward(m.allocators()) {
@@ -303,7 +303,7 @@ func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	return specs, grants
 }
 
-// leftoversIn returns an allocator in the prefix whose endpoints the agent has yet to detach, or nil.
+// leftoversIn returns the allocator of a removed network that still has endpoints within prefix, or nil.
 func (m *Manager) leftoversIn(prefix netip.Prefix) *allocator {
 	for _, a := range m.allocators() {
 		if a.gone.Load() && a.network.Subnet.Prefix.Overlaps(prefix) {
@@ -313,13 +313,13 @@ func (m *Manager) leftoversIn(prefix netip.Prefix) *allocator {
 	return nil
 }
 
-// errOccupied says that a former allocator's addresses keep a network from being used.
+// errOccupied returns the error for a new network whose addresses this retired allocator still uses.
 func (a *allocator) errOccupied() error {
 	return fmt.Errorf("containers of the former network %s still have addresses in %s", a.network.Name, a.network.Subnet.Prefix)
 }
 
-// openAll opens the subnets of the plan that have no allocator yet, unless saveErr says that
-// a restart would not know them. It returns, by name, the networks that cannot be used.
+// openAll opens an allocator for each new subnet in the plan, and returns the errors of unusable networks by name. If
+// saveErr is set, it opens no allocator, because the subnet would be forgotten after a restart.
 func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string]error {
 	failed := map[string]error{}
 	open := m.allocators()
@@ -367,7 +367,7 @@ func (m *Manager) closeEmpty(ctx context.Context) error {
 	var errs []error
 	closed := false
 	for _, a := range m.retired() {
-		m.settled = false // the kernel has to forget its subnet
+		m.settled = false // The subnet must be removed from the kernel.
 		if len(a.All()) > 0 {
 			continue
 		}

@@ -15,29 +15,28 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// errOverlap is the failure of a network whose addresses the host used before the node learned of it.
+// errOverlap means that a network's addresses were already in use on this host when the node learned of the network.
 var errOverlap = errors.New("it overlaps a network of the host")
 
-// bootGrace is how long after the agent's start a missing range of the host is still expected: Docker
-// starts later, and then restores its bridges.
+// bootGrace is how long after startup the agent assumes that a previously overlapping host range will reappear. Docker
+// starts after the agent, and only then restores its bridges.
 const bootGrace = 2 * time.Minute
 
-// HostRange is a block of addresses that this host uses for something else.
+// HostRange is a block of addresses that this host uses outside Stellar.
 type HostRange struct {
 	Prefix netip.Prefix `json:"prefix"`
 	Device string       `json:"device"`
 }
 
-// overlapTracker finds the named networks that this node has to leave to its host. It belongs to the
-// goroutine that follows the plan.
+// overlapTracker detects named networks whose addresses the host already uses. Only the reconciliation goroutine may use it.
 type overlapTracker struct {
 	cfg     Config
 	started time.Time
-	seen    map[netip.Prefix]bool // ranges that the host has had since started
+	seen    map[netip.Prefix]bool // the host ranges observed since the agent started
 }
 
-// mark returns the plan with Network.Overlap set. Only a network that is new to the node becomes
-// unavailable: a range that the host takes later must not cut running containers off.
+// mark returns the plan with Network.Overlap filled in. Only networks that are new to this node can become unavailable, so
+// that a host route added later does not disconnect running containers.
 func (t *overlapTracker) mark(p, before Plan) Plan {
 	ranges := sync.OnceValue(func() []HostRange { return t.hostRanges(p) })
 	p.Networks = slices.Clone(p.Networks)
@@ -54,7 +53,8 @@ func (t *overlapTracker) mark(p, before Plan) Plan {
 	return p
 }
 
-// hostRanges leaves out routes that cover the cluster's whole range: those of the nodes are more specific.
+// hostRanges returns the address ranges that the host uses. It ignores routes that cover the cluster's whole range, because
+// Stellar's more specific routes take precedence.
 func (t *overlapTracker) hostRanges(p Plan) []HostRange {
 	if t.cfg.HostRanges == nil {
 		return nil
@@ -70,14 +70,15 @@ func (t *overlapTracker) hostRanges(p Plan) []HostRange {
 	return slices.DeleteFunc(ranges, func(r HostRange) bool { return r.Prefix.Overlaps(cluster) && r.Prefix.Bits() <= cluster.Bits() })
 }
 
-// withoutOwnBridge leaves out the route of a bridge of Docker that was this node's part of the network before, as after a restore.
+// withoutOwnBridge filters out the route of the Docker bridge that the agent itself created for n. Such a bridge can already
+// exist after a restore.
 func withoutOwnBridge(ranges []HostRange, n Network) []HostRange {
 	return slices.DeleteFunc(slices.Clone(ranges), func(r HostRange) bool {
 		return dockerstate.IsBridgeName(r.Device) && slices.Contains(n.Prefixes(), r.Prefix)
 	})
 }
 
-// overSubnet returns a range that overlaps a node's subnet in the network; zero if none does.
+// overSubnet returns a host range that overlaps any node's subnet in the network, or the zero value.
 func (t *overlapTracker) overSubnet(network string, ranges []HostRange) (found HostRange) {
 	t.cfg.Cluster.View(func(s *ipam.State) {
 		n, _ := s.Network(network)
@@ -96,7 +97,7 @@ func (t *overlapTracker) overSubnet(network string, ranges []HostRange) (found H
 	return found
 }
 
-// remaining returns what still overlaps an unavailable network; zero if nothing does.
+// remaining returns the host range that still overlaps an unavailable network, or the zero value.
 func (t *overlapTracker) remaining(n Network, ranges []HostRange) HostRange {
 	for _, r := range ranges {
 		if slices.ContainsFunc(n.Prefixes(), r.Prefix.Overlaps) {
@@ -109,7 +110,7 @@ func (t *overlapTracker) remaining(n Network, ranges []HostRange) HostRange {
 	return HostRange{}
 }
 
-// overlaps returns, by name, why networks are unavailable on this node.
+// overlaps returns an error for each network that overlaps a host range, keyed by network name.
 func (p Plan) overlaps() map[string]error {
 	out := map[string]error{}
 	for _, n := range p.Networks {
@@ -120,7 +121,7 @@ func (p Plan) overlaps() map[string]error {
 	return out
 }
 
-// Unavailable returns the prefixes of the networks that this node leaves to its host. It does not block.
+// Unavailable returns the prefixes of the networks that this node cannot use, because they overlap a host range. It does not block.
 func (m *Manager) Unavailable() (prefixes []netip.Prefix) {
 	for _, n := range m.plan.Load().Networks {
 		if n.Overlap.Prefix.IsValid() {

@@ -32,7 +32,7 @@ func (b *Backend) ChangePlacement(ctx context.Context, c api.PlacementChange) er
 	if err := p.Manager.projects.Change(c); err != nil {
 		return err
 	}
-	p.Manager.notifyAgent() // An accepted stray copy gets its names, also without a leader.
+	p.Manager.notifyAgent() // A container that now belongs on this node must get its DNS names, even without a leader.
 	p.Manager.projects.Publish(ctx)
 	return nil
 }
@@ -58,7 +58,7 @@ func (p Plan) projectView() projects.View {
 	return view
 }
 
-// Placements returns each node's share of the compose projects, by project and node. It reads all leases.
+// Placements returns the compose services of each node, sorted by project and node. It scans all leases.
 func (m *Manager) Placements() []api.Placement { return m.projects.Placements() }
 
 // Projects returns this node's record of compose projects. The caller must not modify it.
@@ -69,7 +69,7 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	return m.projects.PlaceService(m.plan.Load().projectView(), c)
 }
 
-// onlyGuestsHold reports whether the other nodes use the named project's networks only for other projects.
+// onlyGuestsHold reports whether no other node runs the named project. Other nodes may still use its networks as external networks.
 func (m *Manager) onlyGuestsHold(name string) bool {
 	return m.Projects().ProjectOf(name, m.Placements()).UpElsewhere() == ""
 }

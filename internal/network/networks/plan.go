@@ -1,6 +1,8 @@
-// Package networks keeps what this node has of each network: a subnet, whose addresses it
-// hands out, and its isolation in the kernel. The cluster says which networks there
-// are; a node that was away takes over all that has changed in one step.
+// Package networks applies the cluster's networks to this node. For each network, it allocates addresses from the node's
+// subnet and configures isolation in the kernel. It always applies the complete configuration, so a node that was offline
+// catches up in one step.
+//
+// The package runs in the agent. Start with manager.go.
 package networks
 
 import (
@@ -15,26 +17,26 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// Plan is what the cluster says of its networks, as this node needs it.
+// Plan is the cluster's network configuration from the point of view of one node.
 type Plan struct {
 	Generation uint64       `json:"generation"`
-	Index      uint64       `json:"index"`    // of the state that says it
-	Networks   []Network    `json:"networks"` // all, by name
+	Index      uint64       `json:"index"`    // the Raft index that the plan was built from
+	Networks   []Network    `json:"networks"` // all networks, sorted by name
 	Grants     []ipam.Grant `json:"grants"`
-	IPv6       netip.Prefix `json:"ipv6,omitzero"` // zero: off
-	// Placements are those of all nodes. They are saved for a `stellar compose up` after a reboot without a leader.
+	IPv6       netip.Prefix `json:"ipv6,omitzero"` // zero if IPv6 is off
+	// Placements lists the compose services of all nodes. It is saved so that `stellar compose up` works after a reboot without a leader.
 	Placements []project.Published `json:"placements,omitempty"`
 }
 
-// Network is one of them, and this node's part of it.
+// Network describes a cluster network together with this node's subnet in it.
 type Network struct {
 	ipam.Network
 	Access    ipam.Access    `json:"access"`
-	Subnet    ipam.Subnet    `json:"subnet"`              // zero: the node has none
-	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"` // empty: any
+	Subnet    ipam.Subnet    `json:"subnet"`              // zero if this node has no subnet
+	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"` // empty allows any source
 	Created   ipam.Revision  `json:"created,omitzero"`
 	Reclaimed bool           `json:"reclaimed,omitempty"` // see ipam.State.Reclaimed
-	Unclaimed bool           `json:"unclaimed,omitempty"` // Subnet is the node's, and a recovered state lacks it
+	Unclaimed bool           `json:"unclaimed,omitempty"` // This node holds Subnet, but the restored state does not record that.
 	Docker    bool           `json:"docker,omitempty"`    // see ipam.State.InDocker
 	Overlap   HostRange      `json:"overlap,omitzero"`    // if set, the network is unavailable on this node
 }
@@ -56,20 +58,20 @@ func (n Network) Gateway() netip.Addr {
 	return n.Subnet.Gateway()
 }
 
-// partOf reports whether the network is a project's, and this node takes part in it.
+// partOf reports whether the network belongs to the given project and this node has a subnet in it.
 func (n Network) partOf(project string) bool {
 	return project != "" && n.Project.Name == project && n.Subnet.Prefix.IsValid()
 }
 
-// admits reports whether containers of a containerd namespace may use the network. A project of the
-// namespace "default" may run on Docker, too.
+// admits reports whether containers of a containerd namespace may use the network. A project's network that admits the
+// namespace "default" also admits Docker's containers.
 func (n Network) admits(namespace string) bool {
 	ofDocker := dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
 	return n.Access.Admits(namespace) || ofDocker && (n.Access.Admits(dockerstate.Namespace) || n.Project.Name != "" && n.Access.Admits(defaultNamespace))
 }
 
-// closedToGuests reports whether the containers of Docker's other networks are kept out, as Docker keeps its networks
-// apart. They have private addresses, so only an operator's own list of sources lets them in.
+// closedToGuests reports whether the network blocks containers in other Docker networks, as Docker itself would. Those
+// containers are blocked despite --allow-from private, so the operator has to allow them explicitly.
 func (n Network) closedToGuests() bool {
 	return (n.Project.Name != "" || n.Docker) && n.AllowFrom == ipam.AllowPrivate
 }
@@ -87,13 +89,13 @@ func (n Network) filter(endpoints []netsetup.Endpoint) (out []netsetup.Endpoint)
 	return out
 }
 
-// PlanOf reads the plan for a node out of the state. It is a pure function.
+// PlanOf builds a node's plan from the replicated state. It has no side effects.
 func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	c, _ := s.Cluster()
 	p := Plan{Generation: c.Generation, Index: s.Index(), Grants: slices.Collect(s.Grants()), IPv6: s.IPv6()}
 	for _, n := range c.Networks {
 		sub, _ := s.SubnetIn(n.Name, node)
-		n.NextSubnet = 0 // moves, and means nothing here
+		n.NextSubnet = 0 // Ignore the allocation cursor, so that it does not make plans differ.
 		p.Networks = append(p.Networks, Network{
 			Network: n, Access: s.Access(n.Name), Subnet: sub, AllowFrom: s.AllowFrom(n.Name), Created: s.Created(n), Reclaimed: s.Reclaimed(n.Name),
 			Docker: s.InDocker(n.Name),
@@ -106,19 +108,19 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	return p
 }
 
-// same reports whether two plans say the same, though one is of a later state.
+// same reports whether two plans are equal, ignoring their Raft indexes.
 func (p Plan) same(o Plan) bool {
 	return p.Generation == o.Generation && p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants) &&
 		slices.Equal(p.Placements, o.Placements)
 }
 
-// without returns the plan without some networks. Grants that name them open nothing.
+// without returns a copy of the plan that omits the failed networks. Grants for those networks remain, but have no effect.
 func (p Plan) without(failed map[string]error) Plan {
 	p.Networks = slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return failed[n.Name] != nil })
 	return p
 }
 
-// network returns the network with a name; the zero value if there is none.
+// network returns the network with the given name, or the zero value.
 func (p Plan) network(name string) Network {
 	if i, found := slices.BinarySearchFunc(p.Networks, name, func(n Network, name string) int { return cmp.Compare(n.Name, name) }); found {
 		return p.Networks[i]
@@ -131,7 +133,7 @@ func (p Plan) named() []Network {
 	return slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return n.First() })
 }
 
-// specs returns the named networks as the kernel needs them, one spec for each prefix, and the grants between all.
+// specs converts the plan to netsetup's types. It returns one spec for each prefix of each named network, and all grants.
 func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	for _, n := range p.named() {
 		for i, prefix := range n.Prefixes() {
@@ -180,8 +182,8 @@ func (p Plan) Wall(from, to netip.Addr, tcpPort uint16) (netsetup.Verdict, error
 	return v, nil
 }
 
-// fingerprints returns for each network a text of what its containers on this node depend on: who
-// may use it, its addresses, and the prefixes that grants join to it.
+// fingerprints returns a string for each network that changes whenever its local containers need an update. The string
+// covers the network's access settings, its addresses, and the prefixes of the networks connected to it by grants.
 func (p Plan) fingerprints() map[string]string {
 	out := make(map[string]string, len(p.Networks))
 	for _, n := range p.Networks {
@@ -196,7 +198,7 @@ func (p Plan) fingerprints() map[string]string {
 	return out
 }
 
-// sameForAgent reports whether containers may ask for the same networks by both, and get the same routes.
+// sameForAgent reports whether two plans give containers the same networks, routes and placements.
 func (p Plan) sameForAgent(o Plan) bool {
 	return slices.Equal(p.Grants, o.Grants) &&
 		slices.Equal(p.Placements, o.Placements) && slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {

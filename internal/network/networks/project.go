@@ -24,14 +24,14 @@ const (
 	// releaseTimeout is how long the agent gets to release the address of a container that was just deleted.
 	releaseTimeout = time.Second
 	releasePoll    = 10 * time.Millisecond
-	// undoTimeout bounds leaving the networks after a failed UpProject.
+	// undoTimeout limits the time spent on leaving the networks after UpProject has failed.
 	undoTimeout = 3 * time.Second
 	// formerSubnetLevel is the ipam.Level that introduced UpProject.Former.
 	formerSubnetLevel = 4
 )
 
-// UpProject implements server.Projects. What the node has already, it reads from the manager's plan,
-// which outlasts a reboot without a leader.
+// UpProject implements server.Projects. It needs no leader if the saved plan shows that this node already has the networks,
+// even after a reboot.
 func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.ProjectUp, err error) {
 	p, err := b.Parts()
 	if err != nil {
@@ -58,7 +58,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 		up.Notices = append(up.Notices, p.endedDiscoveryNotices(c.Networks)...)
 		return up, nil
 	}
-	if len(up.Added) > 0 { // the caller does not learn of them, and may be gone
+	if len(up.Added) > 0 { // Roll back here, because the caller is not told which networks were added and may have exited.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		if err := p.proposeDown(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}); err != nil {
@@ -78,8 +78,8 @@ func upCommand(node ipam.NodeID, s api.ProjectSpec) ipam.UpProject {
 	return c
 }
 
-// compareProject returns what a command would add to the node, and the networks that the plan
-// does not have as the command wants them.
+// compareProject compares an UpProject command with the plan. It returns the result to report to the user, and the networks
+// that must be joined or changed.
 func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ipam.ProjectNetwork) {
 	for _, want := range c.Networks {
 		n := plan.network(want.Name)
@@ -98,7 +98,7 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 	return up, changed
 }
 
-// proposeUp checks the new subnets against what only this node knows, and proposes the command.
+// proposeUp checks the project's new subnets against local containers and the ranges that hosts use, and then proposes the command.
 func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (notices []string, err error) {
 	var clusterRange netip.Prefix
 	var self ipam.Node
@@ -133,7 +133,7 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 			c.HostRanges = append(c.HostRanges, r)
 		}
 	}
-	if cluster.Level >= formerSubnetLevel { // else an older member may be unable to read it
+	if cluster.Level >= formerSubnetLevel { // Older members cannot decode the field Former.
 		c.Former = map[string]netip.Prefix{}
 		for _, k := range p.Manager.Projects().Former {
 			c.Former[k.Network] = k.Prefix
@@ -158,14 +158,14 @@ const (
 	hintSubnet = "choose another subnet, or leave `ipam` out of the compose file"
 )
 
-// explainProject adds what to do after the proposal of a project has failed.
+// explainProject adds an API code and a hint to the error of a failed UpProject proposal.
 func explainProject(err error) error {
 	for _, known := range []struct {
 		err  error
 		code api.Code
 		hint string
 	}{
-		// UpProject is idempotent, so nobody has to find out first whether it was done.
+		// UpProject is idempotent, so the user can simply repeat the command.
 		{raftstore.ErrUnknownOutcome, api.CodeNoLeader, "repeat the command when `stellar status` shows a leader; `stellar compose down` removes any network that was created"},
 		{ipam.ErrNetworkExists, api.CodeConflict, "declare the network `external: true`, or give the project another name with -p; a renamed project no longer finds its old volumes"},
 		{ipam.ErrNetworkInUse, api.CodeConflict, hintDown},
@@ -228,8 +228,8 @@ func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []
 	return down, nil
 }
 
-// awaitEmpty waits while the node's addresses in the networks are being released and replicated. It
-// returns the networks in which its allocators still have some.
+// awaitEmpty waits until this node's addresses in the given networks are released, both locally and in the replicated state.
+// It gives up after releaseTimeout without progress, and returns the networks that still have local leases.
 func (p *Parts) awaitEmpty(ctx context.Context, node ipam.NodeID, networks []string) (occupied []string) {
 	var deadline time.Time
 	for least := -1; ; {
@@ -253,7 +253,7 @@ func (p *Parts) awaitEmpty(ctx context.Context, node ipam.NodeID, networks []str
 	}
 }
 
-// awaitUsable waits until this node binds addresses in the networks, as they are defined.
+// awaitUsable waits until this node has applied the given network definitions and can assign addresses in them.
 func (m *Manager) awaitUsable(ctx context.Context, networks []ipam.ProjectNetwork) error {
 	ctx, cancel := context.WithTimeout(ctx, usableTimeout)
 	defer cancel()

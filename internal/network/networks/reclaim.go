@@ -7,9 +7,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// keepHeld adds to the plan of a state in reclaim what the node served by an earlier plan and the
-// state has lost: its containers keep their networks until membership has reclaimed them. A lost
-// network has no grants, and takes the place of older ones with its name or addresses.
+// keepHeld carries networks and subnets over from the earlier plan if a restore has dropped them from the replicated state.
+// Containers thus keep working until the node has reclaimed its subnets. A network that is carried over has no grants, and
+// replaces any older network with the same name or addresses.
 func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 	generation, reclaim := s.Generation()
 	if self, _ := s.Node(node); !reclaim || self.Removed {
@@ -22,7 +22,7 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 		n.Unclaimed = true
 		i := slices.IndexFunc(p.Networks, func(o Network) bool { return o.Same(n.Network) })
 		switch lost := s.Lost(n.Network, n.Created); {
-		case lost && i >= 0: // only prefixes are lost: the state's access and grants hold
+		case lost && i >= 0: // The state lacks only some prefixes, so keep its access settings and grants.
 			n.Access, n.AllowFrom, n.Reclaimed = p.Networks[i].Access, p.Networks[i].AllowFrom, p.Networks[i].Reclaimed
 			fallthrough
 		case lost:
@@ -49,7 +49,7 @@ func (p Plan) replacedBy(n Network) Plan {
 	return p
 }
 
-// Unclaimed returns the networks in which this node serves a subnet that a recovered state lacks.
+// Unclaimed returns the networks in which this node holds a subnet that is missing from the restored state.
 func (m *Manager) Unclaimed() (out []ipam.HeldNetwork) {
 	for _, n := range m.latest().Networks {
 		if n.Unclaimed {

@@ -10,9 +10,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// resize gives a network subnets of another size. One log entry removes the network and creates it again with
-// its settings and grants, so no node sees it missing. This node's containers lose their interface for a
-// moment, and get their address again if it lies in the new subnet.
+// resize changes the size of a network's per-node subnets. One log entry removes the network and creates it again with its
+// settings and grants, so no node sees it missing. This node's containers lose their interface for a moment, and get their
+// address again if it lies in the new subnet.
 func (b *Backend) resize(ctx context.Context, p *Parts, name string, bits int) error {
 	var commands []ipam.Command
 	var snapshot *ipam.Snapshot
@@ -24,14 +24,14 @@ func (b *Backend) resize(ctx context.Context, p *Parts, name string, bits int) e
 	if err != nil || len(commands) == 0 {
 		return explain(err, name)
 	}
-	// An entry has no rollback: a refused creation would leave the network removed.
+	// Try the commands on a copy first. Log entries are not rolled back, so a rejected creation would leave the network deleted.
 	if err := dryRun(snapshot, commands); err != nil {
 		return err
 	}
 	return p.Propose(ctx, commands[0], commands[1:]...)
 }
 
-// resizeCommands returns none if the subnets have that size already.
+// resizeCommands returns the commands that recreate a network with a new subnet size, or nil if the size is unchanged.
 func resizeCommands(s *ipam.State, self ipam.NodeID, name string, bits int) ([]ipam.Command, error) {
 	refuse := func(format string, args ...any) ([]ipam.Command, error) {
 		return nil, api.Errorf(api.CodeConflict, "cannot resize the subnets of network %s: %s", name, fmt.Sprintf(format, args...))
@@ -63,7 +63,7 @@ func resizeCommands(s *ipam.State, self ipam.NodeID, name string, bits int) ([]i
 	access := s.Access(name)
 	create := ipam.CreateNetwork{Name: name, Prefix: n.Prefix, SubnetBits: bits, Internal: access.Internal, Namespaces: access.Namespaces, Docker: s.InDocker(name)}
 	create.Discovery = s.Discovery(name)
-	if sources := s.AllowFrom(name); sources != ipam.AllowAny { // which is also what an unset one means
+	if sources := s.AllowFrom(name); sources != ipam.AllowAny { // An empty AllowFrom already means "any".
 		create.AllowFrom = sources
 	}
 	commands := []ipam.Command{ipam.RemoveNetwork{Name: name, Force: true}, create}

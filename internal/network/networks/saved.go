@@ -9,16 +9,16 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// saved is the file in which a node keeps its networks. Without a leader nothing else says, at a start,
-// which subnets it has: the replica may be older.
+// saved is the content of the file in which a node stores its networks. A node that starts without a leader needs it to know
+// its subnets, because its replica may be out of date.
 type saved struct {
 	Plan    Plan      `json:"plan"`
-	Leaving []Network `json:"leaving,omitempty"` // in which it has had subnets, and containers have addresses
+	Leaving []Network `json:"leaving,omitempty"` // former networks in which containers still have addresses
 	// Departing are subnets of Plan that the cluster may have freed.
 	Departing []departure `json:"departing,omitempty"`
 }
 
-// load reads the file. If it is damaged, the replicated state alone counts.
+// load reads the saved plan. If the file is damaged, the manager relies on the replicated state.
 func (m *Manager) load() {
 	var kept saved
 	err := atomicfile.ReadJSON(m.cfg.File, &kept)
@@ -30,8 +30,8 @@ func (m *Manager) load() {
 	m.saved, m.departures.doubtful = kept, slices.Clone(kept.Departing)
 }
 
-// save stores the plan that is about to be in force. A node that has only ever had the
-// default network, open to any source and without IPv6, keeps no file.
+// save writes the plan to disk before its subnets are used. It creates no file as long as the node has only the default
+// network with default settings.
 func (m *Manager) save(p Plan) error {
 	now := saved{Plan: p}
 	for _, a := range m.retired() {
@@ -46,7 +46,7 @@ func (m *Manager) save(p Plan) error {
 	return m.write(now)
 }
 
-// write stores now with the present departures, unless the file has that. The caller holds saving.
+// write saves the given content together with the current departures, unless the file is up to date. The caller holds m.saving.
 func (m *Manager) write(now saved) error {
 	now.Departing = m.departuresIn(now.Plan)
 	if now.Plan.same(m.saved.Plan) && reflect.DeepEqual(now.Leaving, m.saved.Leaving) && slices.Equal(now.Departing, m.saved.Departing) {
@@ -59,8 +59,8 @@ func (m *Manager) write(now saved) error {
 	return nil
 }
 
-// leavingBy returns Leaving and the saved networks whose subnets a later plan does not give this
-// node. Their endpoints must not be adopted by a network that has the addresses now.
+// leavingBy returns s.Leaving plus the saved networks in which this node has since lost its subnet. Their endpoints must not
+// be adopted by a new network that reuses the addresses.
 func (s saved) leavingBy(later Plan, first Network) []Network {
 	leaving := slices.Clone(s.Leaving)
 	for _, n := range s.Plan.named() {

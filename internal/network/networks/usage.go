@@ -13,7 +13,7 @@ type Usage struct {
 	holder.Counts
 }
 
-// Usage returns that of each subnet that this node serves, the default network's first.
+// Usage returns the address counts for each of this node's subnets, starting with the default network.
 func (m *Manager) Usage() (out []Usage) {
 	for _, a := range m.allocators() {
 		out = append(out, Usage{Network: a.network.Name, Subnet: a.network.Subnet.Prefix, Counts: a.Counts()})

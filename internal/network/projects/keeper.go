@@ -1,5 +1,5 @@
-// Package projects saves which compose services belong to this node, and publishes that record to the other nodes.
-// Package project makes the decisions.
+// Package projects saves which compose services belong to this node, and publishes that record to the other nodes. The
+// placement rules are in package project. This package runs in the agent. Start with keeper.go.
 package projects
 
 import (
@@ -30,7 +30,7 @@ type View struct {
 	WithSubnet []string            // the projects in whose networks this node has a subnet
 }
 
-// Config is what a Keeper needs.
+// Config configures a Keeper.
 type Config struct {
 	Node    ipam.NodeID
 	DataDir string
@@ -38,7 +38,7 @@ type Config struct {
 	Logger  *slog.Logger
 	// Latest returns the newest View, and whether the replica has caught up with the leader.
 	Latest func() (view View, caughtUp bool)
-	// Changed asks for a call of Publish, after the Keeper has changed the record by itself. It must not block.
+	// Changed is called when the Keeper has updated the record and Publish needs to run. It must not block.
 	Changed func()
 }
 
@@ -70,7 +70,7 @@ func (k *Keeper) Placements() (list []api.Placement) {
 	return list
 }
 
-// Change saves a command's change. It needs no leader.
+// Change applies a placement change to this node's record and saves it. It needs no leader.
 func (k *Keeper) Change(c api.PlacementChange) error {
 	view, _ := k.cfg.Latest()
 	return k.store.change(view, c)
@@ -89,8 +89,9 @@ func (k *Keeper) RememberSubnets(subnets []ipam.SubnetKey) error {
 	})
 }
 
-// Publish marks the projects that another node has joined, so that `stellar compose` knows of the join even without the
-// agent. It then copies the record to the replicated state. After a failure, as without a leader, the next call tries again.
+// Publish copies this node's record to the replicated state. If that fails, for example without a leader, the next call
+// retries. Publish also records locally which projects other nodes have joined, so that `stellar compose` knows this while
+// the agent is down.
 func (k *Keeper) Publish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()

@@ -15,14 +15,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// store holds the services that the user has chosen for this node. The file is authoritative, because it changes
-// without a leader and outlasts a restore. A node without the file uses its records in the replicated state.
+// store holds the services that the user has chosen for this node. The file is authoritative, because it can be updated
+// without a leader and survives a restore. A node without the file uses its records in the replicated state.
 type store struct {
 	node ipam.NodeID
 	dir  string
 
-	mu   sync.Mutex   // guards file, and is held while it is written
-	file *record.File // nil: there is none; never modified
+	mu   sync.Mutex   // guards file, and is held during disk writes
+	file *record.File // nil if no file exists; replaced, never modified
 }
 
 func (r *store) load() error {
@@ -35,7 +35,7 @@ func (r *store) load() error {
 	return err
 }
 
-// read returns the content, which the caller must not modify.
+// read returns this node's record, which the caller must not modify.
 func (r *store) read(view View) record.File {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,8 +55,10 @@ func (r *store) current(view View) (f record.File) {
 	return f
 }
 
-// update saves what change makes of a copy of the content. It writes nothing if the file has that content. A machine that
-// replaces another has its services only in the replicated state, and needs the file for `stellar compose` without an agent.
+// update applies change to a copy of the record, and saves the result if it differs.
+//
+// It also writes an unchanged record that exists only in the replicated state, as on a replacement machine. `stellar
+// compose` needs the file while the agent is down.
 func (r *store) update(view View, change func(*record.File) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +78,7 @@ func (r *store) update(view View, change func(*record.File) error) error {
 	return nil
 }
 
-// change saves a command's change.
+// change applies a placement change to the record and saves it.
 func (r *store) change(view View, c api.PlacementChange) error {
 	return r.update(view, func(f *record.File) error {
 		if c.Forget {
@@ -95,8 +97,8 @@ func (r *store) change(view View, c api.PlacementChange) error {
 	})
 }
 
-// apply changes a project's placement in f. Beyond the limit it forgets the oldest project that has
-// never left this machine, and is down.
+// apply updates a project's placement in f. If the record is full, it evicts the oldest project that is down and has no
+// services that other machines depend on.
 func (r *store) apply(f *record.File, view View, c api.PlacementChange) error {
 	was := f.Project(c.Project)
 	now := project.Changed(was, c)

@@ -15,14 +15,14 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// PathsFile is inside the data directory. It keeps the applied paths for a start without a leader,
-// when the replica may be older than they are.
+// PathsFile is the file in the data directory that stores the applied peer paths. A node that starts without a leader needs
+// it, because its replica may be out of date.
 const PathsFile = "paths.json"
 
 // saveRetry is the interval between attempts to write PathsFile.
 const saveRetry = time.Second
 
-// version identifies a replicated state.
+// version identifies a point in the history of the replicated state.
 type version struct {
 	Cluster    string `json:"cluster"`
 	Generation uint64 `json:"generation"`
@@ -38,28 +38,27 @@ func (v version) position() replica.Position {
 	return replica.Position{Cluster: v.Cluster, Generation: v.Generation, Index: v.Index}
 }
 
-// applied is what this node has applied of the cluster's paths.
+// applied records the paths that this node currently uses to reach its peers.
 type applied struct {
-	Version version             `json:"version"` // at the last change; zero: nothing was applied
+	Version version             `json:"version"` // the state at the last change; zero if nothing was applied
 	Encrypt bool                `json:"encrypt"`
 	Router  netip.Addr          `json:"router,omitzero"`
-	Peers   map[string]peerPath `json:"peers"` // by name
-	// Own are this node's subnets of named networks. For Removed see SavedSubnets.
+	Peers   map[string]peerPath `json:"peers"` // by node name
+	// Own lists this node's subnets in named networks. Removed lists subnets that are no longer in use; see SavedSubnets.
 	Own     []netip.Prefix `json:"own,omitempty"`
 	Removed []netip.Prefix `json:"removed,omitempty"`
 
-	// damaged: the file was unreadable. Until the state has caught up, it is taken to have said
-	// encrypt=always.
+	// damaged is true if PathsFile was unreadable. The node then assumes encrypt=always until its replica has caught up.
 	damaged bool
-	// current: this process has applied a state that had caught up. Only a change after that has
-	// a grace period, so no restart renews one.
+	// current is true once this process has applied an up-to-date state. Only later changes get a grace period, so that
+	// restarting the agent cannot extend the period.
 	current  bool
 	graceEnd time.Time
-	// settleEnd: until then direct paths stay, after a restore.
+	// settleEnd is the time until which direct paths are kept after a restore.
 	settleEnd time.Time
 }
 
-// loadApplied reads the file at path. After an error the result fails closed.
+// loadApplied reads the file at path. If the file is unreadable, the result requires encryption, to be safe.
 func loadApplied(path string) (a applied, err error) {
 	switch err = atomicfile.ReadJSON(path, &a); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -70,8 +69,8 @@ func loadApplied(path string) (a applied, err error) {
 	return a, nil
 }
 
-// policy returns the policy to follow. A state that has not caught up can switch
-// encryption on, and nothing else. frozen: what was applied stays as it is.
+// policy returns the routing policy to apply. A replica that has not caught up may turn encryption on, but cannot make any
+// other change. If frozen is true, the applied paths must stay unchanged.
 func (a *applied) policy(v replica.View) (policy routes.Policy, frozen bool) {
 	policy = routes.PolicyOf(v.State)
 	if v.CaughtUp {
@@ -82,8 +81,8 @@ func (a *applied) policy(v replica.View) (policy routes.Policy, frozen bool) {
 	return policy, older || !policy.Encrypt
 }
 
-// update sets the peers and the router of w, and advances each peer's path. alive are the peers
-// with a recent handshake. It reports whether a has to be saved.
+// update sets the peers and the router of w, and advances each peer's path. The map alive holds the peers with a recent
+// handshake. It reports whether the state has to be saved.
 func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[string]bool, now time.Time) (changed bool) {
 	at, v := versionOf(s), replica.View{State: s, CaughtUp: w.Complete}
 	if at.Cluster != "" && a.Version.Cluster != "" && at.Cluster != a.Version.Cluster {
@@ -94,7 +93,7 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, netip.Addr{}
 	unavailable := cfg.unavailable()
 	w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool { return unavailable(p.Subnet) })
-	if !v.Overrules(a.Version.position()) { // a node that the older state has, and the file lacks, was removed
+	if !v.Overrules(a.Version.position()) { // The file is newer than the replica, so a node missing from the file was removed.
 		w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool {
 			_, known := a.Peers[p.Node]
 			return !known && !p.Client && !p.Quarantined
@@ -133,8 +132,8 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	return changed
 }
 
-// restorePath gives peer the path that an earlier process has applied, in place of the one from a
-// replica that may lack keys, LANs and routers. It restores no plain path under encrypt=always.
+// restorePath sets a peer's path to the path that the previous agent process saved, because the replica may still lack keys,
+// LANs or routers. It never restores an unencrypted path under encrypt=always.
 func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
 	switch {
 	case p.Path == routes.Tunnel, p.Path == routes.Relay:
@@ -150,8 +149,8 @@ func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
 	}
 }
 
-// step returns the paths to the peers of w. Peers that a restore has lost keep theirs until the
-// reclaim ends, as their routes do.
+// step advances the path to each peer in w, and returns the new paths. A peer that is missing after a restore keeps its
+// path, like its routes, until the reclaim phase ends.
 func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[string]peerPath {
 	next := make(map[string]peerPath, len(a.Peers))
 	own := append([]netip.Prefix{w.Subnet}, w.Own...)
@@ -180,12 +179,12 @@ func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[
 	return next
 }
 
-// claimed reports whether one of peers holds a part of subnets.
+// claimed reports whether any of the subnets overlaps the subnet of a peer that is not quarantined.
 func claimed(peers []routes.Peer, subnets []netip.Prefix) bool {
 	return slices.ContainsFunc(peers, func(p routes.Peer) bool { return !p.Quarantined && slices.ContainsFunc(subnets, p.Subnet.Overlaps) })
 }
 
-// startsWaiting reports whether a peer's confirmation is needed that was not at the last call.
+// startsWaiting reports whether any path change has started waiting for a peer's confirmation since the last call.
 func (a *applied) startsWaiting() (yes bool) {
 	for name, p := range a.Peers {
 		if p.pending() && !p.asking {
@@ -196,7 +195,7 @@ func (a *applied) startsWaiting() (yes bool) {
 	return yes
 }
 
-// overdue returns the peers whose tunnels have had their time under encrypt=always.
+// overdue returns the peers whose grace period for switching to the tunnel has expired under encrypt=always.
 func (a *applied) overdue(now time.Time) map[string]peerPath {
 	if !a.Encrypt || now.Before(a.graceEnd) {
 		return nil
@@ -206,7 +205,7 @@ func (a *applied) overdue(now time.Time) map[string]peerPath {
 	return out
 }
 
-// nextDeadline returns the first time after now at which update has to run; zero: none.
+// nextDeadline returns the next time at which update must run, or the zero time if no deadline is pending.
 func (a *applied) nextDeadline(now time.Time) (next time.Time) {
 	consider := func(t time.Time) {
 		if t.After(now) && (next.IsZero() || t.Before(next)) {
@@ -223,10 +222,10 @@ func (a *applied) nextDeadline(now time.Time) (next time.Time) {
 	return next
 }
 
-// TunnelOnly lists the peers' subnets to which, and from which, plain packets are dropped.
+// TunnelOnly lists the peer subnets for which unencrypted packets must be dropped, in each direction.
 type TunnelOnly struct {
 	To, From []netip.Prefix
-	// Known: the lists rest on a stored or replicated state. Otherwise they are empty.
+	// Known is false if no saved or replicated state is available yet. Both lists are then empty.
 	Known bool
 }
 
@@ -244,9 +243,8 @@ func (a *applied) tunnelOnly(now time.Time) TunnelOnly {
 	return out
 }
 
-// Enforce passes what the last Advance has decided, or an earlier process, to apply. Calls are
-// serialized, so the newest decision is applied last. A failure is a finding until a later call
-// succeeds.
+// Enforce calls apply with the subnets that currently require encryption. Calls are serialized, so the newest decision is
+// applied last. Findings reports a failure until a later call succeeds.
 func (w *Ways) Enforce(apply func(TunnelOnly) error) error {
 	w.enforceMu.Lock()
 	defer w.enforceMu.Unlock()
@@ -260,8 +258,8 @@ func (w *Ways) Enforce(apply func(TunnelOnly) error) error {
 	return err
 }
 
-// EndGrace ends the grace period of encrypt=always, and reports whether it was running. An agent
-// that stops calls it, for nobody would end the period later.
+// EndGrace ends the grace period of encrypt=always, and reports whether it was running. The agent calls it at shutdown,
+// because unencrypted traffic would otherwise stay allowed indefinitely.
 func (w *Ways) EndGrace() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -19,8 +19,8 @@ const (
 
 var errNoARPReply = errors.New("no ARP reply")
 
-// resolveMAC returns the hardware address that has addr on an interface. With want, it asks that
-// one alone. The kernel's neighbour table is of no use here: its entries outlive a move.
+// resolveMAC uses ARP to find the hardware address of addr on an interface. If want is set, the request is unicast to that
+// address. The kernel's neighbour table is not used, because it keeps stale entries after a machine moves.
 func resolveMAC(ctx context.Context, index int, addr netip.Addr, want net.HardwareAddr) (net.HardwareAddr, error) {
 	source, err := sourceFor(addr)
 	if err != nil {
@@ -41,7 +41,7 @@ func resolveMAC(ctx context.Context, index int, addr netip.Addr, want net.Hardwa
 
 // sourceFor returns the address from which this host sends to addr.
 func sourceFor(addr netip.Addr) (netip.Addr, error) {
-	c, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9))) // sends nothing
+	c, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9))) // Connecting a UDP socket sends no packet.
 	if err != nil {
 		return netip.Addr{}, err
 	}

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// The interval between questions to peers that have not confirmed a path change.
+	// confirmMin and confirmMax bound the polling interval for peers that have not confirmed a path change.
 	confirmMin, confirmMax = 50 * time.Millisecond, 2 * time.Second
 	confirmTimeout         = time.Second
 	confirmParallel        = 16
 )
 
-// keepConfirming asks peers whether they have applied a path change, until ctx ends. moved is
-// called for each answer that ends a wait.
+// keepConfirming asks peers whether they have applied a path change, until ctx ends. It calls moved whenever a pending
+// change can proceed.
 func (w *Ways) keepConfirming(ctx context.Context, moved func()) error {
 	var retry <-chan time.Time
 	for attempt := 0; ; attempt++ {
@@ -45,7 +45,7 @@ func (w *Ways) keepConfirming(ctx context.Context, moved func()) error {
 				return nil
 			})
 		}
-		_ = g.Wait() // no task fails
+		_ = g.Wait() // Every goroutine returns nil.
 	}
 }
 
@@ -61,8 +61,8 @@ func (w *Ways) pendingPeers() map[string]peerPath {
 	return out
 }
 
-// confirm reports whether the wait for one peer has ended. A peer that is on no link of this host
-// cannot use a direct route, and is not asked.
+// confirm asks a peer whether it has applied a path change, and reports whether the change can proceed. It does not ask a
+// peer that has left this host's links, because that peer cannot be using a direct route.
 func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
 	offLink := false
 	if !plain(asked.wanted) && asked.Plain.Path == routes.Direct {
@@ -83,7 +83,7 @@ func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
 	return true
 }
 
-// routesOf returns a peer's IPv4 routes to this node; none if its agent does not answer.
+// routesOf fetches a peer's IPv4 routes to this node. It returns nil if the peer's agent does not answer.
 func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
 	var self, peer ipam.Node
 	w.cluster.View(func(s *ipam.State) {
@@ -104,8 +104,8 @@ func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
 	return slices.DeleteFunc(list, func(r api.Route) bool { return r.Destination.Addr().Is6() })
 }
 
-// confirms reports whether a peer with these routes to this node has applied the change to a plain
-// path (it accepts plain packets) or to the tunnel (it sends none).
+// confirms reports whether a peer's routes to this node show that it has applied a path change. If toPlain is true, the peer
+// must accept unencrypted packets. Otherwise it must have stopped sending them.
 func confirms(list []api.Route, toPlain bool) bool {
 	for _, r := range list {
 		path := routes.Path(r.Path)

@@ -27,8 +27,9 @@ func (w *Ways) addCandidates(peers []tunnel.Peer) {
 	}
 }
 
-// mergeEndpoints returns the candidates at the port of listed, then the rest of listed. On the same
-// LAN the first of listed, the link address, stays first.
+// mergeEndpoints returns a peer's tunnel endpoints in order of preference: first the candidate addresses, then the listed
+// endpoints. Candidates use the port of listed[0]. For a peer on the same LAN, listed[0] is the link address and stays
+// first.
 func mergeEndpoints(listed []netip.AddrPort, candidates []netip.Addr, sameLAN bool) (out []netip.AddrPort) {
 	add := func(at netip.AddrPort) {
 		if !slices.Contains(out, at) {

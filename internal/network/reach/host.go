@@ -6,8 +6,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HostAddress is a host's own address in its subnet: its bridge's or, without one, the first
-// of the subnet, which no container gets in either mode.
+// HostAddress returns a node's own address in its subnet. In bridge mode that is the bridge's address. In routed mode it is
+// the subnet's first address, which is never assigned to a container.
 func HostAddress(s ipam.Subnet) netip.Addr {
 	if s.Mode == ipam.ModeRouted {
 		return s.Prefix.Addr()
@@ -15,7 +15,7 @@ func HostAddress(s ipam.Subnet) netip.Addr {
 	return s.Gateway()
 }
 
-// SubnetAddress returns the HostAddress of a node in the default network; zero: it holds no subnet.
+// SubnetAddress returns the HostAddress of a node in the default network, or the zero address if the node has no subnet.
 func SubnetAddress(s *ipam.State, id ipam.NodeID) netip.Addr {
 	if sub, ok := s.SubnetIn(ipam.DefaultNetwork, id); ok {
 		return HostAddress(sub)

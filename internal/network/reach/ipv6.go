@@ -13,9 +13,9 @@ import (
 // minIPv6MTU is the least MTU that IPv6 allows (RFC 8200).
 const minIPv6MTU = 1280
 
-// IPv6 is how far this node's host follows the cluster's IPv6 setting.
+// IPv6 describes whether this host has applied the cluster's IPv6 setting.
 type IPv6 struct {
-	Prefix netip.Prefix // in force; zero: none
+	Prefix netip.Prefix // the applied prefix, if any
 	Failed bool         // IPv6 is on, and the host has it disabled or cannot set it up
 }
 
@@ -26,19 +26,18 @@ func (w *Ways) ipv6() IPv6 {
 	return w.cfg.IPv6()
 }
 
-// noIPv6 returns this node's Facts.NoIPv6. It is false while s has IPv6 off, so that no entry
-// raises the cluster's level.
+// noIPv6 returns the value to publish as Facts.NoIPv6. It is always false while IPv6 is off, because publishing the field
+// would raise the cluster's feature level.
 func (v IPv6) noIPv6(s *ipam.State) bool { return v.Failed && s.IPv6().IsValid() }
 
-// ipv6Paths is what the IPv6 paths depend on besides the replicated state.
+// ipv6Paths holds the local measurements that affect the IPv6 paths to peers. Its maps are keyed by node name.
 type ipv6Paths struct {
-	relay   string              // by name, like the keys
-	applied map[string]peerPath // has the MTUs
-	alive   map[string]bool     // have a WireGuard session
+	relay   string              // the name of the relay node
+	applied map[string]peerPath // the applied paths, with their MTUs
+	alive   map[string]bool     // the peers that have a WireGuard session
 }
 
-// measured returns the IPv6 path to a peer with its MTU, or NoPath where packets would be lost
-// without an error.
+// measured returns the IPv6 path to a peer with its MTU, or NoPath if the path would silently drop packets.
 func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 	path, via := p.IPv6, p.Node
 	switch path.Path {
@@ -46,7 +45,7 @@ func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 		path.MTU = k.applied[p.Node].MTU
 	case routes.Relay:
 		via, path.MTU = k.relay, k.applied[p.Node].MTU
-		if p.Path != routes.Relay { // the probes are IPv4, and measure only the way to the relay
+		if p.Path != routes.Relay { // MTU probes use IPv4, so only the hop to the relay has been measured.
 			path.MTU = min(cmp.Or(k.applied[via].MTU, minIPv6MTU), minIPv6MTU)
 		}
 	default:
@@ -61,8 +60,7 @@ func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 	return path
 }
 
-// probedPaths returns the paths whose MTU is measured. plainIPv4 has the peers among them to which
-// only IPv6 takes the tunnel.
+// probedPaths returns the paths to consider for MTU probes. plainIPv4 marks the peers that use the tunnel only for IPv6.
 func probedPaths(applied map[string]peerPath, peers []routes.Peer) (paths map[string]peerPath, plainIPv4 map[string]bool) {
 	paths, plainIPv4 = maps.Clone(applied), map[string]bool{}
 	for _, peer := range peers {

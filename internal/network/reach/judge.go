@@ -20,34 +20,35 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// enoughTries is how often a peer is called before somebody is told that it does not answer.
+// enoughTries is the number of unanswered handshakes or probes after which a peer is reported as unreachable.
 const enoughTries = 4
 
-// recentAnswer is less than the time that enoughTries take.
+// recentAnswer is the maximum age of a probe reply that outweighs failed handshakes. It is shorter than the time that
+// enoughTries handshakes take.
 const recentAnswer = 2 * time.Second
 
-// known is what the ways to the others are judged by.
+// known holds the facts from which problems with peer paths are diagnosed.
 type known struct {
-	self      string // this node's name, for people
-	port      uint16 // UDP, of the tunnel
+	self      string // this node's name
+	port      uint16 // the tunnel's UDP port
 	peers     []routes.Peer
 	contacts  []tunnel.Contact
-	monitored map[string]monitor.Peer // by name
-	lack      error                   // why there is no device
-	trouble   error                   // why it is not as it should be
-	unknown   error                   // why the others do not know this node's key
+	monitored map[string]monitor.Peer // by node name
+	lack      error                   // why the WireGuard device does not exist
+	trouble   error                   // why the WireGuard device could not be configured
+	unknown   error                   // why this node's key could not be published
 	now       time.Time
 
 	encrypt    bool
 	keyless    bool                // the state lacks this node's key
 	overdue    map[string]peerPath // peers for which the grace period of encrypt has ended
-	enforceErr error               // why plain packets are not blocked
+	enforceErr error               // why unencrypted packets could not be blocked
 	saveErr    error               // why the applied paths are not on disk
 }
 
-// Findings says what keeps packets from nodes on other links. Nobody is told of what only a
-// new tunnel's first second lacks. A tunnel that is silent is reported as cause.UDPFiltered: the
-// caller may know that the peer's machine is off.
+// Findings returns the problems that prevent traffic to nodes on other links. It ignores a new tunnel's initial handshake
+// delay. An unresponsive tunnel is reported as cause.UDPFiltered, which the caller can refine if it knows that the peer is
+// down.
 func (w *Ways) Findings(peers []routes.Peer, monitored monitor.Snapshot) []cause.Finding {
 	k := known{port: w.cfg.Tunnel.Port, lack: w.lack, now: time.Now(), monitored: map[string]monitor.Peer{}}
 	for _, p := range monitored {
@@ -77,7 +78,7 @@ func (w *Ways) Findings(peers []routes.Peer, monitored monitor.Snapshot) []cause
 	return append(k.judge(), router...)
 }
 
-// Endpoints returns by name the address of each peer that has had a handshake.
+// Endpoints returns the tunnel endpoint of each peer that has completed a handshake, keyed by node name.
 func (w *Ways) Endpoints() map[string]netip.AddrPort {
 	out := map[string]netip.AddrPort{}
 	for _, c := range w.Contacts() {
@@ -88,8 +89,8 @@ func (w *Ways) Endpoints() map[string]netip.AddrPort {
 	return out
 }
 
-// connected reports whether an address is of a network that this host is on. Then a route leads
-// past the link, and it is not for want of a tunnel that the address is not reached.
+// connected reports whether an address lies within the prefix of one of this host's interfaces. If such an address is
+// unreachable, the cause is a wrong route rather than a missing tunnel.
 func connected(a netip.Addr) bool {
 	addrs, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(addrs, func(n net.Addr) bool {
@@ -98,7 +99,7 @@ func connected(a netip.Addr) bool {
 	})
 }
 
-// judge is pure.
+// judge derives the findings from k. It has no side effects.
 func (k known) judge() (out []cause.Finding) {
 	if k.enforceErr != nil {
 		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: "journalctl -u stellar -n 50; the agent retries automatically"})
@@ -117,7 +118,7 @@ func wireGuardRemedy() string {
 	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart
 }
 
-// JoinWarnings tells the operator of a new member if it has no tunnel.
+// JoinWarnings returns a warning for a newly joined node that has no WireGuard tunnel.
 func (w *Ways) JoinWarnings() []string {
 	const consequence = "containers of this node reach only nodes on the same link or behind an infrastructure router: "
 	switch {
@@ -131,7 +132,7 @@ func (w *Ways) JoinWarnings() []string {
 
 // tunnels evaluates the paths that need WireGuard.
 func (k known) tunnels() (out []cause.Finding) {
-	var beyond []string // whom only a tunnel reaches
+	var beyond []string // the peers that are reachable only through a tunnel
 	seen := map[string]bool{}
 	for _, p := range k.peers {
 		if p.Quarantined || seen[p.Node] {
@@ -145,7 +146,7 @@ func (k known) tunnels() (out []cause.Finding) {
 				Code: cause.TunnelKey, Subject: k.self, Message: "the other nodes do not have this node's tunnel key yet",
 				Mend: "stellar status; publishing the key needs a leader, and the key must not be a copy of another node's",
 			}}
-		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && !overdue: // it has just joined
+		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && !overdue: // The peer has just joined.
 		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
 			out = append(out, cause.Finding{
 				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s accepts inbound connections, and no node can relay", p.Node),
@@ -204,8 +205,9 @@ func (k known) tunnels() (out []cause.Finding) {
 	return out
 }
 
-// silent evaluates a tunnel. The monitor decides. About a peer that has never answered a probe,
-// as one whose firewall drops them, only the lack of a handshake says something.
+// silent reports whether the tunnel to p is unresponsive, and returns the finding. It normally relies on the peer monitor.
+// If the peer has never answered a probe, perhaps because its firewall drops probes, it checks for a WireGuard handshake
+// instead.
 func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	i := slices.IndexFunc(k.contacts, func(c tunnel.Contact) bool { return c.Node == p.Node })
 	if i < 0 {
@@ -213,11 +215,11 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	}
 	c, m := k.contacts[i], k.monitored[p.Node]
 	if m.Path != string(p.Path) {
-		m = monitor.Peer{} // it is about the path of before
+		m = monitor.Peer{} // The monitor's result is for the previous path.
 	}
 	_, overdue := k.overdue[p.Node]
 	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
-	// Without a round trip, Alive may rest on an answer from before the path changed.
+	// Require a measured round trip, because the Alive state may date from before the path changed.
 	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
 	// An idle peer is probed rarely, so failed handshakes may be newer than its last answer.
 	answers = answers && (c.Tries < enoughTries || m.Silence < recentAnswer)

@@ -18,12 +18,12 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// A LAN is the nodes between which a switch passes packets of containers. Its id belongs to no
-// node. A node starts in a new LAN, enters another one by a link proof with one of its members
-// (lan_join.go), and leaves when the proofs with the other members fail (lan_watch.go).
+// A LAN is a set of nodes that can exchange container packets directly through a switch. Its ID is independent of any node.
+// Each node starts in a LAN of its own. It joins another LAN after a link proof (a test of the direct link) with one member
+// succeeds; see lan_join.go. It leaves when its link proofs with the other members fail; see lan_watch.go.
 
-// lanIDPrefix begins the ids of new LANs. A counter follows, so that a new id is greater than
-// all that exist. The lesser id wins: a newcomer joins a LAN, and never renames it.
+// lanIDPrefix is the prefix of new LAN IDs. It is followed by a counter, so that a new ID sorts after all existing IDs.
+// Nodes move to the LAN with the lower ID, so a new node never renames an existing LAN.
 const lanIDPrefix = "ffffffff"
 
 // neighbour is another node, which may be on this node's link.
@@ -31,13 +31,13 @@ type neighbour struct {
 	ipam.Node
 	lan     string
 	link    netip.Addr
-	tunnels bool // it has a tunnel key, and publishes its LAN
+	tunnels bool // The node has a tunnel key, and publishes its LAN.
 }
 
-// legacy reports whether the node's program never checks its LAN.
+// legacy reports whether the node runs an old release that never rechecks its LAN membership.
 func (o neighbour) legacy() bool { return o.Version.Level() < 3 }
 
-// neighbours returns the other nodes, sorted by LAN and id. first: none joined before self.
+// neighbours returns the other nodes, sorted by LAN and ID. first is true if self is the oldest node in the cluster.
 func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 	own, _ := s.Node(self)
 	first = true
@@ -55,11 +55,11 @@ func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 	return out, first
 }
 
-// lanView is what lanKeeper reads of the replicated state.
+// lanView is the part of the replicated state that lanKeeper needs.
 type lanView struct {
 	lan       string
 	published bool       // this node has published its LAN
-	link      netip.Addr // this node's address, as the others know it
+	link      netip.Addr // this node's link address in the replicated state
 	first     bool
 	encrypt   bool
 	others    []neighbour
@@ -76,12 +76,12 @@ func lanViewOf(s *ipam.State, self ipam.NodeID) lanView {
 	return v
 }
 
-// newLANID returns an id that no LAN has had. It has the form of a node id, as level 2 requires.
+// newLANID returns a unique LAN ID. It has the format of a node ID, because members at feature level 2 require that.
 func (v lanView) newLANID() string {
 	var next uint64
 	for _, o := range append([]neighbour{{lan: v.lan}}, v.others...) {
 		if rest, ok := strings.CutPrefix(o.lan, lanIDPrefix); ok {
-			n, _ := strconv.ParseUint(rest[:8], 16, 32) // the state has validated it
+			n, _ := strconv.ParseUint(rest[:8], 16, 32) // The replicated state accepts only valid IDs.
 			next = max(next, min(n+1, math.MaxUint32))
 		}
 	}
@@ -90,18 +90,18 @@ func (v lanView) newLANID() string {
 	return fmt.Sprintf("%s%08x%x", lanIDPrefix, next, random)
 }
 
-// lanKeeper decides on which LAN this node is. One goroutine uses it.
+// lanKeeper determines which LAN this node belongs to. It is not safe for concurrent use.
 type lanKeeper struct {
 	self  ipam.NodeID
 	link  netip.Addr
 	probe linkProber
 	log   *slog.Logger
 
-	members   map[ipam.NodeID]*lanMember // of this node's LAN
+	members   map[ipam.NodeID]*lanMember // the other members of this node's LAN
 	nextWatch time.Time
-	joins     map[ipam.NodeID]*joinAttempt // with nodes of other LANs
+	joins     map[ipam.NodeID]*joinAttempt // the link proofs attempted with nodes in other LANs
 	nextJoin  time.Time
-	searches  int // since the last change
+	searches  int // the number of searches for a LAN since the last change
 }
 
 func newLANKeeper(self ipam.NodeID, link netip.Addr, probe linkProber, log *slog.Logger) *lanKeeper {
@@ -118,8 +118,8 @@ func (k *lanKeeper) step(ctx context.Context, v lanView) string {
 	case !v.published:
 		return k.join(ctx, v, v.newLANID())
 	case v.link != k.link:
-		// No proof works before the others know the new address. It is probably a new lease if
-		// the LAN's members are still in its prefix.
+		// The link address has changed, and link proofs cannot work until the peers know it. If a member of the LAN is still on
+		// the link, assume a new DHCP lease and stay in the LAN.
 		stays := func(o neighbour) bool { return o.lan == v.lan && k.probe.onLink(o.link) }
 		if len(v.others) == 0 || slices.ContainsFunc(v.others, stays) {
 			return v.lan
@@ -142,8 +142,8 @@ func (k *lanKeeper) next() time.Time {
 	return slices.MinFunc(append(times, next), time.Time.Compare)
 }
 
-// changing is called before a result of step is published. The next step searches for a LAN at
-// once, and repeats the decision if publishing fails.
+// changing must be called before a new LAN is published. It resets the timers, so that the next step searches immediately
+// and reaches the same decision again if publishing fails.
 func (k *lanKeeper) changing() {
 	k.nextJoin, k.searches = time.Time{}, 0
 	k.proveFailed()

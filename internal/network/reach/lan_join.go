@@ -16,28 +16,29 @@ import (
 )
 
 const (
-	// joinInterval is between two searches for nodes of other LANs on this node's link. After
-	// a change they are more frequent, for other nodes may be changing too.
+	// joinInterval is how often this node searches its link for members of other LANs. Searches are more frequent just after a
+	// change, because other nodes may be changing their LANs too.
 	joinInterval = 12 * time.Second
-	// maxJoinAttempts bounds the nodes of one search, maxJoinsPerLAN those of one LAN.
+	// One search tries at most maxJoinAttempts nodes in total, and at most maxJoinsPerLAN nodes per LAN.
 	maxJoinAttempts, maxJoinsPerLAN = 16, 3
-	// leftFailures is the least number of failures that count for the members of a LAN that this
-	// node has left.
+	// leftFailures is the initial failure count for members of a LAN that this node has just left. The resulting backoff
+	// prevents an immediate rejoin.
 	leftFailures = 4
 )
 
-// joinAttempt is the state of the proofs with a node of another LAN.
+// joinAttempt tracks the link proofs with one node in another LAN.
 type joinAttempt struct {
 	lan      string
 	link     netip.Addr
-	mac      net.HardwareAddr // that had the address at the last proof
+	mac      net.HardwareAddr // the hardware address used for the last proof
 	last     time.Time
-	next     time.Time // of the next proof with mac
+	next     time.Time // when to retry, unless the hardware address changes
 	failures int
-	dropped  bool // the node is on the link, and packets of containers do not pass
+	dropped  bool // The node is on the link, but the switch drops container packets.
 }
 
-// fail backs off. It never gives up: an agent may start, or a provider's settings may change.
+// fail records a failed attempt and schedules a retry with backoff. Retries never stop, because the peer's agent may start
+// or the provider's packet filter may change.
 func (a *joinAttempt) fail(now time.Time) {
 	a.next = now.Add(backoff.Delay(a.failures, retryInterval, proofInterval))
 	a.failures++
@@ -50,8 +51,8 @@ func (k *lanKeeper) attemptWith(id ipam.NodeID) *joinAttempt {
 	return k.joins[id]
 }
 
-// join returns the least LAN below lan with which a proof passes, or else lan. It searches only
-// when that is due.
+// join searches for a LAN with a lower ID than lan, and returns its ID if a link proof succeeds. It returns lan if it finds
+// none, or if no search is due.
 func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	now := time.Now()
 	if now.Before(k.nextJoin) {
@@ -66,7 +67,7 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 		}
 		candidates = candidates[:maxJoinAttempts]
 	}
-	// The first proof that passes ends the others. A lesser LAN is found by the next search.
+	// The first successful proof cancels the rest. If a LAN with an even lower ID exists, the next search finds it.
 	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	passes := make([]bool, len(candidates))
@@ -93,9 +94,9 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	return lan
 }
 
-// splitting reports whether at least half of the members of o's LAN that answer are not on this
-// node's link. Then o has probably moved here and has yet to leave that LAN. Joining it would
-// replace working tunnels to the other members by direct routes.
+// splitting reports whether at least half of the responding members of o's LAN are off this node's link. In that case, o has
+// probably just moved here and not yet left its old LAN. Joining that LAN would replace working tunnels with broken direct
+// routes.
 func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool {
 	members := slices.DeleteFunc(slices.Clone(v.others), func(m neighbour) bool { return m.lan != o.lan || m.ID == o.ID || !m.tunnels })
 	var here, elsewhere atomic.Int32
@@ -110,14 +111,14 @@ func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool 
 		})
 	}
 	probes.Wait()
-	return elsewhere.Load() > here.Load() // o is here too
+	return elsewhere.Load() > here.Load() // The count "here" does not include o itself.
 }
 
-// joinCandidates returns the nodes of lesser LANs whose addresses are in a prefix of this host,
-// the least recently tried first.
+// joinCandidates returns the nodes that have a lower LAN ID and an on-link address. The least recently tried node comes first.
 func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	exists := map[ipam.NodeID]bool{}
-	// A node without a tunnel publishes no LAN and counts as on the first, wherever it is.
+	// Nodes without a tunnel publish no LAN, so they appear in the first LAN wherever they are. Skip them if that LAN has a
+	// member with a tunnel.
 	proven := slices.ContainsFunc(v.others, func(o neighbour) bool { return o.lan == "" && o.tunnels })
 	for _, o := range v.others {
 		exists[o.ID] = true
@@ -138,8 +139,8 @@ func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	})
 }
 
-// tryJoin reports whether a proof with o passes. Many sites have the same private prefix, so it
-// sends nothing beyond the link before o's certificate has answered there.
+// tryJoin reports whether a link proof with o succeeds. Many sites use the same private addresses, so it first verifies by
+// certificate that the device on the link really is o.
 func (k *lanKeeper) tryJoin(ctx context.Context, o neighbour, a *joinAttempt) bool {
 	a.last = time.Now()
 	mac := k.probe.resolve(ctx, o.link, nil)
@@ -166,7 +167,7 @@ func (k *lanKeeper) tryJoin(ctx context.Context, o neighbour, a *joinAttempt) bo
 	return false
 }
 
-// dropped returns, by name, the nodes of other LANs to which the switch drops packets.
+// dropped returns the names of the nodes whose LAN this node cannot join, because the switch drops container packets.
 func (k *lanKeeper) dropped(v lanView) map[string]bool {
 	lans, names := map[string]bool{}, map[string]bool{}
 	for _, o := range v.others {

@@ -14,44 +14,44 @@ import (
 )
 
 const (
-	// watchInterval is between two ARP probes of one member. They are cheap, and notice a move
-	// that changes no address. proofInterval is between two proofs with a member that stays.
+	// watchInterval is the interval between ARP probes of a LAN member. These cheap probes detect a machine that moves but
+	// keeps its address. proofInterval is the interval between link proofs with a member that is present.
 	watchInterval = 4 * time.Second
 	proofInterval = 10 * time.Minute
-	// retryInterval is between two proofs with a member during the first retryPeriod of its
-	// absence. A node that has moved needs that long to be reachable by a server.
+	// When a member disappears, link proofs are repeated every retryInterval for retryPeriod. A node that has moved can take
+	// that long to become reachable through a server.
 	retryInterval = 700 * time.Millisecond
 	retryPeriod   = 30 * time.Second
-	// maxMembers bounds the members that a node proves its LAN with.
+	// maxMembers is the maximum number of LAN members with which a node runs link proofs.
 	maxMembers = 6
 )
 
-// verdict is the result of one proof with a member of the LAN.
+// verdict is the result of one link proof with a member of the LAN.
 type verdict int
 
 const (
 	unproved  verdict = iota
-	passed            // packets of containers pass
-	seen              // its agent does not answer, but its hardware address does
-	silent            // nothing answers: it may be switched off
-	elsewhere         // its agent answers, and it is not on the link
-	dropped           // it is on the link, and packets of containers do not pass
+	passed            // Container packets pass in both directions.
+	seen              // The member answers ARP, but its agent does not answer.
+	silent            // The member does not answer at all, and may be powered off.
+	elsewhere         // The member's agent answers, but the member is not on the link.
+	dropped           // The member is on the link, but container packets are dropped.
 )
 
 // lanMember is another member of this node's LAN.
 type lanMember struct {
 	neighbour
-	mac      net.HardwareAddr // at the last proof that passed
+	mac      net.HardwareAddr // the hardware address at the last successful proof
 	verdict  verdict
-	failures int       // proofs in a row that it answered and failed
-	absent   time.Time // since when it is not present
-	next     time.Time // of the next proof
+	failures int       // consecutive proofs that failed although the agent answered
+	absent   time.Time // when the member went missing; zero while it is present
+	next     time.Time // when the next proof is due
 }
 
 func (m *lanMember) present() bool { return m.verdict == passed || m.verdict == seen }
 
-// failed reports whether enough proofs have failed. An overloaded host can look like a switch
-// that drops packets.
+// failed reports whether enough consecutive link proofs have failed to conclude that the direct link is unusable. Dropped
+// packets need more failures, because an overloaded host can lose packets too.
 func (m *lanMember) failed() bool {
 	return m.verdict == elsewhere && m.failures >= 2 || m.verdict == dropped && m.failures >= 4
 }
@@ -78,13 +78,13 @@ func (m *lanMember) record(v verdict, now time.Time) {
 	m.next = now.Add(interval)
 }
 
-// answered is this node's part of a proof that another node asked for.
+// answered is the local result of a link proof that another node requested.
 type answered struct {
 	node   ipam.NodeID
 	passed bool
 }
 
-// note schedules proofs if another node's proof contradicts what this node knows.
+// note schedules new link proofs if a proof that a peer requested contradicts this node's last result.
 func (k *lanKeeper) note(a answered) {
 	switch m := k.members[a.node]; {
 	case m == nil:
@@ -109,8 +109,8 @@ func (k *lanKeeper) proveFailed() {
 	}
 }
 
-// reconnected is called when a tunnel begins or ceases to answer. If all members are silent, that
-// may have been for lack of a server.
+// reconnected is called when a tunnel comes up or goes down. If no LAN member is present, it repeats all link proofs,
+// because they may have failed only while no server was reachable.
 func (k *lanKeeper) reconnected() {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(k.members)), (*lanMember).present) {
 		k.proveAll()
@@ -128,7 +128,7 @@ func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 			k.proveAll()
 		}
 	}
-	// A silent member takes a whole timeout, which must not delay the confirmation of a failure.
+	// While a failure is being confirmed, postpone proofs with silent members, because each takes a full timeout.
 	now := time.Now()
 	confirming := slices.ContainsFunc(ring, func(m *lanMember) bool { return m.failures > 0 && !m.failed() })
 	var proofs sync.WaitGroup
@@ -147,12 +147,13 @@ func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 	return proved && ctx.Err() == nil && outvoted(k.self, ring)
 }
 
-// syncMembers updates k.members and returns them: the LAN's next members after this node, by id.
+// syncMembers selects the LAN members to run link proofs with, and stores them in k.members. They are the nodes that follow
+// this node in a ring ordered by ID.
 func (k *lanKeeper) syncMembers(v lanView) (ring []*lanMember) {
 	var before, after []neighbour
 	for _, o := range v.others {
 		switch {
-		case o.lan != v.lan || !o.tunnels: // without a tunnel, the path is direct on any LAN
+		case o.lan != v.lan || !o.tunnels: // A node without a tunnel always uses the direct path.
 		case o.ID < k.self:
 			before = append(before, o)
 		default:
@@ -169,14 +170,15 @@ func (k *lanKeeper) syncMembers(v lanView) (ring []*lanMember) {
 		}
 		m.neighbour, k.members[o.ID], ring = o, m, append(ring, m)
 	}
-	if len(old) > 0 { // the vote has changed
+	if len(old) > 0 { // A member has left, which may change the result of outvoted.
 		k.proveFailed()
 	}
 	return ring
 }
 
-// watched returns the member to probe by ARP; nil: none. Each node watches the next one, so some
-// node notices each split, and its proofs alert the others. Of two members one is enough.
+// watched returns the member to probe with ARP, or nil. Each node watches its successor in the ring, so at least one node
+// notices any split of the LAN. That node's link proofs then alert the other members. In a LAN of two nodes, only one node
+// watches.
 func (k *lanKeeper) watched(ring []*lanMember) *lanMember {
 	if len(ring) == 1 && ring[0].ID < k.self && !ring[0].legacy() {
 		return nil
@@ -187,7 +189,7 @@ func (k *lanKeeper) watched(ring []*lanMember) *lanMember {
 	return nil
 }
 
-// prove runs one proof with m, and sets m.mac if it passes.
+// prove runs one link proof with m, and sets m.mac if it passes.
 func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdict {
 	var mac net.HardwareAddr
 	if m.mac != nil {
@@ -197,8 +199,8 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	if !onLink {
 		mac = k.probe.resolve(ctx, m.link, nil)
 	}
-	// With encrypt=always the switch need not pass addresses of containers, and should see none.
-	// Only the last proof is a full one, for it alerts the member.
+	// Under encrypt=always, container addresses should not appear on the link, so only check that the member is there. Run a
+	// full link proof only to confirm a failure, because that proof also alerts the member.
 	var passes, answers bool
 	switch {
 	case encrypt && mac != nil && k.probe.dial(ctx, m.neighbour):
@@ -226,9 +228,11 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	return silent
 }
 
-// outvoted reports whether self has to leave its LAN: the members that fail the proof outnumber
-// self and those that are present. Of two equal groups, the one with the least id stays. A single
-// node never does, for the other one may be unable to leave. Silent members have no vote.
+// outvoted reports whether this node must leave its LAN. It must leave if the members with failed link proofs outnumber its
+// own group, which consists of itself and the members that are present. Silent members do not count.
+//
+// In a tie, the group with the lowest node ID stays. In a one-to-one tie this node always leaves, because the other node may
+// be unable to.
 func outvoted(self ipam.NodeID, members []*lanMember) bool {
 	with, against := []ipam.NodeID{self}, []ipam.NodeID(nil)
 	for _, m := range members {
@@ -245,7 +249,8 @@ func outvoted(self ipam.NodeID, members []*lanMember) bool {
 	return len(with) == 1 || slices.Min(against) < slices.Min(with)
 }
 
-// leave keeps this node from returning at once by a member that has moved with it.
+// leave starts a backoff for the old LAN's members that are still on the link. Otherwise this node would immediately rejoin
+// through a member that has moved along with it.
 func (k *lanKeeper) leave() {
 	var failed []string
 	for id, m := range k.members {

@@ -17,41 +17,40 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// Some links drop packets that are too large and tell nobody: small requests pass, and downloads
-// hang. So each node probes the MTU of its tunnel and relay paths, in the direction in which it
-// sends and up to the peer's subnet address, and puts the result into its routes.
+// Some links silently drop oversized packets, so that small requests work but downloads hang. Each node therefore probes the
+// outbound MTU of its tunnel and relay paths, all the way to the peer's subnet address, and sets that MTU on its routes.
 
 const (
 	mtuTick     = time.Second
 	mtuParallel = 8
-	// A search that finds a new size is confirmed after mtuMinInterval, any other repeated after
-	// mtuMaxInterval. After one without a result the interval grows from mtuTick to mtuMaxRetry.
+	// An MTU search is repeated after mtuMinInterval if the MTU has changed, and after mtuMaxInterval if it has not. A failed
+	// search is retried with a backoff from mtuTick to mtuMaxRetry.
 	mtuMinInterval, mtuMaxInterval = 15 * time.Second, 30 * time.Minute
 	mtuMaxRetry                    = 2 * time.Minute
-	// A path that has sent busyBytes within busyWindow is searched again. That is more than an idle
-	// node sends, and less than the first flight of one download.
+	// A path's MTU is rechecked when the path carries busyBytes within busyWindow. The threshold is above an idle node's
+	// traffic, but below the initial TCP window of a single download.
 	busyBytes, busyWindow = 10_000, 20 * time.Second
-	// ipv6Overhead is what an outer IPv6 header has more than one of IPv4.
+	// ipv6Overhead is the difference in size between an IPv6 header and an IPv4 header.
 	ipv6Overhead = 20
 )
 
-// mtuPath is what the MTU to a peer depends on. A change is a reason to search again.
+// mtuPath identifies the network path to a peer. If any field changes, the MTU is measured again.
 type mtuPath struct {
 	target    netip.Addr     // the peer's subnet address
 	via       string         // the tunnel's other end: the peer or the relay
-	endpoint  netip.AddrPort // of via
+	endpoint  netip.AddrPort // the UDP address of the tunnel's other end
 	own, peer string         // the nodes' addresses
 	peerLink  netip.Addr
-	device    int // index of the tunnel, if the IPv4 route to target does not lead into it
+	device    int // the tunnel's interface index; set only if IPv4 traffic to target bypasses the tunnel
 }
 
-// mtuTarget is a path that works, and its traffic.
+// mtuTarget is a working path whose MTU can be measured.
 type mtuTarget struct {
 	mtuPath
-	sent int64 // bytes to via, divided by the number of paths through it
+	sent int64 // bytes sent through the tunnel, divided by the number of paths that share it
 }
 
-// mtuSchedule says when one path is searched next.
+// mtuSchedule tracks when a path's MTU must be measured next.
 type mtuSchedule struct {
 	path       mtuPath
 	running    bool
@@ -61,7 +60,7 @@ type mtuSchedule struct {
 	windowSent int64 // mtuTarget.sent at the window's start
 }
 
-// due reports whether a search is to start.
+// due reports whether an MTU search should start now.
 func (s *mtuSchedule) due(t mtuTarget, now time.Time) bool {
 	if s.running {
 		return false
@@ -70,8 +69,8 @@ func (s *mtuSchedule) due(t mtuTarget, now time.Time) bool {
 		*s = mtuSchedule{path: t.mtuPath}
 	}
 	if !now.Before(s.windowEnd) {
-		// The counter falls when the peer's session is dropped or more paths share it. The window's
-		// traffic is then unknown.
+		// The byte counter can decrease if the session is reset or more paths start sharing the tunnel. The traffic is then
+		// unknown, so assume that the path was busy.
 		if sent := t.sent - s.windowSent; sent < 0 || sent >= busyBytes {
 			s.next = now
 		}
@@ -80,7 +79,7 @@ func (s *mtuSchedule) due(t mtuTarget, now time.Time) bool {
 	return !now.Before(s.next)
 }
 
-// finish notes the end of a search.
+// finish records the result of an MTU search and schedules the next search.
 func (s *mtuSchedule) finish(found, changed bool, now time.Time) {
 	s.running = false
 	if !found {
@@ -94,7 +93,7 @@ func (s *mtuSchedule) finish(found, changed bool, now time.Time) {
 	}
 }
 
-// measure keeps the MTU of each path until ctx ends, and calls moved when a route has to change.
+// measure periodically measures the MTU of each path until ctx ends, and calls moved when a route has to change.
 func (w *Ways) measure(ctx context.Context, moved func()) error {
 	type result struct {
 		schedule       *mtuSchedule
@@ -116,7 +115,7 @@ func (w *Ways) measure(ctx context.Context, moved func()) error {
 		targets := w.mtuTargets()
 		for node, s := range schedules {
 			if _, works := targets[node]; !works && !s.running {
-				delete(schedules, node) // when it works again, it may take another line
+				delete(schedules, node) // Measure again when the path recovers, because its uplink may have changed.
 			}
 		}
 		for node, t := range targets {
@@ -136,8 +135,8 @@ func (w *Ways) measure(ctx context.Context, moved func()) error {
 	}
 }
 
-// updateMTU searches one path and stores the result with the applied paths, so that it outlives
-// the process. Without a result the size in use stays.
+// updateMTU measures a path's MTU and saves it with the applied paths, so that it survives a restart. If the measurement
+// fails, the current MTU is kept.
 func (w *Ways) updateMTU(ctx context.Context, node string, path mtuPath) (found, changed bool) {
 	limit := w.device.MTU()
 	if path.endpoint.Addr().Is6() {
@@ -166,8 +165,8 @@ func (w *Ways) updateMTU(ctx context.Context, node string, path mtuPath) (found,
 	return true, true
 }
 
-// probeMTU searches with TCP, and without a result with ICMP: the firewall of a node of an earlier
-// release may pass only that.
+// probeMTU measures a path's MTU with TCP probes. It falls back to ICMP, because the firewall of a node with an earlier
+// release may block the TCP probes.
 func probeMTU(ctx context.Context, source netip.Addr, path mtuPath, limit, current int) (mtu int, err error) {
 	for _, port := range []uint16{monitor.ProbePort, 0} {
 		var probes *ping.Sizer
@@ -209,7 +208,7 @@ func (w *Ways) mtuTargets() (targets map[string]mtuTarget) {
 	return targets
 }
 
-// mtuTargetsOf is the pure part of mtuTargets.
+// mtuTargetsOf selects the paths whose MTU can be measured. It has no side effects.
 func mtuTargetsOf(s *ipam.State, self ipam.NodeID, paths map[string]peerPath, contacts []tunnel.Contact, peers monitor.Snapshot, now time.Time) map[string]mtuTarget {
 	own, _ := s.Node(self)
 	relay, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))

@@ -7,24 +7,24 @@ import (
 )
 
 const (
-	// controlSize is that of a probe that every path carries.
+	// controlSize is the size of the control probe, which is small enough for any path.
 	controlSize = 64
 	// roundTimeout is how long a round waits for its smallest probe. Later answers count in the
 	// next round.
 	roundTimeout = time.Second
-	// roundLinger is how long it then waits for larger ones. It also spaces the rounds.
+	// roundLinger is how long a round waits for larger probes after its smallest probe was answered. It also paces the rounds.
 	roundLinger = 150 * time.Millisecond
-	// maxSilentRounds without any answer end a search: the path is down.
+	// maxSilentRounds is the number of consecutive unanswered rounds after which the path is considered down.
 	maxSilentRounds = 4
-	// To lower the MTU, the new size must pass in lowerRounds rounds while the next larger one
-	// passes in none. If a fifth of the probes is lost, that happens by chance once in 10^8.
+	// lowerRounds is the number of rounds needed to lower the MTU. In each round the new size must pass and the next larger
+	// size must fail. At 20% packet loss, the chance of a wrong result is about 1 in 10^8.
 	lowerRounds = 12
-	// raiseRounds are enough after a rise, where stopping too early does no harm.
+	// raiseRounds is the number of rounds needed to raise the MTU. It is small, because stopping early does no harm there.
 	raiseRounds = 3
 )
 
-// commonMTUs are what is left of common links (PPPoE, clouds, VLANs, other tunnels) after
-// WireGuard's overhead. It pads packets to multiples of 16.
+// commonMTUs lists the MTUs of common links (PPPoE, clouds, VLANs, other tunnels) minus WireGuard's overhead. They are
+// multiples of 16, because WireGuard pads packets to that size.
 var commonMTUs = []int{1424, 1408, 1392, 1376, 1360, 1344, 1328, 1312, 1280, 1232, 1216, 1088, 992, 576}
 
 // sizer sends probes along one path; see ping.Sizer.
@@ -35,19 +35,18 @@ type sizer interface {
 
 // mtuSearch finds the MTU of one path.
 //
-// A lost probe proves nothing. So each is followed at once by a control probe of the next smaller
-// size, which meets the same outage or full queue, and counts only if that one is answered.
+// A probe can be lost for reasons other than its size. Each probe is therefore followed immediately by a smaller control
+// probe, which would meet the same outage or full queue. A loss counts only if the control probe is answered.
 type mtuSearch struct {
 	probes sizer
-	sizes  []int // descending
+	sizes  []int // the candidate sizes, in descending order
 	best   int   // the largest size that was answered
 	silent int   // rounds in a row without an answer
 	err    error
 }
 
-// searchMTU returns the largest size up to limit that the path carries, or 0 if that cannot be
-// told. current is the size in use, 0 for limit. While it holds, a search costs one large probe,
-// or two if current is below limit.
+// searchMTU returns the largest packet size up to limit that the path carries, or 0 if the search fails. current is the MTU
+// in use, and 0 stands for limit. Confirming an unchanged MTU takes at most two large probes.
 func searchMTU(ctx context.Context, probes sizer, limit, current int) (int, error) {
 	s := &mtuSearch{probes: probes, sizes: []int{limit}}
 	for _, size := range commonMTUs {
@@ -91,8 +90,8 @@ func (s *mtuSearch) running(ctx context.Context) bool {
 // above returns the next larger size, or size if there is none.
 func (s *mtuSearch) above(size int) int { return s.sizes[max(slices.Index(s.sizes, size)-1, 0)] }
 
-// round sends probes of descending sizes, and reports whether the last was answered. A queue that
-// overflows drops the last one first, which errs on the side of the larger MTU.
+// round sends probes in descending order of size, and reports whether the smallest was answered. A full queue drops the last
+// probe first, so congestion is not mistaken for a low MTU.
 func (s *mtuSearch) round(sizes ...int) (answered bool) {
 	for _, size := range sizes {
 		s.probes.Send(size)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// probeTimeout allows for a lost handshake and a second address.
+	// probeTimeout is long enough to retry a lost handshake and to try a second address.
 	probeTimeout  = 3500 * time.Millisecond
 	probeInterval = 50 * time.Millisecond
 )
@@ -50,8 +50,8 @@ func (w *Ways) setProbing(delta int) {
 	w.Changed()
 }
 
-// evaluateProbe is pure. waiting: a handshake is missing. A pair that needs the relay has no
-// result, for it works if both have a handshake with the relay.
+// evaluateProbe computes the probe results from the current handshakes, without side effects. waiting is true if a handshake
+// is still missing. Relayed peers are omitted, because their paths work if both ends have a handshake with the relay.
 func evaluateProbe(s *ipam.State, self ipam.NodeID, contacts []tunnel.Contact, now time.Time) (out []api.TunnelProbe, waiting bool) {
 	policy := routes.PolicyOf(s)
 	policy.Encrypt = true
@@ -60,7 +60,7 @@ func evaluateProbe(s *ipam.State, self ipam.NodeID, contacts []tunnel.Contact, n
 		f, _ := s.Facts(m.ID)
 		if !m.Removed && f.Key != [32]byte{} {
 			hasKey[m.Name] = true
-			policy.Relay = policy.Relay || !f.Hidden // the leader chooses one when it is needed
+			policy.Relay = policy.Relay || !f.Hidden // The leader selects a relay on demand.
 		}
 	}
 	own, _ := s.Node(self)
@@ -84,8 +84,8 @@ func evaluateProbe(s *ipam.State, self ipam.NodeID, contacts []tunnel.Contact, n
 	return out, waiting
 }
 
-// CutPairs merges the probe results of several nodes into the pairs that have a problem, sorted.
-// A handshake that either end has seen counts for both.
+// CutPairs merges the probe results of several nodes, and returns the sorted node pairs that have no working tunnel. A pair
+// works if either end has seen a handshake.
 func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
 	problems := map[[2]string]string{}
 	for _, r := range results {
@@ -105,8 +105,8 @@ func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
 	return cut
 }
 
-// PlainPairs returns a result for each pair with a plain path of which the node silent is a part.
-// While its agent is stopped it keeps that path, and encrypt=always has the other end drop it.
+// PlainPairs returns a problem for each unencrypted path of a node whose agent does not answer. That node cannot switch to
+// the tunnel, so its peers would drop its packets under encrypt=always.
 func PlainPairs(s *ipam.State, silent ipam.Node) (out []api.TunnelProbe) {
 	for _, p := range nodesOf(routes.PeersOf(s, silent.ID)) {
 		if plain(p.Path) {

@@ -20,33 +20,31 @@ import (
 )
 
 const (
-	// proofTime is how long the side that answers sends and counts.
+	// proofTime is how long the responder in a link proof sends and counts packets.
 	proofTime = 300 * time.Millisecond
-	// linkDialTimeout bounds a dial on the link, callTimeout a call that may pass a server.
+	// linkDialTimeout limits a direct connection attempt on the link. callTimeout limits an RPC, which may be relayed by a server.
 	linkDialTimeout = time.Second
 	callTimeout     = 3 * time.Second
 )
 
 var errOffLink = errors.New("not on any link of this node")
 
-// linkProber is the I/O of lanKeeper.
+// linkProber performs the network probes for lanKeeper.
 type linkProber interface {
-	// onLink reports whether the kernel would send to a without a router.
+	// onLink reports whether the kernel reaches the address directly, without a router.
 	onLink(a netip.Addr) bool
-	// resolve returns the hardware address that answers for a, which must be want if that is set;
-	// nil: none.
+	// resolve returns the hardware address that answers an ARP request, or nil. If want is set, only that hardware address is asked.
 	resolve(ctx context.Context, a netip.Addr, want net.HardwareAddr) net.HardwareAddr
-	// dial reports whether o's certificate answers at its link address.
+	// dial reports whether the host at o's link address presents o's certificate.
 	dial(ctx context.Context, o neighbour) bool
 	// call reports whether o's agent answers by any route.
 	call(ctx context.Context, o neighbour) bool
-	// prove asks o, by any route, to exchange packets of containers with this node on the link,
-	// and reports whether they passed both ways. Without mac this node sends none. An error is
-	// no verdict.
+	// prove runs a link proof. It asks o to exchange packets with container addresses over the link, and reports whether they
+	// arrived in both directions. If mac is nil, this node sends no packets. An error means that the result is unknown.
 	prove(ctx context.Context, o neighbour, mac net.HardwareAddr) (bool, error)
 }
 
-// hostProber is the linkProber of this host.
+// hostProber implements linkProber on the real network.
 type hostProber struct{ w *Ways }
 
 func (p hostProber) onLink(a netip.Addr) bool {
@@ -59,7 +57,7 @@ func (p hostProber) resolve(ctx context.Context, a netip.Addr, want net.Hardware
 	if !ok {
 		return nil
 	}
-	mac, _ := resolveMAC(ctx, index, a, want) // a link that is down is like a silent one
+	mac, _ := resolveMAC(ctx, index, a, want) // Treat any error as a missing reply.
 	return mac
 }
 
@@ -96,7 +94,8 @@ func (p hostProber) prove(ctx context.Context, o neighbour, mac net.HardwareAddr
 	return heard > 0 && heardThere > 0, errors.Join(err, sendErr)
 }
 
-// Answer does this node's part of another's proof. It returns 0 if the other is not on its link.
+// Answer responds to a link proof that another node has requested. It returns the number of packets received, which is 0 if
+// that node is not on this node's link.
 func (w *Ways) Answer(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error) {
 	var others []neighbour
 	w.cluster.View(func(s *ipam.State) { others, _ = neighbours(s, w.cfg.Self) })

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// publishInterval is the first interval between two attempts to publish. It grows to
-	// leaderInterval while there is no leader, and to a minute while the leader refuses.
+	// publishInterval is the initial retry delay for publishing this node's facts. The delay grows to leaderInterval while
+	// there is no leader, and to a minute if the leader rejects the facts.
 	publishInterval = 250 * time.Millisecond
 	leaderInterval  = 2 * time.Second
-	// applyDelay lets the other nodes apply what this one has published, before it asks them.
+	// applyDelay gives other nodes time to apply this node's new facts before it requests link proofs from them.
 	applyDelay = 100 * time.Millisecond
-	// minInterval is the least time between two checks of the LAN.
+	// minInterval is the minimum time between two checks of the LAN.
 	minInterval = 20 * time.Millisecond
 )
 
-// keepPublished publishes this node's key, address and LAN, and again whenever they change. While
-// some member is too old to know of tunnels, that is refused (ipam.Level).
+// keepPublished keeps this node's tunnel key, address and LAN up to date in the replicated state. The leader rejects these
+// facts while any member is too old to support tunnels; see ipam.Level.
 func (w *Ways) keepPublished(ctx context.Context) error {
 	if !replica.AwaitCatchUp(ctx, w.cluster) {
 		return nil
@@ -61,7 +61,7 @@ func maxPublishInterval(err error) time.Duration {
 	return time.Minute
 }
 
-// publish finds out on which LAN this node is, and proposes what the state does not have.
+// publish determines this node's LAN, and proposes the node's facts if they differ from the replicated state.
 func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err error) {
 	var was ipam.Facts
 	var v lanView
@@ -72,7 +72,7 @@ func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err err
 		noIPv6 = w.ipv6().noIPv6(s)
 	})
 	now := ipam.Facts{Node: w.cfg.Self, Key: w.device.Public(), Port: w.cfg.Tunnel.Port, Link: w.cfg.Link, Hidden: w.cfg.Hidden, LAN: was.LAN, NoIPv6: noIPv6}
-	// Proofs can take seconds, so a changed key, port or NAT status goes first.
+	// Link proofs can take seconds, so publish a changed key, port or NAT status without waiting for them.
 	if !v.published || was.Link != now.Link || now == was {
 		now.LAN = k.step(ctx, v)
 	}

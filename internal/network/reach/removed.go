@@ -8,15 +8,15 @@ import (
 // maxRemoved limits the removed subnets in PathsFile. The oldest are dropped first.
 const maxRemoved = 4096
 
-// SavedSubnets returns the subnets that this node has or once had a route to, from the PathsFile at path.
-// The replicated state forgets a subnet while the kernel still has connections to its containers, and
-// before the file lists it as removed.
+// SavedSubnets reads the PathsFile at path, and returns all subnets that this node routes or used to route. The replicated
+// state is not enough for finding stale connections, because it forgets a subnet while the kernel still tracks connections
+// to it.
 func SavedSubnets(path string) ([]netip.Prefix, error) {
 	a, err := loadApplied(path)
 	return append(a.Removed, allSubnets(a.Own, a.Peers)...), err
 }
 
-// removedAfter returns a.Removed for a change to the given own subnets and peers.
+// removedAfter returns a.Removed, updated for a new set of local subnets and peers.
 func (a *applied) removedAfter(own []netip.Prefix, peers map[string]peerPath) (removed []netip.Prefix) {
 	skip := map[netip.Prefix]bool{}
 	for _, p := range allSubnets(own, peers) {

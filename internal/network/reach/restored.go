@@ -10,9 +10,8 @@ import (
 // lanSettleTime is how long nodes may take after a restore to prove their LANs again.
 const lanSettleTime = 20 * time.Second
 
-// keepDirect leaves the direct paths of w as they are for a while after a restore. A backup has
-// old LANs, and none for the nodes that joined after it, which says nothing against a link that
-// works.
+// keepDirect preserves existing direct paths for a while after a restore. The backup's LAN data may be outdated or missing,
+// which is no reason to stop using a working link.
 func (a *applied) keepDirect(w *routes.Wants, s *ipam.State, self ipam.NodeID, now time.Time) {
 	unpublished := func(id ipam.NodeID) bool {
 		_, published := s.Facts(id)

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// ProbeTargets says how the node self probes its peers, on the paths in use that Fill has put into
-// w. It is a pure function, and its result is not nil.
+// ProbeTargets returns the peers for node self to monitor, with their probe addresses and intervals. It uses the paths that
+// Fill has stored in w. It has no side effects, and never returns nil.
 func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Target {
 	own, _ := s.Facts(self)
 	relay := ipam.NodeID(s.Setting(ipam.SettingRelay))
@@ -34,7 +34,7 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 			if f, _ := s.Facts(m.ID); f.Hidden && t.Addr.IsValid() {
 				t.Addr = netip.AddrPortFrom(s.LinkOf(m), t.Addr.Port())
 			}
-			if !own.Hidden { // servers on one network, where traffic costs nothing
+			if !own.Hidden { // Probe often, because traffic within a server network is free.
 				t.Interval = monitor.FastInterval
 			}
 		case routes.NoPath:

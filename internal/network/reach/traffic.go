@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// initiationSize is the size of WireGuard's first handshake message. A peer that hears nothing from
-// this node sends it too, so it does not count as an answer.
+// initiationSize is the size of WireGuard's handshake initiation. That message does not prove a working path, because a peer
+// also sends it when it receives nothing from this node.
 const initiationSize = 148
 
 // Traffic finds the peers from which the tunnel receives packets. The zero value is ready for use
@@ -20,9 +20,8 @@ type Traffic struct {
 	at       time.Time
 }
 
-// Heard returns the targets on the path "tunnel" whose packets have arrived since the last call.
-// In a cluster of more than monitor.MaxMesh nodes it returns none: reading all peers of the device
-// costs more than the few probes.
+// Heard returns the tunnel peers from which packets have arrived since the last call. It returns nothing in a cluster of
+// more than monitor.MaxMesh nodes, where reading all WireGuard counters would cost more than the probes that it saves.
 func (t *Traffic) Heard(targets []monitor.Target, look func() ([]tunnel.Contact, error)) (u monitor.Update) {
 	last := *t
 	*t = Traffic{at: time.Now()}

@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	// graceTime is how long plain text may go on after this node has applied encrypt=always. It
-	// leaves half a second of the documented five for changing routes and rules.
+	// graceTime is how long unencrypted traffic may continue after this node has applied encrypt=always. The documented limit
+	// is five seconds, which leaves half a second to update routes and rules.
 	graceTime = 4500 * time.Millisecond
-	// blockDelay is the time between moving a route into the tunnel and blocking plain packets to
-	// its subnet. By then the kernel has the route, so the change loses nothing.
+	// blockDelay is the time between moving a route into the tunnel and blocking plain packets to its subnet. The delay lets
+	// the new route reach the kernel first, so that no packets are lost.
 	blockDelay = 2 * time.Second
 )
 
 const (
 	whyNoHandshake = "the tunnel does not answer yet"
-	// whyPeerPending is read by peers, in the route list: this node accepts their plain packets.
+	// whyPeerPending is part of the protocol. A peer that finds this text in the route list knows that this node accepts its
+	// unencrypted packets.
 	whyPeerPending = "the peer has not applied the change yet"
 )
 
@@ -34,42 +35,41 @@ func plain(p routes.Path) bool { return p == routes.Direct || p == routes.Router
 //   - Tunnel to plain: plain packets are accepted at once. The route moves when the peer confirms
 //     that it accepts them too, or when the tunnel is dead.
 //
-// Under encrypt=always both waits of the first change end with the grace period.
+// Under encrypt=always, the switch to the tunnel is forced when the grace period ends, even without a handshake or confirmation.
 type peerPath struct {
 	Subnets []netip.Prefix `json:"subnets"`
-	Path    routes.Path    `json:"path"` // in use
-	// BlockOut and BlockIn: plain packets to and from Subnets are dropped.
+	Path    routes.Path    `json:"path"` // the path currently in use
+	// BlockOut and BlockIn are true if unencrypted packets to and from Subnets, respectively, are dropped.
 	BlockOut bool `json:"blockOut,omitempty"`
 	BlockIn  bool `json:"blockIn,omitempty"`
-	// Plain is the plain path that the peer may still use; zero: none.
+	// Plain is the unencrypted path that the peer may still be using, if any.
 	Plain plainPath `json:"plain,omitzero"`
-	// MTU is what the tunnel or the relay was last found to carry; zero: that of the device.
+	// MTU is the last measured MTU of the tunnel or relay path. Zero selects the device's MTU.
 	MTU int `json:"mtu,omitempty"`
 
 	wanted    routes.Path
-	since     time.Time // when wanted last changed between plain and not; zero: before this process
-	moved     time.Time // when Path left the plain path; zero: before this process
-	asking    bool      // the peer is being asked about that change
-	confirmed bool      // the peer has applied that change
-	offLink   bool      // Plain is Direct, but the peer is on no link of this host
+	since     time.Time // when wanted last switched between plain and encrypted; zero after a restart
+	moved     time.Time // when Path stopped being a plain path; zero after a restart
+	asking    bool      // The peer is being polled for its confirmation.
+	confirmed bool      // The peer has confirmed the latest switch.
+	offLink   bool      // The old path was direct, but the peer has left this host's links.
 }
 
-// plainPath is a plain path as it was when it was last wanted.
+// plainPath records the most recent unencrypted path to a peer.
 type plainPath struct {
 	Path routes.Path `json:"path"`
 	From netip.Addr  `json:"from"` // this node's address
-	To   netip.Addr  `json:"to"`   // the peer's
-	// Keyless: one of the two had no tunnel key. A handshake then proves that the peer has
-	// applied the change.
+	To   netip.Addr  `json:"to"`   // the peer's address
+	// Keyless is true if either node had no tunnel key. A handshake then proves that the peer has applied the change.
 	Keyless bool `json:"keyless,omitempty"`
 }
 
-// conditions are what a step depends on besides the peer.
+// conditions holds the local inputs to peerPath.step.
 type conditions struct {
 	now      time.Time
 	link     netip.Addr // this node's address
 	encrypt  bool
-	graceEnd time.Time // of encrypt; zero: there was none
+	graceEnd time.Time // when the grace period of encrypt=always ends; zero if there is none
 	alive    bool      // the peer has a recent handshake
 }
 
@@ -102,7 +102,7 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 		p.Plain = plainPath{}
 	}
 	p.BlockOut = closed || settled || want.Path == routes.NoPath
-	// Without encrypt=always, a peer that no tunnel can reach may be routed by hand.
+	// Without encrypt=always, keep accepting packets from a peer that has no path, because the operator may have added routes manually.
 	p.BlockIn = closed || p.Plain.Path == "" && (c.encrypt || want.Path != routes.NoPath)
 }
 
@@ -114,7 +114,7 @@ func (p *peerPath) pending() bool {
 	return p.wanted != "" && p.Plain.Path != "" && !p.confirmed && !p.offLink
 }
 
-// deadlines are the times at which a step may have another result without any event.
+// deadlines returns the times at which p's timers expire, so that step must run again.
 func (p *peerPath) deadlines() []time.Time {
 	if plain(p.wanted) {
 		return nil
@@ -122,7 +122,7 @@ func (p *peerPath) deadlines() []time.Time {
 	return []time.Time{p.moved.Add(blockDelay), p.since.Add(graceTime)}
 }
 
-// apply replaces the wanted path of peer by the one in use.
+// apply sets peer.Path to the path that is actually in use while a switch is pending.
 func (p *peerPath) apply(peer *routes.Peer) {
 	switch {
 	case plain(peer.Path) == plain(p.Path):
@@ -133,7 +133,7 @@ func (p *peerPath) apply(peer *routes.Peer) {
 	}
 }
 
-// sameStored reports whether p and o agree in the fields that are stored.
+// sameStored reports whether p and o have the same saved fields, ignoring the MTU.
 func (p peerPath) sameStored(o peerPath) bool {
 	return p.Path == o.Path && p.BlockOut == o.BlockOut && p.BlockIn == o.BlockIn && p.Plain == o.Plain && slices.Equal(p.Subnets, o.Subnets)
 }

@@ -20,7 +20,7 @@ type API struct {
 	client *http.Client
 }
 
-// NewAPI returns a client for the dockerd at a socket. It connects to nothing yet.
+// NewAPI returns a client for the dockerd at a socket. It does not connect until the first request.
 func NewAPI(socket string) *API {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)

@@ -47,5 +47,5 @@ func Halves(subnet netip.Prefix) (leases, docker netip.Prefix) {
 // translates between Docker's address and the address of the named Stellar interface.
 func TranslationTable(ifname string) string { return "stellar-link-" + ifname }
 
-// TranslationChain is the chain of that table that translates incoming requests.
+// TranslationChain is the chain in TranslationTable that translates incoming requests.
 const TranslationChain = "requests"

@@ -1,9 +1,11 @@
 // Package dockerstate reads the configuration of Docker's containers. dockerd passes only the OCI spec to containerd,
 // and keeps the name, the labels and the DNS settings in two JSON files in the container's directory.
 //
-// The agent delays a container's start to set up its network, and needs the configuration during that delay. Docker's
-// API would block until the start completes, so this package reads the files directly. It uses the API for the health
-// status and to list stopped containers.
+// The agent delays a container's start to set up its network, and needs the configuration during that delay. Docker's API
+// would block until the start completes, so this package reads the files directly. It uses the API for the health status and
+// to list stopped containers.
+//
+// The agent is the main user of this package, and the CLI uses its names and constants. Start with container.go.
 package dockerstate
 
 import (

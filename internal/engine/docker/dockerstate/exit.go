@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Docker marks a container as stopped by a user after any `docker kill`, even if the signal only makes the program
-// reload its settings. Only dockerd's events tell a later crash from a stop.
+// Docker marks a container as stopped by a user after any `docker kill`, even if the signal only makes the program reload
+// its settings. This file therefore uses dockerd's events to distinguish a later crash from a requested stop.
 
-// containerEvent is an event of dockerd about a container.
+// containerEvent is a container event from dockerd's event stream.
 type containerEvent struct {
 	Action   string
 	TimeNano int64
@@ -24,7 +24,7 @@ type containerEvent struct {
 // stopSignals are the signals by which users ask a program to end.
 var stopSignals = []syscall.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGKILL, syscall.SIGTERM}
 
-// signalExitBase plus a signal's number is the exit code of a program that the signal has ended.
+// signalExitBase is added to a signal's number to form the exit code of a process that the signal has killed.
 const signalExitBase = 128
 
 // exitLog remembers how containers have ended, by container ID.

@@ -161,7 +161,7 @@ func (w *HealthWatcher) apply(event containerEvent) {
 	defer w.mu.Unlock()
 	w.exits.apply(event)
 	switch id := event.Actor.ID; event.Action {
-	case "kill", "stop", "destroy": // A container may survive a signal, and otherwise "die" reports its end.
+	case "kill", "stop", "destroy": // Ignore these events, because "die" reports when a container actually exits.
 	case "pause":
 		w.paused[id] = true
 	case "unpause":

@@ -90,7 +90,7 @@ func (l Listed) Health() string {
 	return ""
 }
 
-// ExitCode returns the exit code of an exited or restarting container, and else 0.
+// ExitCode returns the exit code of an exited or restarting container, and 0 for any other container.
 func (l Listed) ExitCode() (code int) {
 	if match := exitCodeInStatus.FindStringSubmatch(l.Status); match != nil {
 		code, _ = strconv.Atoi(match[1]) // The pattern has only digits.

@@ -1,8 +1,8 @@
-// Package nerdctlstate names what nerdctl records about a container: its labels in containerd, and
-// a file in the container's state directory.
+// Package nerdctlstate defines the containerd labels and the state file in which nerdctl describes a container. Both the
+// agent and the CLI use it. Start with label.go.
 package nerdctlstate
 
-// The labels of nerdctl.
+// nerdctl sets these labels on its containers.
 const (
 	Prefix       = "nerdctl/"
 	Name         = Prefix + "name"
@@ -13,7 +13,7 @@ const (
 	MAC          = Prefix + "mac-address"
 	DNS          = Prefix + "dns"        // --dns, --dns-search and --dns-option as JSON; since 2.0.4
 	ExtraHosts   = Prefix + "extraHosts" // JSON
-	Ports        = Prefix + "ports"      // before 2.1; since then they are in NetworkFile
+	Ports        = Prefix + "ports"      // used before nerdctl 2.1; later versions use NetworkFile
 	ExposedPorts = Prefix + "exposed-ports"
 	Healthcheck  = Prefix + "healthcheck"
 	HealthState  = Prefix + "healthstate" // JSON
@@ -22,18 +22,18 @@ const (
 	LogURI       = Prefix + "log-uri"
 )
 
-// ExplicitlyStopped is "false" after a start, "true" after stop or kill, and absent before the first start.
+// ExplicitlyStopped is a label whose value is "false" after a start, "true" after stop or kill, and absent before the first start.
 const ExplicitlyStopped = "containerd.io/restart.explicitly-stopped"
 
-// NoNetwork is the value of Networks under --net none, where nerdctl records other flags without applying them.
+// NoNetwork is the value of the Networks label for --net none. In that mode, nerdctl records other network flags but does not apply them.
 const NoNetwork = `["none"]`
 
 // NetworkFile is the file in StateDir with the container's ports.
 const NetworkFile = "network-config.json"
 
-// The labels with which `stellar compose` tells the agent what the other services of a project have fixed. The
-// agent picks none of those for this container. They are not below stellar.io/, where an older agent would reject them.
+// `stellar compose` uses these labels to list a project's fixed addresses and ports, so that the agent does not assign them
+// dynamically. The labels avoid the prefix stellar.io/, because older agents reject unknown labels with that prefix.
 const (
 	AvoidAddresses = "io.stellar.avoid-addresses" // joined by commas
-	AvoidPorts     = "io.stellar.avoid-ports"     // as publish.Parse reads them
+	AvoidPorts     = "io.stellar.avoid-ports"     // in the syntax of publish.Parse
 )

@@ -15,7 +15,8 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// serverProbeTimeouts are those of the attempts: the first for a lost packet, the second for a busy machine.
+// serverProbeTimeouts holds the timeout of each probe attempt. The first is short, to recover quickly from a lost packet.
+// The second is long enough for a busy machine.
 var serverProbeTimeouts = [...]time.Duration{500 * time.Millisecond, 2 * time.Second}
 
 // ProbeServer asks a server for the SOA record of the cluster's domain, by UDP and by TCP, from the
@@ -27,7 +28,8 @@ func ProbeServer(ctx context.Context, server netip.Addr) (rtt time.Duration, err
 	return rtt, err
 }
 
-// ProbeRelay is ProbeServer for a container that asks Docker's server. It fails unless the relay intercepts the queries.
+// ProbeRelay probes the address of Docker's embedded DNS server from the calling thread's network namespace. It succeeds
+// only if Stellar's relay intercepts the queries.
 func ProbeRelay(ctx context.Context) error {
 	_, err := ProbeServer(ctx, dnsrelay.Resolver.Addr())
 	return err

@@ -44,7 +44,8 @@ type DockerLink struct {
 	DockerNetwork string     `json:"dockerNetwork"`
 	Lease         netip.Addr `json:"lease"`
 	Addr          netip.Addr `json:"addr"` // the address that Docker assigned
-	// Connected is true for a connected Docker network. There, Addr is invalid until Docker has saved it.
+	// Connected is true if an existing Docker network was connected to the cluster. In such a network, Addr is invalid until
+	// Docker has saved the container's address.
 	Connected bool `json:"connected,omitempty"`
 }
 

@@ -9,15 +9,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// replicate proposes what the state lacks or has wrongly, until ctx ends. It blocks while there is
-// no leader.
+// replicate keeps this node's names and services up to date in the replicated state until ctx ends. It blocks while there is no leader.
 func (a *Announcer) replicate(ctx context.Context) {
 	var told error
 	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
 	defer retry.Stop()
 	for chans.Wait(ctx, a.announce) {
-		// Names have entries of their own, because the leader refuses them while a member is
-		// below their level.
+		// Propose names and services in separate log entries, because the leader rejects names while any member runs a release
+		// that does not support them.
 		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))
 		if err != nil && told == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
@@ -30,8 +29,8 @@ func (a *Announcer) replicate(ctx context.Context) {
 	}
 }
 
-// propose sends in batches the commands that plan returns for the latest offers. An offer whose
-// lease is not in the state yet is left out: its arrival wakes replicate.
+// propose calls plan for each local endpoint, and proposes the resulting commands in batches. It skips endpoints whose
+// leases have not been replicated yet. They are retried when the lease appears in the state.
 func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lease, *offer) ipam.Command) error {
 	var due []ipam.Command
 	a.cfg.View(func(s *ipam.State) {
@@ -62,7 +61,7 @@ func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 
 func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	stored := s.Service(l)
-	// Without the labels only the readiness is known, and the offer may be from an older state.
+	// Until the container's labels have been read, update only the readiness. The service's name and port in the offer may be out of date.
 	if stored == o.service || !o.Known && (stored.Name != o.service.Name || stored.Port != o.service.Port) {
 		return nil
 	}

@@ -10,11 +10,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// containerOf returns what the owners of one container's leases have in common.
+// containerOf strips the per-interface fields from a lease owner, so that all leases of a container get the same key.
 func containerOf(o ipam.Owner) ipam.Owner {
 	switch o.Kind {
 	case ipam.OwnerCNI:
-		o.Namespace, o.Interface = "", "" // its namespace is the CNI network
+		o.Namespace, o.Interface = "", "" // For a CNI owner, Namespace holds the name of the CNI network.
 	case ipam.OwnerContainer:
 		o.Interface = ""
 	default:
@@ -22,9 +22,11 @@ func containerOf(o ipam.Owner) ipam.Owner {
 	return o
 }
 
-// siblings returns the endpoints of each container that has several, in the order of its networks.
-// A lease counts before it is attached, so that the container's first host already names all
-// networks. Until all labels are read, the order is that of the saved zone.
+// siblings groups endpoints by container, and omits containers with a single endpoint. Unattached endpoints are included, so
+// that all of a container's networks are known as soon as its first interface is attached.
+//
+// Each group is sorted in the order of the container's networks. The saved zone supplies that order until the container's
+// labels have been read.
 func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Owner][]Endpoint {
 	first, all := make(map[ipam.Owner]int, len(endpoints)), map[ipam.Owner][]Endpoint{}
 	for i := range endpoints {
@@ -57,9 +59,8 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 	return all
 }
 
-// networksOf returns Host.Networks for the endpoints from siblings. A lease without an interface
-// counts only while it is about to get one: not if it is unusable, nor while a restarted agent has
-// not looked at the running container.
+// networksOf computes Host.Networks from a container's endpoints. An unattached endpoint is included only if it is about to
+// be attached. That excludes unusable endpoints, and containers that a restarted agent has not inspected yet.
 func networksOf(all []Endpoint) (networks []string) {
 	unread := slices.ContainsFunc(all, func(e Endpoint) bool { return e.Attached && !e.Known })
 	for _, e := range all {
@@ -73,15 +74,15 @@ func networksOf(all []Endpoint) (networks []string) {
 	return networks
 }
 
-// withView adds to an endpoint's host what decides the answers to its own queries. all are the
-// container's endpoints from siblings, search the search lists by address. The caller holds refreshing.
+// withView returns h with the container's own DNS settings: its networks, links, resolvers and search domains. The parameter
+// all lists the container's endpoints, and search maps addresses to search domains. The caller holds a.refreshing.
 func (a *Announcer) withView(h zone.Host, e Endpoint, all []Endpoint, search map[netip.Addr][]string) zone.Host {
 	h.Networks = networksOf(all)
 	if e.Known {
 		h.Links, h.Resolvers = parseLinks(e.Links), parseResolvers(e, all)
 	}
 	domains, read := search[e.Addr]
-	for _, sibling := range slices.Backward(all) { // its resolv.conf is recorded under its first address
+	for _, sibling := range slices.Backward(all) { // The search domains are recorded under the container's first address.
 		if d, ok := search[sibling.Addr]; ok {
 			domains, read = d, true
 		}
@@ -90,13 +91,13 @@ func (a *Announcer) withView(h zone.Host, e Endpoint, all []Endpoint, search map
 		domains = saved.Search
 	}
 	h.Search = domains
-	if h.Name == "" { // the zone holds no host without a name, and a client's queries wait for its host
+	if h.Name == "" { // Use a placeholder name, because the container's queries wait until it appears in the zone.
 		h.Addr, h.Network, h.Node, h.Name = e.Addr, e.Network, a.cfg.Node, zone.AddrLabel(e.Addr)
 	}
 	return h
 }
 
-// parseLinks turns Endpoint.Links into Host.Links. The first link of an alias counts.
+// parseLinks turns Endpoint.Links into Host.Links. If an alias occurs twice, the first link wins.
 func parseLinks(list string) (links map[string]string) {
 	for _, item := range slices.Backward(ipam.SplitNames(strings.ToLower(list))) {
 		if target, alias, _ := strings.Cut(item, ":"); zone.ValidName(target) && zone.ValidName(alias) {
@@ -109,8 +110,8 @@ func parseLinks(list string) (links map[string]string) {
 	return links
 }
 
-// parseResolvers turns Endpoint.Resolvers into Host.Resolvers. It omits loopback, which would be the
-// host's, and the container itself, whose resolver may forward to this server.
+// parseResolvers converts Endpoint.Resolvers to Host.Resolvers. It omits loopback addresses, because the server would reach
+// the host's loopback instead of the container's. It also omits the container's own addresses, to prevent a forwarding loop.
 func parseResolvers(e Endpoint, all []Endpoint) (servers []netip.Addr) {
 	for _, item := range ipam.SplitNames(e.Resolvers) {
 		a, err := netip.ParseAddr(item)

@@ -6,20 +6,19 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// A container on a user-defined network of Docker has Docker's embedded resolver as its second name
-// server. Resolvers ask it after REFUSED, but not after NXDOMAIN. So this server refuses what it
-// would otherwise forward, and the names that Docker has: those must not lead to a container of
-// Stellar that happens to have the same name.
+// A container on a user-defined Docker network has Docker's embedded resolver as its second name server. The container falls
+// back to that resolver after REFUSED, but not after NXDOMAIN. Stellar's server therefore answers REFUSED for external
+// names. It also refuses the names that Docker knows, so that they never resolve to an unrelated Stellar container.
 
-// fallback is one call of SetFallback.
+// fallback holds the arguments of a SetFallback call.
 type fallback struct {
 	id        string
 	names     []string
 	resolvers []netip.Addr
 }
 
-// SetFallback sets Host.FallbackNames of the container with this id, whose first address is addr. resolvers are its
-// Host.Resolvers, unless a label names others.
+// SetFallback sets Host.FallbackNames for the container with the given ID and first address. It also sets Host.Resolvers,
+// unless the container's labels specify resolvers.
 func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, resolvers ...netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -27,12 +26,12 @@ func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, reso
 	a.Changed()
 }
 
-// withFallback returns an endpoint's host with what was set under any address of its container, or else
-// with what was saved. The caller holds refreshing.
+// withFallback returns h with the names and resolvers that SetFallback recorded for the container. If there are none, it
+// uses the values from the saved zone. The caller holds a.refreshing.
 func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) zone.Host {
 	var f fallback
 	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
-		if f.names = saved.FallbackNames; !e.Known { // else they may be those of a label that is gone
+		if f.names = saved.FallbackNames; !e.Known { // Once the labels are known, the saved resolvers may be stale.
 			f.resolvers = saved.Resolvers
 		}
 	}

@@ -17,77 +17,76 @@ import (
 )
 
 const (
-	// retryPause is between two attempts to reach the server.
+	// retryPause is the delay between attempts to reach the server.
 	retryPause = 100 * time.Millisecond
-	// startAfter is how long a server may take to answer before another one is started.
+	// startAfter is how long the feeder waits for a DNS server to respond before it starts a new server.
 	startAfter = 5 * time.Second
-	// chunk is how many hosts one update has when all are told.
+	// chunk is the maximum number of hosts per update when the whole zone is sent.
 	chunk = 200
 )
 
-// FeederConfig is what a Feeder needs.
+// FeederConfig configures a Feeder.
 type FeederConfig struct {
 	Socket   string
 	Node     ipam.NodeID
 	Settings zone.Settings
-	// Clients are the node's subnets by the state, in place of Settings.Clients; nil: those.
+	// Clients returns this node's subnets from the replicated state. If set, it overrides Settings.Clients.
 	Clients func(*ipam.State) []netip.Prefix
-	// Forwarded returns Settings.Forwarded; nil: the configured ones. It is not called inside Read.
+	// Forwarded, if set, overrides Settings.Forwarded. It is never called from within Read.
 	Forwarded func() []netip.Prefix
-	// Read shows the replicated state, as replica.Reader.
+	// Read calls its argument with a view of the replicated state; see replica.Reader.
 	Read func(func(replica.View))
-	// Current reports whether the node knows a leader. It is asked every second.
+	// Current reports whether the node knows a leader. It is polled every second.
 	Current func() bool
-	// Own reports this node's endpoints; nil: the state alone does.
+	// Own reports this node's endpoints. If it is nil, they are taken from the replicated state.
 	Own *Announcer
-	// Fetch returns a peer's answer from ServeReport; nil: no peer is asked.
+	// Fetch calls ServeReport on a peer and returns the result. If it is nil, no reports are fetched.
 	Fetch   func(ctx context.Context, id ipam.NodeID, at netip.AddrPort, leaderless bool) ([]byte, error)
 	Version string
-	// Start starts a server; nil: somebody else does. Supervised: it is tried only after
-	// the machine's service manager had its time.
+	// Start, if set, starts a DNS server. If Supervised is true, the feeder first gives the service manager time to start the server.
 	Start      func() error
 	Supervised bool
-	// Connected is called before each feed, which may go to a server that knows nothing. It must not block. Nil: not called.
+	// Connected, if set, is called each time the feeder connects to the server, which may have restarted. It must not block.
 	Connected func()
-	// Changed is called when the result of Hosts may have changed. It must not block. Nil: not called.
+	// Changed, if set, is called when the result of Hosts may have changed. It must not block.
 	Changed func()
 	Logger  *slog.Logger
 }
 
-// Feeder tells the server of this node the zone: the replicated state, or the saved zone while
-// that is newer, overlaid with what this node and its peers report. Make it with NewFeeder, run it
-// with Run.
+// Feeder sends the zone to this node's DNS server. It builds the zone from the replicated state, or from the saved zone if
+// that is newer, and merges in the reports of this node and its peers. Create it with NewFeeder, and then call Run.
 type Feeder struct {
 	cfg    FeederConfig
 	client *control.Client
 	wake   chan struct{}
 
-	zoneMu sync.Mutex // guards the block; taken before Read and mu
+	zoneMu sync.Mutex // guards the fields up to mu; acquired before cfg.Read and mu
 	loaded bool       // the server's zone has been read; see load
-	saved  *savedZone // nil once the state is at least as new
-	// irregular: a record's key in the state differs from its name, so a name may have several.
+	saved  *savedZone // nil once the replicated state has caught up with the saved zone
+	// irregular is true if a static record is stored under a non-canonical spelling of its name. Several keys may then refer to
+	// the same name.
 	irregular bool
-	position  replica.Position // of the base, as told last
-	fetched   []netip.Addr     // as told last
-	current   bool             // as told last
-	observed  *observation     // from which overlay.own is
+	position  replica.Position // the Origin.Position last sent to the server
+	fetched   []netip.Addr     // the Origin.Fetched last sent to the server
+	current   bool             // the Update.Current last sent to the server
+	observed  *observation     // the observation that overlay.own was built from
 	overlay   overlay
 	fetches   map[ipam.NodeID]*fetchState
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the field below
 	untold changes
 }
 
-// changes are what the server has not been told. Only their places are kept: the state says
-// what is there now, so their order does not matter, and several of one address are one.
+// changes tracks the parts of the zone that must be sent to the server again. It stores only keys, and the values are read
+// when the update is built. The order of changes therefore does not matter, and repeated changes are coalesced.
 type changes struct {
-	all     bool                // everything
+	all     bool                // the whole zone
 	rest    bool                // machines, networks, IPv6 and placed services
 	stopped bool                // Update.Stopped
 	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
-	records map[string]struct{} // keys, as of ipam.State.Names
+	records map[string]struct{} // the keys of changed static records; see ipam.State.Names
 }
 
 func (c *changes) lease(addrs ...netip.Addr) {
@@ -117,7 +116,7 @@ func (c *changes) none() bool {
 	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
 }
 
-// NewFeeder returns a feeder that does nothing yet.
+// NewFeeder returns a Feeder. Call Run to start it.
 func NewFeeder(cfg FeederConfig) *Feeder {
 	return &Feeder{
 		cfg: cfg, client: control.NewClient(cfg.Socket), wake: make(chan struct{}, 1),
@@ -125,7 +124,8 @@ func NewFeeder(cfg FeederConfig) *Feeder {
 	}
 }
 
-// Applied hears what has changed in the state; without deltas all may have. It never blocks.
+// Applied notifies the feeder of changes to the replicated state. An empty list means that anything may have changed.
+// Applied never blocks.
 func (f *Feeder) Applied(deltas []ipam.Delta) {
 	f.note(func(c *changes) {
 		c.all = c.all || len(deltas) == 0
@@ -137,7 +137,7 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 				c.lease(d.Lease.Addr)
 			case ipam.ServicePut:
 				c.lease(d.Addr)
-			case ipam.SubnetPut: // it may have lost its node
+			case ipam.SubnetPut: // The subnet may no longer belong to its node.
 				c.subnet(d.Subnet.SubnetKey)
 				c.rest = c.rest || d.Subnet.Network == ipam.DefaultNetwork // see Machine.Overlay
 			case ipam.ClusterPut:
@@ -167,8 +167,8 @@ func (f *Feeder) note(change func(*changes)) {
 	}
 }
 
-// Hosts returns the hosts of the zone, which without a leader include what the peers report. ok is false until the
-// saved zone is loaded.
+// Hosts returns the hosts in the zone. While there is no leader, they include hosts fetched directly from peers. ok is false
+// until the saved zone has been loaded.
 func (f *Feeder) Hosts() (all []zone.Host, ok bool) {
 	f.zoneMu.Lock()
 	defer f.zoneMu.Unlock()
@@ -178,10 +178,10 @@ func (f *Feeder) Hosts() (all []zone.Host, ok bool) {
 	return all, f.loaded
 }
 
-// HostsOf returns the hosts of a state.
+// HostsOf returns the DNS hosts for all leases in the replicated state.
 func HostsOf(s *ipam.State) []zone.Host { return new(overlay).hosts(base{state: s}) }
 
-// Run feeds the server until ctx ends, and has one started when there is none.
+// Run sends updates to the DNS server until ctx ends. It starts a server if none is running.
 func (f *Feeder) Run(ctx context.Context) error {
 	defer f.client.Close()
 	var tasks sync.WaitGroup
@@ -199,7 +199,7 @@ func (f *Feeder) Run(ctx context.Context) error {
 			if f.cfg.Connected != nil {
 				f.cfg.Connected()
 			}
-			_ = f.feed(ctx) // why it ended shows in the next status
+			_ = f.feed(ctx) // The next Status call detects a failed server.
 			start = f.mayStart()
 		} else if f.cfg.Start != nil && time.Now().After(start) {
 			start = time.Now().Add(startAfter)
@@ -213,7 +213,7 @@ func (f *Feeder) Run(ctx context.Context) error {
 	return nil
 }
 
-// mayStart says from when on a server that is missing now is started.
+// mayStart returns the earliest time at which the feeder may start a missing DNS server.
 func (f *Feeder) mayStart() time.Time {
 	if f.cfg.Supervised {
 		return time.Now().Add(startAfter)
@@ -221,7 +221,7 @@ func (f *Feeder) mayStart() time.Time {
 	return time.Now()
 }
 
-// feed tells everything, and then what changes.
+// feed sends the whole zone to the server, and then streams incremental updates.
 func (f *Feeder) feed(ctx context.Context) error {
 	if err := f.load(ctx); err != nil {
 		return err
@@ -256,7 +256,7 @@ func (f *Feeder) feed(ctx context.Context) error {
 
 // topologyOf returns the networks and the machines.
 func topologyOf(s *ipam.State) (networks []zone.Network, all []zone.Machine) {
-	networks, all = []zone.Network{}, []zone.Machine{} // none is an answer, too
+	networks, all = []zone.Network{}, []zone.Machine{} // In an Update, nil would mean "unchanged".
 	if c, ok := s.Cluster(); ok {
 		sees := map[string][]string{}
 		for g := range s.Grants() { // sorted by From and To
@@ -277,7 +277,7 @@ func topologyOf(s *ipam.State) (networks []zone.Network, all []zone.Machine) {
 	return networks, all
 }
 
-// replaceOld has a server of another version make room for one of this.
+// replaceOld upgrades the running DNS server if its version or protocol differs from the agent's.
 func (f *Feeder) replaceOld(ctx context.Context, s control.Status) {
 	if s.Version == f.cfg.Version && s.Protocol == control.Protocol {
 		return

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// Each fetchInterval at most maxFetches peers are asked for their report, in turn.
+	// In each fetchInterval, the feeder fetches the reports of at most maxFetches peers, in round-robin order.
 	fetchInterval = time.Second
 	maxFetches    = 16
 	fetchTimeout  = 3 * time.Second
-	// overrideTimeout is how long, with a leader, an unreachable peer's doubtful overrides last.
-	// It is longer than a node takes to replicate its journal after an outage.
+	// overrideTimeout is how long possibly stale hosts from an unreachable peer are kept once there is a leader again. It
+	// exceeds the time that a node needs to replicate its journal after an outage.
 	overrideTimeout = 10 * time.Second
-	// leaderlessTimeout is how long a peer counts as leaderless after it said so.
+	// leaderlessTimeout is how long the feeder remembers that a peer reported having no leader.
 	leaderlessTimeout = 3 * fetchInterval
 )
 
@@ -35,12 +35,12 @@ type fetchState struct {
 	answered   bool // the last fetch succeeded
 	started    time.Time
 	addr       int       // counts failures, to try the peer's addresses in turn
-	failing    time.Time // since when fetches fail although there is a leader; zero: they do not
+	failing    time.Time // when fetches began to fail while there was a leader; otherwise zero
 	leaderless time.Time // when the peer last said that it has no leader
 }
 
-// ServeReport returns this node's encoded Report for a peer. A peer without a leader is fetched
-// from in return, since it cannot replicate.
+// ServeReport returns this node's encoded Report for a peer. If the peer has no leader, it cannot replicate its own names,
+// so this node starts fetching the peer's report too.
 func (f *Feeder) ServeReport(caller ipam.NodeID, leaderless bool) ([]byte, error) {
 	f.zoneMu.Lock()
 	loaded := f.loaded
@@ -54,8 +54,8 @@ func (f *Feeder) ServeReport(caller ipam.NodeID, leaderless bool) ([]byte, error
 	return f.cfg.Own.Report().Encode()
 }
 
-// Unfetched returns the sorted names of the peers whose containers' names may be out of date: there
-// is no leader, and they do not answer or cannot be asked.
+// Unfetched returns the sorted names of the peers whose reports could not be fetched. The DNS names of their containers may
+// be out of date. The result is nil while there is a leader.
 func (f *Feeder) Unfetched() (nodes []string) {
 	if f.cfg.Current() {
 		return nil
@@ -81,8 +81,8 @@ func (f *Feeder) fetchOf(id ipam.NodeID) *fetchState {
 	return f.fetches[id]
 }
 
-// runFetches asks peers for their reports until ctx ends: all of them while there is no leader,
-// and afterwards those whose endpoints are not replicated yet.
+// runFetches fetches reports from peers until ctx ends. While there is no leader, it polls all peers. Otherwise it polls
+// only the peers whose endpoints have not been replicated yet.
 func (f *Feeder) runFetches(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -91,7 +91,7 @@ func (f *Feeder) runFetches(ctx context.Context) {
 			return
 		}
 		current := f.cfg.Current()
-		leaderless := !current && !wasCurrent // an election is no reason
+		leaderless := !current && !wasCurrent // Wait two ticks, so that a brief election causes no fetches.
 		wasCurrent = current
 		for p, at := range f.duePeers(leaderless) {
 			tasks.Go(func() { f.fetch(ctx, p, at, leaderless) })
@@ -125,7 +125,7 @@ func (f *Feeder) duePeers(leaderless bool) map[ipam.NodeID]netip.AddrPort {
 			ids = append(ids, id)
 		}
 	}
-	// Stable, so that peers that were never asked stay in the map's random order.
+	// Use a stable sort, so that peers that have never been polled stay in random order.
 	slices.SortStableFunc(ids, func(a, b ipam.NodeID) int { return f.fetches[a].started.Compare(f.fetches[b].started) })
 	due := map[ipam.NodeID]netip.AddrPort{}
 	for _, id := range ids[:min(len(ids), maxFetches)] {

@@ -12,12 +12,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// view calls fn with the base. The caller holds zoneMu.
+// view calls fn with the current source of the zone's data. The caller holds zoneMu.
 func (f *Feeder) view(fn func(base)) {
 	f.cfg.Read(func(v replica.View) { fn(base{v.State, f.saved}) })
 }
 
-// news returns what a server of a Protocol has not been told, from the state as it is now.
+// news returns the updates that bring the DNS server up to date, in the given protocol version.
 func (f *Feeder) news(protocol int) (out []zone.Update) {
 	led := f.cfg.Current()
 	f.zoneMu.Lock()
@@ -33,7 +33,7 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 		}
 		b := base{v.State, f.saved}
 		if f.loaded && restoredSince(b.state, f.position) {
-			f.loaded = false // the server's zone has what the restored state lacks
+			f.loaded = false // Reload the server's zone, which may have hosts that the restored state lacks.
 			f.note(func(c *changes) { c.all = true })
 			return
 		}
@@ -55,7 +55,7 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 	return out
 }
 
-// followOwn takes this node's latest report. The caller holds zoneMu.
+// followOwn merges this node's latest endpoints into the overlay, and records the differences in c. The caller holds zoneMu.
 func (f *Feeder) followOwn(b base, c *changes) {
 	if f.cfg.Own == nil {
 		return
@@ -76,7 +76,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	f.observed = latest
 }
 
-// update returns the changes as one update, without those of records. The caller holds zoneMu.
+// update builds a zone update from c. Static records are left to recordChanges. The caller holds zoneMu.
 func (f *Feeder) update(b base, c *changes) zone.Update {
 	f.position = b.position()
 	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
@@ -141,7 +141,7 @@ func (f *Feeder) recordChanges(b base, c *changes, protocol int) (all []zone.Rec
 	return nil, changed
 }
 
-// isIrregular reports whether the key of a record is another spelling of its name.
+// isIrregular reports whether a static record's key differs from the canonical form of its name.
 func isIrregular(key string) bool {
 	name, err := zone.ParseName(key)
 	return err == nil && name != key
@@ -162,12 +162,12 @@ func chunks(u zone.Update) []zone.Update {
 	return out
 }
 
-// settings are those of the present state. The caller holds zoneMu.
+// settings returns the server's settings for the current state. The caller holds zoneMu.
 func (f *Feeder) settings(v replica.View) *zone.Settings {
 	out := f.cfg.Settings
 	out.Laptops = laptopsOf(v.State, f.cfg.Node)
 	if f.cfg.Clients != nil {
-		if own := f.cfg.Clients(v.State); len(own) > 0 { // else the state has not caught up
+		if own := f.cfg.Clients(v.State); len(own) > 0 { // The list is empty until the state has caught up.
 			out.Clients = own
 		}
 	}
@@ -179,9 +179,9 @@ func (f *Feeder) settings(v replica.View) *zone.Settings {
 	return &out
 }
 
-// setForwarded completes settings, which may be nil.
+// setForwarded fills in s.Forwarded. It does nothing if s is nil.
 func (f *Feeder) setForwarded(s *zone.Settings) {
 	if s != nil && f.cfg.Forwarded != nil {
-		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // empty is not nil
+		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // The server treats nil as "unknown".
 	}
 }

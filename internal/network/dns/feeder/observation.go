@@ -9,14 +9,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// observation is the node's endpoints at one moment. It is not changed.
+// observation is a snapshot of this node's endpoints. It is immutable once published.
 type observation struct {
 	subnets  []netip.Prefix
 	offers   []*offer
 	attached map[netip.Addr]*offer
 	stopped  zone.StoppedServices
-	pending  map[netip.Addr]bool // the leases without an interface; true: see isPlain
-	targets  map[target]bool     // true: attached, and so to be probed
+	pending  map[netip.Addr]bool // maps each unattached lease to the result of isPlain
+	targets  map[target]bool     // the readiness ports; true if the endpoint is attached and must be probed
 	ready    map[target]bool     // the probes' results
 }
 
@@ -34,15 +34,14 @@ func (o *observation) add(e *offer) {
 	}
 }
 
-// follows reports whether the observation is the one that these facts lead to. Of an endpoint
-// whose labels are not known, that depends on the state.
+// follows reports whether the given inputs would produce the same observation again. It returns false if an attached
+// endpoint's labels are unknown, because the result then also depends on the replicated state.
 func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
 	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) &&
 		slices.EqualFunc(o.offers, endpoints, func(was *offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
 }
 
-// offer is an endpoint with its host, and the service that the state should have for it.
-// Observations share those that have not changed.
+// offer holds an endpoint together with the DNS host and the service to publish for it. Successive observations share unchanged offers.
 type offer struct {
 	Endpoint
 	siblings []Endpoint
@@ -50,7 +49,7 @@ type offer struct {
 	service  ipam.Service
 }
 
-// target returns what decides the readiness of an offer whose host has a port.
+// target returns the address to probe for the endpoint's readiness. The host must have a port.
 func (o *offer) target() target { return target{o.Owner, netip.AddrPortFrom(o.Addr, o.host.Port)} }
 
 // applyProbe sets the readiness from the probes' results. A detached endpoint is not ready.

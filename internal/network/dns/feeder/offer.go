@@ -17,35 +17,34 @@ import (
 )
 
 const (
-	// offerPause collects changes for one proposal; offerRetry is when what did not succeed is
-	// tried again.
+	// offerPause is the delay that batches changes into one proposal. offerRetry is the delay after a failed proposal.
 	offerPause, offerRetry = 5 * time.Millisecond, time.Second
-	// Without a notification the endpoints are read every offerRetry, and every offerIdle once
-	// they have not changed for twice as long.
+	// offerIdle is the polling interval for endpoints that have not changed for 2*offerIdle. Until then, the endpoints are
+	// polled every offerRetry.
 	offerIdle = 4 * time.Second
-	// Refreshes take at most one part in refreshShare of the time. Unused time counts for
-	// refreshBurst, so that the few changes of one container do not wait.
+	// Refreshes are throttled to 1/refreshShare of the elapsed time. Up to refreshBurst of idle time is credited, so that a
+	// short burst of changes is not delayed.
 	refreshShare, refreshBurst = 10, 20 * time.Millisecond
 )
 
-// Endpoint is a lease of this node, replicated or not, and what its container asks for.
+// Endpoint describes one of this node's leases and the DNS settings of its container. The lease may not have been replicated yet.
 type Endpoint struct {
 	Owner    ipam.Owner
 	Addr     netip.Addr
 	Network  string
 	Hostname string
 	Attached bool
-	// Unusable: the endpoint is rejected, has failed, or was taken down by its CNI client. It
-	// keeps its lease, and an interface that it already has.
+	// Unusable is true if the endpoint was rejected, has failed, or was taken down by its CNI client. It keeps its lease and
+	// any interface that it already has.
 	Unusable   bool
-	Multihomed bool // its container asks for other networks too
-	// Known says that the agent has read the container's labels. Until then the fields below
-	// are not set, and the endpoint keeps the names and the service that it had.
+	Multihomed bool // The container has requested other networks too.
+	// Known is true once the agent has read the container's labels. Until then the fields below are unset, and the endpoint
+	// keeps its previous names and service.
 	Known   bool
 	Names   ipam.LeaseNames
-	Service string // "": its own name alone is answered while it is ready
-	Port    uint16 // ready while it takes connections there; 0: always
-	// Health is its readiness if it has a Service and no Port.
+	Service string // If empty, readiness applies to the container's own name.
+	Port    uint16 // the TCP port to probe for readiness, or 0 for no probe
+	// Health is Docker's health status. It determines readiness if Service is set and Port is not.
 	Health dockerstate.Health
 	// Position orders the endpoints of one container: 0 for its first network.
 	Position  int
@@ -53,7 +52,7 @@ type Endpoint struct {
 	Resolvers string // addresses, joined by commas
 }
 
-// AnnouncerConfig is what an Announcer needs.
+// AnnouncerConfig configures an Announcer.
 type AnnouncerConfig struct {
 	// Endpoints returns the subnets of this node with all their leases, and a channel that
 	// closes when the labels may change. It is not called inside View.
@@ -61,32 +60,31 @@ type AnnouncerConfig struct {
 	Node      ipam.NodeID
 	View      func(func(*ipam.State))
 	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
-	// Reported is called when the Report may have changed. It must not block. Nil: not called.
+	// Reported, if set, is called when the Report may have changed. It must not block.
 	Reported func()
 	Logger   *slog.Logger
 }
 
-// Announcer keeps the Report of this node's endpoints, probes their readiness, and keeps their
-// names and services in the replicated state. The report needs no leader. Make it with
-// NewAnnouncer, run it with Run.
+// Announcer tracks this node's endpoints, probes their readiness, and publishes their names and services in the replicated
+// state. Its Report stays current even without a leader. Create it with NewAnnouncer, and then call Run.
 type Announcer struct {
 	cfg      AnnouncerConfig
 	wake     chan struct{}
-	announce chan struct{} // filled when the state may lack something
-	reported chan struct{} // filled when the report may have changed
+	announce chan struct{} // signalled when the replicated state may need an update
+	reported chan struct{} // signalled when the report may have changed
 	latest   atomic.Pointer[observation]
 
-	refreshing sync.Mutex               // serialises refresh, and guards the block; taken before mu
+	refreshing sync.Mutex               // serialises refresh and guards saved; acquired before mu
 	saved      map[netip.Addr]zone.Host // this node's hosts in the saved zone
 
-	mu        sync.Mutex              // guards what follows
-	ready     map[target]bool         // lacks what has not been probed yet
-	search    map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
+	mu        sync.Mutex              // guards the fields below
+	ready     map[target]bool         // the latest result for each target that has been probed
+	search    map[netip.Addr][]string // the search domains of each container whose resolv.conf has been read
 	fallbacks map[netip.Addr]fallback
 	dirty     map[netip.Addr]bool // keys of search and fallbacks that were set since the last refresh
 }
 
-// NewAnnouncer returns an announcer that does nothing yet.
+// NewAnnouncer returns an Announcer. Call Run to start it.
 func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
@@ -110,14 +108,14 @@ func (a *Announcer) Report() Report {
 // Observed reports whether the endpoints have been read. Until then the Report is empty.
 func (a *Announcer) Observed() bool { return a.latest.Load().attached != nil }
 
-// Unread reports whether the endpoint with an address is attached and the agent has yet to read its container's labels.
-// Its names in the Report may be incomplete then.
+// Unread reports whether the endpoint at addr is attached, but its container's labels have not been read yet. The Report may
+// lack some names of such an endpoint.
 func (a *Announcer) Unread(addr netip.Addr) bool {
 	e := a.latest.Load().attached[addr]
 	return e != nil && !e.Known
 }
 
-// Applied hears what has changed in the state. It never blocks.
+// Applied notifies the announcer of changes to the replicated state. It never blocks.
 func (a *Announcer) Applied(deltas []ipam.Delta) {
 	if len(deltas) == 0 {
 		a.Changed()
@@ -137,10 +135,10 @@ func (a *Announcer) Applied(deltas []ipam.Delta) {
 	}
 }
 
-// Changed has the endpoints read again. It never blocks.
+// Changed asks Run to read the endpoints again. It never blocks.
 func (a *Announcer) Changed() { chans.Notify(a.wake) }
 
-// Run works until ctx ends.
+// Run watches, probes and publishes the endpoints until ctx ends.
 func (a *Announcer) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -184,8 +182,8 @@ func (a *Announcer) Run(ctx context.Context) error {
 	return nil
 }
 
-// endProbes ends the probes of what is gone or detached. A detached container is not ready, and
-// stays so until a probe of its next task succeeds.
+// endProbes stops probing the endpoints that were removed or detached. A detached container is not ready, and stays so until
+// a probe of its next task succeeds.
 func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[target]bool) {
 	for t, stop := range probes {
 		if !targets[t] {
@@ -203,7 +201,7 @@ func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[
 	}
 }
 
-// resume takes this node's hosts from the saved zone, and makes the report from them.
+// resume loads this node's hosts from the saved zone, and rebuilds the report.
 func (a *Announcer) resume(hosts map[netip.Addr]zone.Host) {
 	a.refreshing.Lock()
 	a.saved = map[netip.Addr]zone.Host{}
@@ -217,7 +215,7 @@ func (a *Announcer) resume(hosts map[netip.Addr]zone.Host) {
 	a.Changed()
 }
 
-// refresh observes the endpoints and publishes the result. With force it reuses nothing of the last one.
+// refresh reads the endpoints and publishes a new observation. If force is true, it recomputes unchanged endpoints too.
 func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
@@ -259,9 +257,8 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	return o, changed
 }
 
-// describe returns an endpoint's host and service before any probe. What is not known yet, the
-// labels or the readiness, stays as the saved zone or else the state has it. The caller holds
-// refreshing.
+// describe returns an endpoint's host and service, before probe results are applied. If the labels or the readiness are not
+// known yet, it uses the previous values from the saved zone or the replicated state. The caller holds a.refreshing.
 func (a *Announcer) describe(s *ipam.State, e Endpoint) (zone.Host, ipam.Service) {
 	l := ipam.Lease{Addr: e.Addr, Owner: e.Owner, Node: a.cfg.Node, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}
 	before := func() (h zone.Host, service ipam.Service) {

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// overlay puts what nodes report about their own endpoints over the base. Methods that change
-// it return the addresses whose host may have changed.
+// overlay merges the endpoints that nodes report directly with the replicated or saved zone data. Its mutating methods
+// return the addresses whose hosts may have changed.
 type overlay struct {
 	self      ipam.NodeID
 	own       Report
@@ -19,12 +19,12 @@ type overlay struct {
 	overrides map[netip.Addr]override
 }
 
-// override is an address at which a peer's report differs from the base. It lasts until the
-// replicated state agrees, which is later than the leader's return.
+// override holds a host from a peer's report that differs from the replicated or saved data. It is kept until the replicated
+// state has caught up, which happens some time after a leader is elected.
 type override struct {
 	node ipam.NodeID
-	host zone.Host // zero: the address has none
-	// base is what the base had at the last fetch; nil if the override is from the saved zone.
+	host zone.Host // zero if the peer has no container at the address
+	// base is the host that this override replaced at the last fetch. It is nil if the override was loaded from the saved zone.
 	base *zone.Host
 }
 
@@ -35,7 +35,7 @@ func (o *overlay) host(b base, addr netip.Addr) zone.Host {
 	}
 	h := b.host(addr)
 	if h.Node != "" && h.Node != o.self {
-		return h // also in a subnet that this node has lost
+		return h // Another node's host wins, even in a subnet that this node used to own.
 	}
 	if own, ok := o.own.Hosts[addr]; ok || o.own.covers(addr) {
 		return own
@@ -67,7 +67,7 @@ func (o *overlay) hosts(b base) (all []zone.Host) {
 	return all
 }
 
-// setOwn replaces this node's report, which was made of the observation last, nil at first.
+// setOwn updates this node's report with the differences between two observations. On the first call, last is nil.
 func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
 	if last == nil {
 		last, o.own.Hosts = &observation{}, map[netip.Addr]zone.Host{}
@@ -88,8 +88,8 @@ func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
 	return changed
 }
 
-// SetPeers replaces the peers, and drops the overrides in subnets that their node has lost, or
-// that it can no longer be asked about.
+// setPeers replaces the list of peers. It drops an override if the peer no longer owns the subnet, or no longer has an
+// address to fetch reports from.
 func (o *overlay) setPeers(peers []zone.Peer) (changed []netip.Addr) {
 	o.peers = make(map[ipam.NodeID]zone.Peer, len(peers))
 	for _, p := range peers {
@@ -102,8 +102,8 @@ func (o *overlay) setPeers(peers []zone.Peer) (changed []netip.Addr) {
 	})
 }
 
-// setReport takes a peer's report. Unless add is set, it only updates existing overrides: what
-// a peer with a leader changes from now on arrives sooner by replication.
+// setReport merges a peer's report into the overrides. If add is false, it only updates existing overrides. That suffices
+// for a peer that has a leader, because replication delivers new changes faster than polling.
 func (o *overlay) setReport(b base, p zone.Peer, r Report, add bool) (changed []netip.Addr) {
 	addrs := o.overridden(p.ID)
 	if add {
@@ -120,7 +120,7 @@ func (o *overlay) setReport(b base, p zone.Peer, r Report, add bool) (changed []
 		old, had := o.overrides[addr]
 		switch agrees := h.Equal(below); {
 		case agrees && !had:
-		case agrees && b.saved == nil: // the saved zone contains the overrides: its agreement proves nothing
+		case agrees && b.saved == nil: // Only the replicated state can confirm an override, because the saved zone includes it.
 			delete(o.overrides, addr)
 			changed = append(changed, addr)
 		default:
@@ -133,7 +133,7 @@ func (o *overlay) setReport(b base, p zone.Peer, r Report, add bool) (changed []
 	return changed
 }
 
-// keep makes what a saved zone has at addr an override, if a peer holds the address.
+// keep turns the saved zone's entry for addr into an override, if addr is in a peer's subnet.
 func (o *overlay) keep(z *savedZone, addr netip.Addr) {
 	for _, p := range o.peers {
 		if _, ok := p.SubnetOf(addr); ok {
@@ -145,8 +145,8 @@ func (o *overlay) keep(z *savedZone, addr netip.Addr) {
 	}
 }
 
-// keepAll calls keep wherever the saved zone differs from the base, for the peers that can be
-// asked whether it is still right.
+// keepAll creates an override for each address at which the saved zone differs from b. It skips peers whose reports cannot
+// be fetched, because their overrides could never be verified.
 func (o *overlay) keepAll(b base, z *savedZone) {
 	for _, addr := range slices.AppendSeq(slices.Collect(b.addrs()), maps.Keys(z.hosts)) {
 		saved, below := z.hosts[addr], b.host(addr)
@@ -156,12 +156,12 @@ func (o *overlay) keepAll(b base, z *savedZone) {
 	}
 }
 
-// dropReplicated drops the overrides with which the replicated state agrees. That changes no host.
+// dropReplicated drops the overrides that now match the replicated state. The resulting zone stays the same.
 func (o *overlay) dropReplicated(b base) {
 	o.drop(func(addr netip.Addr, over override) bool { return b.saved == nil && over.host.Equal(b.host(addr)) })
 }
 
-// dropDoubtful drops the overrides of an unreachable peer that may be older than the base.
+// dropDoubtful drops an unreachable peer's overrides if the replicated data may have changed since they were fetched.
 func (o *overlay) dropDoubtful(b base, node ipam.NodeID) (changed []netip.Addr) {
 	return o.drop(func(addr netip.Addr, over override) bool {
 		return over.node == node && (over.base == nil || !over.base.Equal(b.host(addr)))

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// A container that is not ready is asked every probeSoon, one that is every probePause:
-	// from its end on, its service's name leads there for that long at most.
+	// probeSoon is the probe interval for a container that is not ready, and probePause for a ready container. probePause thus
+	// bounds how long a service's name resolves to a replica that has closed its port.
 	probeSoon, probePause = 100 * time.Millisecond, 250 * time.Millisecond
-	// probeTime is how long it may take to take a connection. probeMisses times in a row it
-	// may take longer; a refusal counts at once.
+	// probeTime is the timeout of a probe. A container becomes unready after probeMisses consecutive timeouts, or after a
+	// single refused connection.
 	probeTime   = time.Second
 	probeMisses = 2
 )
@@ -28,7 +28,7 @@ type target struct {
 	at    netip.AddrPort
 }
 
-// probe looks whether a container takes connections, until ctx ends.
+// probe repeatedly checks whether a container accepts TCP connections, until ctx ends.
 func (a *Announcer) probe(ctx context.Context, t target) {
 	var misses int
 	for ctx.Err() == nil {
@@ -57,7 +57,8 @@ func (a *Announcer) setReady(ctx context.Context, t target, ready bool) {
 	}
 }
 
-// takes reports whether somebody takes a connection, and whether a no is certain.
+// takes reports whether a TCP connection to the address succeeds. sure is false if the attempt failed for any reason other
+// than a refused connection.
 func takes(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()

@@ -19,8 +19,8 @@ func (f *Feeder) readZone(ctx context.Context, node ipam.NodeID) (*savedZone, er
 	return newSavedZone(u), nil
 }
 
-// load takes over what the server's zone has and the replicated state may lack. It does so once
-// after the start and after each restore, and before the server is told anything.
+// load reads the DNS server's zone, which may have hosts that the replicated state lacks. The zone is read once at startup
+// and once after each restore, before any update is sent.
 func (f *Feeder) load(ctx context.Context) error {
 	f.zoneMu.Lock()
 	loaded := f.loaded
@@ -37,7 +37,7 @@ func (f *Feeder) load(ctx context.Context) error {
 			return err
 		}
 		f.cfg.Read(func(v replica.View) {
-			if err != nil && v.CaughtUp { // a server of an earlier version, which was not replaced
+			if err != nil && v.CaughtUp { // A server of an earlier release may be unable to return its zone.
 				z, err = newSavedZone(zone.Update{}), nil
 			}
 		})
@@ -57,7 +57,8 @@ func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
 	return yes
 }
 
-// newerThan reports whether the zone may know more than a state. An earlier release's has no position.
+// newerThan reports whether the saved zone may be newer than the replicated state in v. A zone from an earlier release has
+// no log position, so it counts as newer until the state has caught up.
 func (z *savedZone) newerThan(v replica.View) bool {
 	at := z.Origin.Position
 	return len(z.Machines) > 0 && (!v.Overrules(at) || at.Cluster == "" && !v.CaughtUp)
@@ -70,7 +71,7 @@ func restoredSince(s *ipam.State, p replica.Position) bool {
 	return c.Reclaim && c.ID == p.Cluster && replica.PositionOf(s).CompareIncarnation(p) > 0
 }
 
-// resume continues from a saved zone.
+// resume initializes the feeder and the announcer from a saved zone.
 func (f *Feeder) resume(z *savedZone) {
 	if f.cfg.Own != nil {
 		f.cfg.Own.resume(z.hosts)

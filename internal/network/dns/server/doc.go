@@ -1,3 +1,3 @@
-// Package server is the DNS server of one node. It runs in a process of its own without privileges,
-// answers from a zone.Zone, saves that zone, and forwards other queries.
+// Package server implements a node's DNS server. It answers queries from a zone.Zone, saves that zone, and forwards other
+// queries. It runs in the unprivileged process of `stellar dns serve`. Start with server.go.
 package server

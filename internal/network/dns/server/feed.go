@@ -18,14 +18,14 @@ import (
 
 var errFeedReplaced = errors.New("a later feed has replaced this one")
 
-// Feed is the server's side of a feed.
+// Feed holds the server's state for one stream of updates from the agent.
 type Feed struct {
 	received uint64
-	whole    *zone.Zone // being received
+	whole    *zone.Zone // the replacement zone, while a full transfer is in progress
 }
 
-// takeFeed applies an agent's updates. Only the latest feed counts; when it ends, the zone stays
-// as it is.
+// takeFeed applies a stream of updates from the agent. A new stream supersedes all earlier streams. When the stream ends,
+// the zone keeps its content.
 func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
 	f := s.OpenFeed()
 	defer s.closeFeed(f)
@@ -36,7 +36,7 @@ func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
 		}
 		if err := s.Receive(f, line); err != nil {
 			s.log.Warn("rejected an update of the names: waiting for the whole zone", "err", err)
-			// Otherwise net/http reads on, and the agent would not notice.
+			// Expire the read deadline. Otherwise net/http would keep reading the body, and the agent would not see the error.
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // fails only if the agent has gone
 			http.Error(w, err.Error(), http.StatusConflict)
 			return

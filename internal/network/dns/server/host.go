@@ -6,9 +6,9 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// respondToHost is respond for the node's own programs. They get the zone's names alone: the
-// host's resolver may be passing on the server's own query, which must not go back to it. Only an
-// alias of an outside name is left to forward, which then asks upstream for that other name.
+// respondToHost answers a query from a program on the node itself. It refuses names outside the zone, because forwarding
+// them to the host's resolver could create a loop. For a CNAME with an external target it returns nil, so that the caller
+// resolves the target upstream.
 func (s *Server) respondToHost(q *query) []byte {
 	question := q.msg.Question[0]
 	a := s.zone.Resolve(question, q.client)

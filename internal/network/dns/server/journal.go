@@ -16,15 +16,17 @@ func JournalOf(stateFile string) string { return stateFile + ".journal" }
 
 var errNeedSnapshot = errors.New("the journal cannot be continued")
 
-// journal appends the changes of hosts and records since the snapshot in Config.StateFile to a file
-// beside it, one journalEntry a line. Earlier releases read and write the snapshot alone, and during
-// a handover two processes write both files. So an entry counts only for the snapshot that it names,
-// and only after all entries before it. The zero journal has no snapshot.
+// journal is an append-only file of the changes since the snapshot in Config.StateFile, with one journalEntry per line. The
+// zero journal has no snapshot.
+//
+// Each entry carries the snapshot's ID and a sequence number, and is replayed only if both match. This is needed because
+// earlier releases replace the snapshot without updating the journal, and because two processes write both files during an
+// upgrade.
 type journal struct {
 	stateFile string
 	id        string         // stateFile.Snapshot
-	snapshot  fs.FileInfo    // as it was written
-	settings  *zone.Settings // that it has
+	snapshot  fs.FileInfo    // the snapshot file's metadata when it was written
+	settings  *zone.Settings // the settings stored in the snapshot
 	entries   uint64
 	size      int64
 }
@@ -34,8 +36,8 @@ type journalEntry struct {
 	zone.Update
 }
 
-// append adds an entry durably. After an error the journal must be replaced, with a new snapshot.
-// It is never larger than that.
+// append writes an entry and syncs the file. It fails if the journal would grow larger than the snapshot. After any error,
+// the caller must write a new snapshot and start a new journal.
 func (j *journal) append(u zone.Update) (err error) {
 	u.Seq = j.entries + 1
 	line, err := json.Marshal(journalEntry{j.id, u})
@@ -70,8 +72,8 @@ func (j *journal) snapshotInPlace() bool {
 	return err == nil && j.snapshot != nil && os.SameFile(now, j.snapshot) && now.ModTime().Equal(j.snapshot.ModTime())
 }
 
-// replayJournal applies the entries of a snapshot to z, up to the first that is damaged or out of
-// order. The result is a zone that the server has had.
+// replayJournal applies the journal of the given snapshot to z. It stops at the first entry that is damaged or out of order,
+// so the result is always a consistent earlier version of the zone.
 func replayJournal(z *zone.Zone, stateFile, snapshot string) error {
 	f, err := os.Open(JournalOf(stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +82,7 @@ func replayJournal(z *zone.Zone, stateFile, snapshot string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() //nolint:errcheck // The file is read-only.
 	entries := json.NewDecoder(f)
 	for seq := uint64(1); ; seq++ {
 		var e journalEntry

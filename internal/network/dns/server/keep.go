@@ -20,22 +20,22 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// keepPause is how long changes are collected before the zone is written: the agent tells a
-// process that has died what it has missed.
+// keepPause is how long changes are batched before the zone is saved. If the server crashes in between, the agent sends the
+// lost changes again.
 const keepPause = 2 * time.Second
 
 // stateFile is the content of Config.StateFile.
 type stateFile struct {
 	zone.Update
-	// Snapshot is a random id, which the entries of the journal name. Earlier releases write none.
+	// Snapshot is a random ID that ties journal entries to this file. Earlier releases do not write it.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Monitor  monitor.Saved `json:"monitor"`
-	// Silent is where earlier releases saved Monitor.Dead. It is not written: they would never see
-	// a machine behind a NAT return.
+	// Silent is the field in which earlier releases saved Monitor.Dead. It is only read, because after a downgrade those
+	// releases would never notice that a dead machine behind NAT has recovered.
 	Silent []ipam.NodeID `json:"silent,omitempty"`
 }
 
-// keep writes the zone after changes until ctx ends.
+// keep saves the zone whenever it changes, until ctx ends.
 func (s *Server) keep(ctx context.Context) {
 	for chans.Wait(ctx, s.dirty) {
 		if !s.AppendChanges() {
@@ -55,19 +55,19 @@ func (s *Server) keep(ctx context.Context) {
 	}
 }
 
-// AppendChanges writes the zone's changes to the journal. It reports false if save is needed instead.
+// AppendChanges writes the zone's changes to the journal. It returns false if the caller must call Save instead.
 func (s *Server) AppendChanges() bool {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
 	u, ok := s.zone.TakeUnsaved()
-	if ok = ok && s.journal.settings == s.settings.Load() && s.journal.append(u) == nil; !ok { // save reports an error of the disk
+	if ok = ok && s.journal.settings == s.settings.Load() && s.journal.append(u) == nil; !ok { // Save will report any disk error.
 		s.journal = journal{}
 	}
 	return ok
 }
 
-// Save writes the whole zone, once there is one, and starts an empty journal. The agent makes the
-// directory above.
+// Save writes the whole zone and starts an empty journal. It does nothing until the server has received its settings. Save
+// creates the state file's directory, but relies on the agent to create that directory's parent.
 func (s *Server) Save() error {
 	if s.cfg.StateFile == "" || !s.settings.Load().Listen.IsValid() {
 		return nil
@@ -103,8 +103,8 @@ func (s *Server) Save() error {
 	return nil
 }
 
-// encodeState writes head, which has no hosts, with hosts as one JSON object. It encodes one host
-// at a time, so that a save needs little memory.
+// encodeState writes head and hosts as a single JSON object. head.Hosts must be empty. The hosts are encoded one at a time
+// to save memory.
 func encodeState(to io.Writer, head stateFile, hosts iter.Seq[zone.Host]) error {
 	data, err := json.Marshal(head)
 	if err != nil {
@@ -114,7 +114,7 @@ func encodeState(to io.Writer, head stateFile, hosts iter.Seq[zone.Host]) error 
 	_, _ = w.Write(data[:len(data)-len("}")])
 	_, _ = w.WriteString(`,"hosts":[`)
 	out, separator := json.NewEncoder(w), ""
-	var h zone.Host // one for all: it escapes
+	var h zone.Host // Reuse one variable, because it escapes to the heap.
 	for h = range hosts {
 		_, _ = w.WriteString(separator)
 		if err := out.Encode(&h); err != nil {
@@ -126,8 +126,8 @@ func encodeState(to io.Writer, head stateFile, hosts iter.Seq[zone.Host]) error 
 	return w.Flush()
 }
 
-// load reads the snapshot and its journal, and returns the monitor's part. A file that is damaged is as
-// good as none.
+// load restores the zone from the snapshot and its journal, and returns the peer monitor's saved state. If the snapshot is
+// damaged, load returns an error and leaves the zone empty.
 func (s *Server) load() (none monitor.Saved, _ error) {
 	if s.cfg.StateFile == "" {
 		return none, nil

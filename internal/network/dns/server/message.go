@@ -9,23 +9,22 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxDatagram is the largest UDP payload over IPv4. Clients are on this host, so a reply may be
-// as large as they announce.
+// maxDatagram is the largest UDP payload over IPv4. Clients are on this host, so the server honours any EDNS buffer size up
+// to this limit.
 const maxDatagram = 65507
 
-// query is one question of a client.
+// query holds a client's DNS query while it is being answered.
 type query struct {
 	raw     []byte
 	msg     dns.Msg
 	client  netip.Addr
 	network string  // "udp" or "tcp"
-	local   bool    // it came by the local socket, on behalf of client
-	out     dns.Msg // see reply
-	buffer  []byte  // pack writes a reply there if it fits; may be nil
+	local   bool    // The query came through the control socket or a relay, on behalf of client.
+	out     dns.Msg // storage that the reply method reuses
+	buffer  []byte  // an optional buffer for the encoded reply
 }
 
-// read takes a message apart; false for what deserves no answer. Another answer than nil is
-// final.
+// read decodes and validates the query. ok is false if the message must be dropped. If final is not nil, it is the error reply to send.
 func (q *query) read() (final *dns.Msg, ok bool) {
 	if err := q.msg.Unpack(q.raw); err != nil {
 		if len(q.raw) < 12 || q.raw[2]&0x80 != 0 {
@@ -74,13 +73,13 @@ func (q *query) pack(m *dns.Msg) []byte {
 		q.truncate(m)
 		out, err = m.Pack()
 	}
-	if err != nil { // a name that cannot be written
+	if err != nil { // The reply has a name that cannot be encoded.
 		out, _ = new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure).Pack()
 	}
 	return out
 }
 
-// truncate drops the records that do not fit. Only missing answers set TC (RFC 2181, 9).
+// truncate drops the records that do not fit. Dropping only supplementary records does not set the TC bit (RFC 2181, 9).
 func (q *query) truncate(m *dns.Msg) {
 	q.sortTargets(m.Answer)
 	answers, authorities, truncated := len(m.Answer), len(m.Ns), m.Truncated
@@ -92,7 +91,7 @@ func (q *query) truncate(m *dns.Msg) {
 // clients. HAProxy uses a truncated SRV answer and drops each server that is missing from it,
 // so with rotation it would replace all its servers at each query.
 func (q *query) sortTargets(rrs []dns.RR) {
-	ranks := map[dns.RR]uint64{} // 0 keeps the aliases in front
+	ranks := map[dns.RR]uint64{} // CNAME records get rank 0, so they stay in front.
 	for _, rr := range rrs {
 		if srv, ok := rr.(*dns.SRV); ok {
 			h := fnv.New32a()

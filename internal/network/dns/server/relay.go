@@ -24,27 +24,28 @@ import (
 )
 
 const (
-	// maxRelayed bounds the size of an answer of Docker's server, and maxAwaited how many are awaited for one container.
+	// maxRelayed is the maximum size of a reply from Docker's DNS server. maxAwaited is the maximum number of outstanding
+	// queries per container.
 	maxRelayed, maxAwaited = 16 << 10, 1024
-	// pendingTimeout outlasts Docker's attempts with three servers.
+	// pendingTimeout is how long the relay waits for Docker's reply. It is long enough for Docker to try three upstream servers.
 	pendingTimeout = 15 * time.Second
 	headerSize     = 12
 )
 
-// relay serves one container.
+// relay handles the DNS queries of one Docker container.
 type relay struct {
 	server  *Server
 	socket  *net.UDPConn
-	raw     syscall.RawConn // of socket
+	raw     syscall.RawConn // gives access to the socket's descriptor
 	config  atomic.Pointer[control.Relay]
-	tcp     atomic.Pointer[relayTCP] // nil while TCP leads to Docker
-	missing time.Time                // since when the zone has lacked its host; belongs to relays.run
+	tcp     atomic.Pointer[relayTCP] // nil while TCP queries go directly to Docker
+	missing time.Time                // when the container was first missing from the zone; used only by relays.run
 
 	mu      sync.Mutex // guards pending
 	pending map[uint16]pendingQuery
 }
 
-// pendingQuery is one that Docker has got under an id of ours.
+// pendingQuery is a query that was forwarded to Docker's DNS server under a new ID, and awaits a reply.
 type pendingQuery struct {
 	raw   []byte
 	from  netip.AddrPort
@@ -81,7 +82,7 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 		r.askDocker(raw, from)
 	case a.Follow == "":
 		r.reply(q, a, from)
-	case r.server.limits.take(&r.server.limits.pending, q.client): // a record of ours leads to an outside name
+	case r.server.limits.take(&r.server.limits.pending, q.client): // The answer is a CNAME with an external target.
 		q.raw, q.local = slices.Clone(raw), true
 		go func() {
 			defer r.server.limits.give(&r.server.limits.pending, q.client)
@@ -92,7 +93,8 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 	}
 }
 
-// reply sends an answer of the zone. Without TCP sockets it clears the TC bit, because a retry over TCP would reach Docker.
+// reply sends an answer from the zone to the container. Without TCP sockets it clears the TC bit, because a retry over TCP
+// would reach Docker.
 func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	r.server.served.Add(1)
 	message := q.pack(q.reply(a))
@@ -105,8 +107,9 @@ func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	}
 }
 
-// askDocker passes a query on under a random id, since the container's clients do not coordinate theirs. The source address
-// changes each second: conntrack would keep one flow at the port of a Docker daemon that has been restarted.
+// askDocker forwards a query to Docker's DNS server. It assigns a random ID, because programs in the container may use the
+// same IDs. The source address changes every second, so that a stale conntrack entry cannot keep sending queries to the old
+// port of a restarted Docker daemon.
 func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
 	now := time.Now()
 	r.mu.Lock()
@@ -123,8 +126,8 @@ func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
 	r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(now.Unix())}), dnsrelay.Resolver)
 }
 
-// forgetOldest makes room for a query. The oldest one probably waits for a dead resolver, whereas Docker may
-// answer the new one at once. The caller holds mu.
+// forgetOldest drops the oldest pending query to make room for a new query. The oldest query is probably waiting for a dead
+// resolver anyway. The caller holds mu.
 func (r *relay) forgetOldest() {
 	var oldest uint16
 	var asked time.Time
@@ -136,8 +139,8 @@ func (r *relay) forgetOldest() {
 	delete(r.pending, oldest)
 }
 
-// takeAnswer passes Docker's answer to the client. For a name that does not exist it tries the cluster's search domain,
-// which the container's resolv.conf lacks.
+// takeAnswer passes Docker's answer to the client. If Docker could not resolve the name, takeAnswer first tries the
+// cluster's search domain, which the container's resolv.conf lacks.
 func (r *relay) takeAnswer(raw []byte) {
 	id := binary.BigEndian.Uint16(raw)
 	r.mu.Lock()
@@ -167,12 +170,12 @@ func isUnresolved(reply []byte) bool {
 	return rcodeOf(reply) == dns.RcodeNameError || rcodeOf(reply) == dns.RcodeServerFailure
 }
 
-// send sends a datagram from one of the loopback addresses. A client repeats a query that is lost.
+// send sends a datagram from one of the loopback addresses. Errors are ignored, because the client retries.
 func (r *relay) send(message []byte, from netip.Addr, to netip.AddrPort) {
 	_, _, _ = r.socket.WriteMsgUDPAddrPort(message, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), to)
 }
 
-// heartbeat keeps the container's queries coming here.
+// heartbeat renews the redirection of the container's DNS queries to this relay.
 func (r *relay) heartbeat() { dnsrelay.SendHeartbeat(r.raw, r.tcp.Load() != nil) }
 
 // expire forgets the queries that Docker has not answered.

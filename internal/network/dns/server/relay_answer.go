@@ -66,8 +66,8 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	return s.withDockerAddrs(a, r), true
 }
 
-// lacksDockerAddrs reports whether all leases belong to local containers in the client's connected Docker networks, and
-// the server does not know the Docker address of at least one of them.
+// lacksDockerAddrs reports whether the server is missing a Docker-assigned address that it needs for an answer. It returns
+// true only if all the leases belong to local containers that share a connected Docker network with the client.
 //
 // That is the case for a moment while a network is connected or disconnected. Docker must answer then, because a
 // connection to the lease would break when the lease is removed.

@@ -21,7 +21,8 @@ import (
 
 const (
 	maxRelayJSON = 1 << 20
-	// relaysEnv says that descriptor firstRelayFD is a file with the relays as JSON, and that their sockets follow it.
+	// relaysEnv is set for a server that inherits relays. Descriptor firstRelayFD then holds their configurations as JSON, and
+	// the following descriptors are their sockets.
 	relaysEnv    = "STELLAR_DNS_RELAYS"
 	firstRelayFD = 6
 )
@@ -69,7 +70,8 @@ func readRelay(w http.ResponseWriter, r *http.Request) (config *control.Relay, o
 	return config, err == nil
 }
 
-// takeSockets asks the agent for count descriptors, and confirms them if use succeeds. use owns the files.
+// takeSockets receives count file descriptors from the agent and passes them to the callback, which takes ownership. If the
+// callback succeeds, takeSockets sends an acknowledgement.
 func takeSockets(w http.ResponseWriter, count int, use func([]*os.File) error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -115,7 +117,7 @@ func receiveFiles(conn net.Conn, count int) (files []*os.File, _ error) {
 	return files, nil
 }
 
-// udpSocket turns a descriptor into a socket, and closes it.
+// udpSocket converts file to a UDP connection. It always closes file.
 func udpSocket(file *os.File) (*net.UDPConn, error) {
 	defer func() { _ = file.Close() }() // the socket has its own descriptor
 	c, err := net.FilePacketConn(file)
@@ -128,7 +130,8 @@ func udpSocket(file *os.File) (*net.UDPConn, error) {
 	return nil, errors.Join(errors.New("the descriptor is no UDP socket"), c.Close())
 }
 
-// export returns the files for a successor, from firstRelayFD on. The caller closes them, also after an error.
+// export returns the files that a replacement server inherits, starting at descriptor firstRelayFD. The caller must close
+// them, even after an error.
 func (rs *relays) export() (files []*os.File, err error) {
 	fd, err := unix.MemfdCreate("relays", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -137,23 +140,24 @@ func (rs *relays) export() (files []*os.File, err error) {
 	files = []*os.File{os.NewFile(uintptr(fd), "relays")}
 	var configs []*control.Relay
 	for _, r := range rs.all() {
-		if file, err := r.socket.File(); err == nil { // it may have been closed meanwhile
+		if file, err := r.socket.File(); err == nil { // The socket may have been closed in the meantime.
 			files, configs = append(files, file), append(configs, r.config.Load())
 		}
 	}
 	return files, json.NewEncoder(files[0]).Encode(configs)
 }
 
-// inheritedRelay is one that the process before has served.
+// inheritedRelay is a relay received from the previous server process.
 type inheritedRelay struct {
 	config *control.Relay
 	socket *net.UDPConn
 }
 
-// inheritRelays is the inverse of export. The agent passes again those that are lost.
+// inheritRelays restores the relays that the previous server process exported. It skips relays that it cannot restore,
+// because the agent registers them again.
 func inheritRelays() (list []inheritedRelay) {
 	file := os.NewFile(firstRelayFD, "relays")
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // The file was only read.
 	var configs []*control.Relay
 	if json.NewDecoder(io.NewSectionReader(file, 0, 1<<30)).Decode(&configs) != nil {
 		return nil

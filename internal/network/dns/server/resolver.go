@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// Steps of a forwarded query, in percent of its timeout, forwardTime.
-	retransmitAfter = 40 // a query by UDP is repeated
-	failoverAfter   = 60 // the second server is asked
-	thirdAfter      = 15 // from then on, until the third is asked
-	denialAfter     = 90 // a later server's negative answer no longer waits for earlier servers
+	// These constants schedule the steps of a forwarded query, as percentages of its timeout.
+	retransmitAfter = 40 // when a UDP query is retransmitted
+	failoverAfter   = 60 // when the second server is queried
+	thirdAfter      = 15 // the further delay before the third server is queried
+	denialAfter     = 90 // when a negative answer is returned without waiting for earlier servers
 
-	// lookEvery is how often the host's resolv.conf is compared.
+	// lookEvery is how often the host's resolv.conf is checked for changes.
 	lookEvery = time.Second
 
 	maxMessage = 65535
@@ -33,20 +33,19 @@ const (
 
 var errNoServer = errors.New("the host has no upstream resolver other than Stellar's")
 
-// resolver asks whom the host asks: the servers of its resolv.conf, in their order, one
-// after the other. Its methods may be called from any goroutine.
+// resolver forwards queries to the name servers in the host's resolv.conf, trying them in order. It is safe for concurrent use.
 type resolver struct {
 	path string
-	// own reports whether an address is where we listen ourselves.
+	// own reports whether this DNS server itself listens on an address.
 	own func(netip.Addr) bool
-	// The servers' port, the timeout of a query and the dialer; tests change them.
+	// Tests override the upstream port, the query timeout and the dial function.
 	port    uint16
 	timeout time.Duration
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
-	// suspected has capacity 1, and is filled when a server is suspect.
+	// suspected is signalled when an upstream server needs a health probe. It has capacity 1.
 	suspected chan struct{}
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	looked  time.Time
 	file    os.FileInfo
 	servers []netip.AddrPort
@@ -66,7 +65,7 @@ func newResolver(path string, own func(netip.Addr) bool) *resolver {
 // step returns a percentage of the timeout.
 func (r *resolver) step(percent time.Duration) time.Duration { return r.timeout * percent / 100 }
 
-// config returns the servers to ask, in order but silent ones last, and the domains that the host searches.
+// config returns the host's name servers and search domains. Unresponsive servers are moved to the end of the list.
 func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +78,7 @@ func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 			servers = append(servers, s)
 		}
 	}
-	for _, s := range r.servers { // better late than never
+	for _, s := range r.servers { // Keep unresponsive servers as a last resort.
 		if !r.own(s.Addr()) && !slices.Contains(servers, s) {
 			servers = append(servers, s)
 		}
@@ -87,8 +86,8 @@ func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 	return servers, r.search
 }
 
-// reread takes over the file if it is another one than before. While it is missing or
-// being written, what was read last holds. The caller has locked r.
+// reread reloads resolv.conf if the file has changed. If the file is missing or unreadable, the previous configuration stays
+// in effect. The caller holds r.mu.
 func (r *resolver) reread() {
 	info, err := os.Stat(r.path)
 	if err != nil || r.file != nil && os.SameFile(info, r.file) && info.ModTime().Equal(r.file.ModTime()) && info.Size() == r.file.Size() {
@@ -117,8 +116,8 @@ func upstreams(conf resolvconf.Settings, port uint16) (servers []netip.AddrPort,
 	return servers, search
 }
 
-// exchange passes a query on as it is, and returns the reply as it is. If no server has a usable
-// reply, the last one that came counts.
+// exchange forwards a wire-format query to the host's name servers, and returns the reply unchanged. If no reply is usable,
+// it returns the last reply received.
 func (r *resolver) exchange(ctx context.Context, question []byte, network string) (reply []byte, err error) {
 	servers, _ := r.config()
 	r.noteQuery(question, network)
@@ -129,8 +128,8 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 	})
 }
 
-// exchangeWith is exchange with servers that a container has chosen. It records nothing, so the
-// probes of the host's servers never repeat such a query.
+// exchangeWith is like exchange, but uses the container's own name servers. It does not record the query, so that health
+// probes never leak it to the host's name servers.
 func (r *resolver) exchangeWith(ctx context.Context, chosen []netip.Addr, question []byte, network string) ([]byte, error) {
 	var servers []netip.AddrPort
 	for _, a := range chosen {
@@ -158,8 +157,8 @@ func (r *resolver) askInTurn(ctx context.Context, servers []netip.AddrPort, try 
 	return reply, nil
 }
 
-// failover tries the next server when one fails or is late, and keeps listening to the late one.
-// A negative answer waits for the earlier servers, which may know private names.
+// failover queries the servers in order. It moves on when a server fails or is slow, but still accepts a slow server's
+// reply. A negative answer is held back while earlier servers are pending, because they may know private names.
 func (r *resolver) failover(ctx context.Context, servers []netip.AddrPort, try func(context.Context, netip.AddrPort) ([]byte, error)) (reply []byte, err error) {
 	type result struct {
 		server int
@@ -171,7 +170,7 @@ func (r *resolver) failover(ctx context.Context, servers []netip.AddrPort, try f
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan result, len(servers))
-	var pending []bool // of each server that was asked
+	var pending []bool // whether each queried server has yet to reply
 	var denial *result
 	startNext := func() {
 		if i := len(pending); i < len(servers) && denial == nil {

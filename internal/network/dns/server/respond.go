@@ -15,12 +15,12 @@ import (
 const (
 	// maxUDP is the EDNS buffer size of the server's own queries.
 	maxUDP = 4096
-	// forwardTime bounds a question to the host's resolver with all its servers. Clients
-	// time out after 5 s, the default of resolv.conf(5).
+	// forwardTime is the total timeout for forwarding a query, across all upstream servers. Clients time out after 5 s, the
+	// default of resolv.conf(5).
 	forwardTime = 4900 * time.Millisecond
 )
 
-// respond answers from the zone; nil: the answer has to wait, see forward.
+// respond answers a query from the zone without blocking. It returns nil if the caller must use s.forward instead.
 func (s *Server) respond(q *query) []byte {
 	if s.mustAwaitClient(q) {
 		return nil
@@ -38,7 +38,7 @@ func (s *Server) respond(q *query) []byte {
 	return q.pack(q.reply(a))
 }
 
-// reply makes the message of an answer. The next call overwrites it.
+// reply builds the DNS message for an answer. The message is valid only until the next call.
 func (q *query) reply(a zone.Answer) *dns.Msg {
 	q.out = dns.Msg{}
 	m := q.out.SetRcode(&q.msg, a.Code)
@@ -50,7 +50,8 @@ func (q *query) reply(a zone.Answer) *dns.Msg {
 	return m
 }
 
-// forward answers what the zone alone cannot. No other path leads to the host's resolver.
+// forward answers a query that may have to wait or to be sent upstream. It enforces the client's forwarding policy, so all
+// forwarded queries must pass through it.
 func (s *Server) forward(ctx context.Context, q *query) []byte {
 	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
@@ -79,8 +80,8 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	return q.pack(q.reply(a))
 }
 
-// relay returns an upstream's reply unchanged, unless it is too large for the client or has an
-// alias of a name of the zone, which no upstream can resolve.
+// relay prepares an upstream reply for the client. It truncates a reply that is too large, and resolves CNAME records that
+// point into the cluster's zone. Other replies are returned unchanged.
 func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
 	fits := len(reply) <= q.maxSize()
 	if fits && !mentionsZone(reply) {
@@ -110,7 +111,8 @@ func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []
 	return s.host.exchange(ctx, question, network)
 }
 
-// exchange asks a client's upstream a question of our own, by TCP what does not fit.
+// exchange sends a query that the server has built itself to the client's upstream resolvers. It retries over TCP if the UDP
+// reply is truncated.
 func (s *Server) exchange(ctx context.Context, client netip.Addr, m *dns.Msg) (*dns.Msg, error) {
 	raw, err := m.SetEdns0(maxUDP, false).Pack()
 	if err != nil {
@@ -132,13 +134,13 @@ func (s *Server) exchange(ctx context.Context, client netip.Addr, m *dns.Msg) (*
 	return out, nil
 }
 
-// leftToFallback reports whether the client's second name server has to answer instead of a.
+// leftToFallback reports whether the query must be refused, so that the client falls back to Docker's DNS server.
 func (s *Server) leftToFallback(q *query, a zone.Answer) bool {
 	names := s.zone.Host(q.client).FallbackNames
 	if len(names) == 0 || q.local {
 		return false
 	}
-	// After Docker's NXDOMAIN for a stopped container, the resolver appends its search domain.
+	// Strip the cluster's search domain. The client appends it after Docker has answered NXDOMAIN for a stopped container.
 	name := strings.TrimSuffix(strings.ToLower(q.msg.Question[0].Name), "."+zone.Domain)
 	return !a.Ours || slices.Contains(names, strings.TrimSuffix(name, "."))
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/miekg/dns"
 )
 
-// buffers are for what comes by UDP.
+// buffers is a pool of receive buffers for upstream replies.
 var buffers = sync.Pool{New: func() any { b := make([]byte, maxMessage); return &b }}
 
-// ask asks one server, by a port and an id that nobody can guess, and waits until ctx ends.
+// ask sends a query to one server, using a random source port and ID. It waits for the reply until ctx ends.
 func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []byte, network string) ([]byte, error) {
 	c, err := r.dial(ctx, network, server.String())
 	if err != nil {
@@ -47,7 +47,7 @@ func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []by
 	return nil, cmp.Or(ctx.Err(), err)
 }
 
-// send writes a query. By UDP, reads time out when the query is due again.
+// send writes a query to c. For UDP, it sets the read deadline to the time of the next retransmission.
 func (r *resolver) send(c net.Conn, question []byte, network string) error {
 	if network == "tcp" {
 		question = framed(question)
@@ -63,7 +63,7 @@ func framed(message []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...)
 }
 
-// readFramed is the inverse of framed.
+// readFramed reads one length-prefixed DNS message from a TCP stream.
 func readFramed(r io.Reader) ([]byte, error) {
 	var size uint16
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
@@ -76,7 +76,7 @@ func readFramed(r io.Reader) ([]byte, error) {
 
 func rcodeOf(reply []byte) int { return int(reply[3] & 15) }
 
-// usable reports whether there is a reply after which libc asks no other server.
+// usable reports whether libc would accept the reply, rather than try the next name server.
 func usable(reply []byte) bool {
 	return reply != nil && !slices.Contains([]int{dns.RcodeServerFailure, dns.RcodeRefused, dns.RcodeNotImplemented}, rcodeOf(reply))
 }
@@ -96,20 +96,20 @@ func receive(c net.Conn, b []byte, network string) (int, error) {
 	return io.ReadFull(c, b[:binary.BigEndian.Uint16(b)])
 }
 
-// answers reports whether got has the id and, if any, the question of sent.
+// answers reports whether got is a reply to the query sent. The IDs must match, and so must the question if the reply has one.
 func answers(got, sent []byte) bool {
 	const head = 12
 	if len(got) < head || got[0] != sent[0] || got[1] != sent[1] || got[2]&0x80 == 0 {
 		return false
 	}
 	if binary.BigEndian.Uint16(got[4:]) == 0 {
-		return true // some say nothing but that they will not
+		return true // Some servers omit the question from error replies.
 	}
 	end := questionEnd(sent)
 	return end > 0 && len(got) >= end && strings.EqualFold(string(got[head:end]), string(sent[head:end]))
 }
 
-// questionEnd returns where the first question of a message ends, 0 if it has none.
+// questionEnd returns the offset just past a message's first question, or 0 if there is no valid question.
 func questionEnd(m []byte) int {
 	for i := 12; i < len(m); i += 1 + int(m[i]) {
 		if m[i] >= 0xc0 {

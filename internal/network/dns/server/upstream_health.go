@@ -19,16 +19,16 @@ import (
 // upstreamProbeInterval is the pause between probes of an upstream whose last query failed.
 const upstreamProbeInterval = 2 * time.Second
 
-// upstreamHealth is what is known of a server. A failed query only makes it suspect, because the
-// cause may be one slow or broken domain. A probe decides.
+// upstreamHealth tracks the health of an upstream server. A failed query only marks the server as suspect, because a single
+// domain may be slow or broken. A probe then decides whether the server itself is failing.
 type upstreamHealth struct {
 	suspect  bool
-	problem  string // as Upstream.Problem
+	problem  string // the text for control.Upstream.Problem
 	silent   bool   // the probe timed out, so other servers are asked first
 	answered []byte // the last query by UDP that got a usable reply
 }
 
-// noteQuery records a forwarded query. The caller does not change it afterwards.
+// noteQuery records a forwarded query. The caller must not modify question afterwards.
 func (r *resolver) noteQuery(question []byte, network string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,7 +38,7 @@ func (r *resolver) noteQuery(question []byte, network string) {
 	}
 }
 
-// noteReply records a server's reply to a query; nil if none came.
+// noteReply updates a server's health after a query. reply is nil if the server did not answer.
 func (r *resolver) noteReply(server netip.AddrPort, question []byte, network string, reply []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,8 +61,8 @@ func (r *resolver) watch(ctx context.Context) {
 	}
 }
 
-// probeAll probes the servers and waits for the results. A host whose containers have never
-// asked for an outside name may need no resolver, so it sends nothing.
+// probeAll probes the upstream servers and waits for the results. It sends nothing before the first forwarded query, because
+// the host may not need a resolver at all.
 func (r *resolver) probeAll(ctx context.Context, onlySuspects bool) {
 	servers, _ := r.config()
 	var probes sync.WaitGroup
@@ -80,10 +80,10 @@ func (r *resolver) probeAll(ctx context.Context, onlySuspects bool) {
 	}
 }
 
-// probe asks a server for the root's NS records, and repeats the given queries, because a
-// private server may know nothing else. One usable reply clears the server.
+// probe checks an upstream server by querying the root's NS records. It also repeats the given queries, because a private
+// server may know only private names. Any usable reply marks the server as healthy.
 func (r *resolver) probe(parent context.Context, server netip.AddrPort, questions ...[]byte) {
-	root, _ := new(dns.Msg).SetQuestion(".", dns.TypeNS).Pack() // a valid name
+	root, _ := new(dns.Msg).SetQuestion(".", dns.TypeNS).Pack() // Pack cannot fail for this name.
 	questions = slices.DeleteFunc(append(questions, root), func(q []byte) bool { return q == nil })
 	ctx, cancel := context.WithTimeout(parent, r.timeout)
 	defer cancel()
@@ -111,7 +111,7 @@ func (r *resolver) probe(parent context.Context, server netip.AddrPort, question
 
 const noReply = "does not answer"
 
-// problemOf describes a failed query, as Upstream.Problem.
+// problemOf describes a failed query for control.Upstream.Problem.
 func problemOf(reply []byte, err error) string {
 	if reply != nil {
 		return "answers " + dns.RcodeToString[rcodeOf(reply)]
@@ -120,12 +120,12 @@ func problemOf(reply []byte, err error) string {
 		return noReply
 	}
 	if e, ok := errors.AsType[*os.SyscallError](err); ok {
-		err = e.Err // without the addresses
+		err = e.Err // Omit the socket addresses from the message.
 	}
 	return noReply + ": " + err.Error()
 }
 
-// report returns the servers in the host's order, or none before the first forwarded query.
+// report returns the health of the upstream servers, in the order of resolv.conf. It returns nil before the first forwarded query.
 func (r *resolver) report() (out []control.Upstream) {
 	others, _ := r.config()
 	r.mu.Lock()

@@ -9,15 +9,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Asker is a container of this node as a client of the DNS server.
+// Asker identifies a local container on whose behalf a DNS query can be made.
 type Asker struct {
 	Container string     `json:"container"` // NAMESPACE/CONTAINER
-	Addr      netip.Addr `json:"addr"`      // in its first network
+	Addr      netip.Addr `json:"addr"`      // the container's address in its first network
 	Networks  []string   `json:"networks"`
 }
 
-// ClientIn returns an address of a network that no container has, from one of the node's subnets
-// if possible; zero for an unknown network.
+// ClientIn returns an unused address in the given network, preferably from one of subnets. It returns the zero address if
+// the network is unknown.
 func (z *Zone) ClientIn(network string, subnets []netip.Prefix) netip.Addr {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -34,8 +34,8 @@ func (z *Zone) ClientIn(network string, subnets []netip.Prefix) netip.Addr {
 	return netip.Addr{}
 }
 
-// Askers returns this node's containers that have the typed text as a name, id or address. Only if
-// there are none, it returns those of that service.
+// Askers returns the local containers whose name, ID or address matches the user's input. If none match, it returns the
+// local replicas of the service with that name.
 func (z *Zone) Askers(typed string, isLocal func(netip.Addr) bool) []Asker {
 	name := strings.ToLower(typed)
 	var named, replicas []Host

@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Conflict is a name that does not lead where its users expect.
+// Conflict describes a DNS name that unrelated containers share, or that shadows a static record.
 type Conflict struct {
-	Name string // in full, without the last dot
+	Name string // fully qualified, without the trailing dot
 	// Record is the name of a record that the containers shadow, as `stellar dns set` takes it.
 	// If it is empty, the containers are unrelated and share Name.
 	Record     string
@@ -25,7 +25,7 @@ type Inventory struct {
 	nodes   map[ipam.NodeID]string
 }
 
-// InventoryOf copies the names of a state.
+// InventoryOf copies the hosts, static records and node names from the replicated state.
 func InventoryOf(s *ipam.State) Inventory {
 	in := Inventory{records: RecordsOf(s), nodes: map[ipam.NodeID]string{}}
 	for n := range s.Nodes() {
@@ -71,10 +71,10 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	return out
 }
 
-// unrelated reports whether the hosts of one name are neither replicas of one service, nor kept
-// apart by their compose projects.
+// unrelated reports whether hosts that share a name are in conflict. They are not in conflict if they are replicas of one
+// service, or if their compose projects separate them.
 func (in Inventory) unrelated(hosts []*Host) bool {
-	// Each role is a service, or a container without one.
+	// A host's role is its service, or its container if it has no service.
 	roles, byProject := map[string]bool{}, map[string]string{}
 	apart := true
 	for _, h := range hosts {
@@ -89,14 +89,16 @@ func (in Inventory) unrelated(hosts []*Host) bool {
 	return len(roles) > 1 && !apart
 }
 
-// shadowed returns the names of the records that a container's name in a network would shadow:
-// the same name, and the name for all networks. a.printer makes printer exist, too.
+// shadowed returns the names of the static records that a container's fully qualified name would hide. These are the name
+// itself, with and without the network, and its parent. For example, a container named a.printer also hides the record
+// printer.
 func shadowed(full, network string) []string {
 	name := strings.TrimSuffix(full, "."+network+"."+Domain)
 	return slices.Compact([]string{full, name + "." + Domain, name[strings.LastIndexByte(name, '.')+1:] + "." + Domain})
 }
 
-// leadsTo reports whether the record only gives the containers of full to other networks.
+// leadsTo reports whether the record points to the given name or to one of the hosts. Such a record is not a conflict,
+// because it only makes the containers visible in other networks.
 func (r Record) leadsTo(full string, hosts []*Host) bool {
 	return r.Target == full || r.Target+Domain == full || slices.ContainsFunc(hosts, func(h *Host) bool { return h.Addr == r.Addr })
 }

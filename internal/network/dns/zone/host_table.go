@@ -23,18 +23,18 @@ type packedHost struct {
 	names []string   // Name, Secondary, Services and Aliases
 	local *localHost // nil for a host of another node
 
-	secondary, services uint16 // their numbers in names
+	secondary, services uint16 // how many entries of names are secondary names and services
 	port                uint16
 	unready, aaaa       bool
 }
 
-// hostGroup are the fields of Host that many hosts have in common.
+// hostGroup holds the fields of Host that many hosts have in common.
 type hostGroup struct {
 	node                         ipam.NodeID
 	network, project, cniNetwork string
 }
 
-// localHost are the fields of Host that only its own node knows.
+// localHost holds the Host fields that are set only for containers on this node.
 type localHost struct {
 	search, networks, fallbackNames []string
 	links                           map[string]string
@@ -49,7 +49,7 @@ func (t hostTable) set(h Host) {
 		port:  h.Port, unready: h.Unready, aaaa: h.AAAA,
 		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
 	}
-	for i, name := range p.names { // a name that is the start of the id needs no memory of its own
+	for i, name := range p.names { // If a name is a prefix of the container ID, share the ID's memory.
 		if id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]; strings.HasPrefix(id, name) {
 			p.names[i] = id[:len(name)]
 		}
@@ -62,8 +62,8 @@ func (t hostTable) set(h Host) {
 
 func (t hostTable) has(a netip.Addr) bool { return a.Is4() && t[a.As4()] != nil }
 
-// get returns the host at a, the zero Host if there is none. It does not allocate, and the caller
-// does not change the host's lists.
+// get returns the host at address a, or the zero Host if there is none. It does not allocate, so the caller must not modify
+// the host's slices.
 func (t hostTable) get(a netip.Addr) (h Host) {
 	if !a.Is4() {
 		return h

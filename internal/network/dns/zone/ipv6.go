@@ -15,7 +15,7 @@ const Reverse6 = ".ip6.arpa."
 // IPv6 is the cluster's IPv6 setting. The zone stores no IPv6 address of a container: it maps the
 // IPv4 address into Prefix.
 type IPv6 struct {
-	// Prefix stays while IPv6 is off, so that its reverse names are still not forwarded.
+	// Prefix remains set while IPv6 is off, so that reverse queries for it are never forwarded upstream.
 	Prefix netip.Prefix `json:"prefix,omitzero"`
 	On     bool         `json:"on,omitempty"`
 }
@@ -28,8 +28,8 @@ func (c IPv6) active() ula.Prefix {
 	return ula.From(c.Prefix)
 }
 
-// aaaaOf returns the address of a host's AAAA records, zero if the client gets none. Laptops have no
-// route to the prefix. The caller has locked z.
+// aaaaOf returns the address for a host's AAAA record, or the zero address if the client must not get one. Laptops get no
+// AAAA records, because they have no route to the IPv6 prefix. The caller has locked z.
 func (z *Zone) aaaaOf(h Host, client netip.Addr) netip.Addr {
 	if !h.AAAA || z.isLaptop(client) {
 		return netip.Addr{}
@@ -37,8 +37,8 @@ func (z *Zone) aaaaOf(h Host, client netip.Addr) netip.Addr {
 	return z.ipv6.active().Addr(h.Addr)
 }
 
-// addrs6 returns the IPv6 addresses of a name: its records, and those of the containers in its A
-// answer that have AAAA. The caller has locked z.
+// addrs6 returns the IPv6 addresses for a name, from both static records and containers. It selects the same containers as
+// an A query, and keeps those that have opted in to AAAA records. The caller has locked z.
 func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 	records := z.records[full]
 	for _, r := range records {
@@ -58,14 +58,13 @@ func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 	return append(list, rotate(mapped, &z.turn6)...)
 }
 
-// pointer6 answers for every name below the reverse zone of the cluster's prefix, and reports false
-// for other names. The caller has locked z.
+// pointer6 answers a reverse query within the cluster's IPv6 prefix. It returns false for any other name. The caller has locked z.
 func (z *Zone) pointer6(q dns.Question, full string, client netip.Addr) (Answer, bool) {
 	prefix := ula.From(z.ipv6.Prefix)
 	if !prefix.IsValid() || !strings.HasSuffix(full, Reverse6) {
 		return Answer{}, false
 	}
-	const nibbles = 8 // of the IPv4 address
+	const nibbles = 8 // the number of hex digits in the embedded IPv4 address
 
 	first, _ := dns.ReverseAddr(prefix.Prefix().Addr().String()) // fails only for an invalid address
 	below, ok := strings.CutSuffix("."+full, first[2*nibbles-1:])
@@ -91,8 +90,7 @@ func (z *Zone) pointer6(q dns.Question, full string, client netip.Addr) (Answer,
 	return missing, true
 }
 
-// withAAAA returns the entry of a host's A record, followed by that of its AAAA record if it has one.
-// The caller has locked z.
+// withAAAA returns the host's A entry e, followed by an AAAA entry if the host has an AAAA record. The caller has locked z.
 func (z *Zone) withAAAA(e Entry, h Host) []Entry {
 	v6 := e
 	if a := z.aaaaOf(h, netip.Addr{}); a.IsValid() {

@@ -13,14 +13,14 @@ import (
 // liveness is the part of a Zone that the peer monitor reads and writes. Zone.mu guards it.
 type liveness struct {
 	silent map[ipam.NodeID]bool // dead machines; see Rank
-	// doubtful machines do not answer, possibly for a reason on this side. Their containers are
-	// answered only if a name has no others.
+	// doubtful holds the machines that do not answer, possibly because of a local fault. Their containers are returned only if
+	// a name has no other replicas.
 	doubtful map[ipam.NodeID]bool
-	// asked has a flag for each machine, which queries set without the write lock.
+	// asked records for each machine whether its containers have been queried. The flags are atomic, so that queries need only the read lock.
 	asked map[ipam.NodeID]*atomic.Bool
 	// revision counts the changes of hosts.
 	revision uint64
-	demand   chan struct{} // capacity 1; filled when revision changes or a flag of asked is set
+	demand   chan struct{} // signalled when revision or asked changes; capacity 1
 }
 
 // hostsChanged starts a new revision. The caller has locked z.
@@ -29,7 +29,7 @@ func (z *Zone) hostsChanged() {
 	chans.Notify(z.demand)
 }
 
-// SetPeers takes the monitor's verdicts.
+// SetPeers records which machines the peer monitor considers dead or unreachable.
 func (z *Zone) SetPeers(peers monitor.Snapshot) {
 	silent, doubtful := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
 	for id, p := range peers {
@@ -43,10 +43,10 @@ func (z *Zone) SetPeers(peers monitor.Snapshot) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.silent, z.doubtful = silent, doubtful
-	z.unsaved = nil // only a snapshot has the monitor's state
+	z.unsaved = nil // Force a full save, because the journal does not store the monitor's state.
 }
 
-// resetAsked makes a flag for each machine. The caller has locked z.
+// resetAsked rebuilds z.asked for the current machines, and keeps their existing flags. The caller has locked z.
 func (z *Zone) resetAsked() {
 	asked := make(map[ipam.NodeID]*atomic.Bool, len(z.machines))
 	for id := range z.machines {
@@ -77,8 +77,8 @@ func (z *Zone) TakeAsked() (ids []ipam.NodeID) {
 	return ids
 }
 
-// Replicated returns the machines that have a container with a name that one on another machine has
-// too. The result is nil if the hosts are still at the revision since.
+// Replicated returns the machines that run a replica of a multi-machine service, and the zone's current revision. ids is nil
+// if no host has changed since the given revision.
 func (z *Zone) Replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint64) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()

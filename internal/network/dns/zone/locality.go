@@ -10,18 +10,18 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ownHostName is the client's own node, unless a record has that name.
+// ownHostName resolves to the node on which the client runs, unless a static record has that name.
 const ownHostName = "host." + Domain
 
-// locality is where the zone is served. It follows from the settings, machines and networks.
+// locality describes the node that serves the zone. It is derived from the zone's settings, machines and networks.
 type locality struct {
 	settings Settings
-	node     Machine // zero while it is not known
-	// hostView is the network of the node's own programs: default, with access to all others.
+	node     Machine // zero until the zone contains this node
+	// hostView is the network used for queries from the host itself. It is the default network, with access to all other networks.
 	hostView Network
 }
 
-// locate derives z.local anew. The caller has locked z.
+// locate recomputes z.local. The caller has locked z.
 func (z *Zone) locate() {
 	l := locality{settings: z.local.settings, hostView: Network{Name: ipam.DefaultNetwork}}
 	for _, m := range z.machines {
@@ -47,7 +47,7 @@ func (z *Zone) isLaptop(client netip.Addr) bool {
 	return slices.Contains(z.local.settings.Laptops, client)
 }
 
-// nodeAddrs returns the addresses of a name of a node, and whether full is one.
+// nodeAddrs resolves a fully qualified node name, including ownHostName. It returns false if the name does not refer to a node.
 func (z *Zone) nodeAddrs(full string, client netip.Addr, own Network) ([]netip.Addr, bool) {
 	if full == ownHostName && z.records[full] == nil {
 		a := z.ownHostAddr(client, own)
@@ -63,7 +63,7 @@ func (z *Zone) nodeAddrs(full string, client netip.Addr, own Network) ([]netip.A
 	return addrs, true
 }
 
-// machineAddrs returns the addresses of NODE.node for a client, and none for other names.
+// machineAddrs resolves a name of the form NODE.node.stellar.internal for a client. It returns nil for other names.
 func (z *Zone) machineAddrs(full string, client netip.Addr) (addrs []netip.Addr) {
 	name, ok := strings.CutSuffix(full, "."+machines+"."+Domain)
 	if !ok {
@@ -77,7 +77,7 @@ func (z *Zone) machineAddrs(full string, client netip.Addr) (addrs []netip.Addr)
 	return addrs
 }
 
-// nodeNameOf returns NODE.node for a node's subnet address, which belongs to no network.
+// nodeNameOf returns the DNS name of the node whose overlay address is a. It returns false if a container has that address.
 func (z *Zone) nodeNameOf(a netip.Addr) (string, bool) {
 	if z.hosts.has(a) {
 		return "", false
@@ -90,7 +90,8 @@ func (z *Zone) nodeNameOf(a netip.Addr) (string, bool) {
 	return "", false
 }
 
-// ownHostAddr returns a container's gateway: it has a route to that also beside another network.
+// ownHostAddr returns the address at which a client reaches this node. For a container that is the gateway, which is
+// reachable even if the container's default route uses another network.
 func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 	s := z.local.settings
 	switch {
@@ -107,13 +108,13 @@ func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
 	self, at := z.local.node, m.At.Addr()
 	sameLAN := m.LAN == self.LAN
-	// A private address of another site may be a stranger's here.
+	// Avoid the private address of a machine at another site, because an unrelated local device may have the same address.
 	elsewhere := !sameLAN && (m.Hidden || self.Hidden && ipam.AllowPrivate.Contains(at))
 	v4 := at
 	switch {
 	case m.Overlay.IsValid() && (elsewhere || z.isLaptop(client)): // a laptop routes only the cluster's range
 		return []netip.Addr{m.Overlay}
-	case sameLAN && m.Link.Is4(): // At may be a NAT's, which does not lead back inside
+	case sameLAN && m.Link.Is4(): // m.At may be the address of a NAT router without hairpinning.
 		v4 = m.Link
 	case at.Is6() && m.Overlay.IsValid(): // containers may have no IPv6
 		v4 = m.Overlay
@@ -124,7 +125,7 @@ func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
 	return []netip.Addr{v4}
 }
 
-// addressRecords returns the records of addrs that a query of a type asks for.
+// addressRecords converts addrs to A or AAAA records, and keeps the records that match the query type.
 func addressRecords(owner string, kind uint16, addrs []netip.Addr) (rrs []dns.RR) {
 	for _, a := range addrs {
 		switch {
@@ -137,18 +138,18 @@ func addressRecords(owner string, kind uint16, addrs []netip.Addr) (rrs []dns.RR
 	return rrs
 }
 
-// Settings say where the server is asked, and by whom.
+// Settings configure where the DNS server listens and which clients it serves.
 type Settings struct {
 	Listen netip.Addr `json:"listen"` // the containers' gateway
-	// Port is where the host redirects port 53 of Listen; 0: it does not.
+	// Port is the port to which the host redirects queries for port 53 of Listen. It is 0 if there is no redirection.
 	Port    uint16         `json:"port,omitempty"`
 	Clients []netip.Prefix `json:"clients"` // the node's own subnets
-	Node    string         `json:"node"`    // the machine's name, for people
-	// Laptops are the addresses of the laptops and phones that call this node.
+	Node    string         `json:"node"`    // this machine's name
+	// Laptops are the addresses of the laptops and phones that connect to the cluster through this node.
 	Laptops []netip.Addr `json:"laptops,omitempty"`
-	// NamedGateway is the gateway of containers in other networks than default.
+	// NamedGateway is the gateway of containers in named networks.
 	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
-	// Forwarded are the subnets whose queries may go to the host's resolver: those of networks
-	// that are not internal. It is nil if an agent of protocol 0 has written the settings.
+	// Forwarded lists the subnets of non-internal networks, whose queries may be forwarded to the host's resolver. It is nil if
+	// the settings come from an agent with protocol version 0.
 	Forwarded []netip.Prefix `json:"forwarded"`
 }

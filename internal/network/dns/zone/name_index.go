@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// name is all that one name stands for. It exists, too, while there is one below it.
+// name holds the addresses to which a DNS name resolves. A name without addresses still exists if it has subdomains.
 type name struct {
-	hosts    []netip.Addr // called so, sorted
-	ready    []netip.Addr // of the service of that name, sorted
+	hosts    []netip.Addr // the containers with this name, sorted
+	ready    []netip.Addr // the replicas of the service with this name, sorted
 	machines []netip.Addr
-	below    int // names directly or further below
+	below    int // the number of subdomains, at any depth
 }
 
 func (n name) hasAddrs() bool { return len(n.hosts)+len(n.ready)+len(n.machines) > 0 }
 
-// nameIndex holds the full names below Domain. Its keys lack that suffix.
+// nameIndex indexes all names under Domain. The keys omit the Domain suffix.
 type nameIndex struct {
-	// single has the names that stand for one host and nothing else, as most do. To save memory it
-	// has only the hash of a key, and hosts has the text. Where two hashes collide, one name is in other.
+	// single stores the common case of a name that resolves to exactly one host. To save memory it is keyed by hash, and the
+	// name's text is read from the host table. All remaining names, including hash collisions, are stored in the map "other".
 	single map[uint32]nameRef
 	other  map[string]*name
 	seed   maphash.Seed
-	hosts  hostTable // has a host for as long as a name stands for it
+	hosts  hostTable // must contain every host that the index refers to
 }
 
 func newNameIndex(hosts hostTable) nameIndex {
 	return nameIndex{single: map[uint32]nameRef{}, other: map[string]*name{}, seed: maphash.MakeSeed(), hosts: hosts}
 }
 
-// nameRef is one of packedHost.names.
+// nameRef identifies a host's name by its index in packedHost.names.
 type nameRef struct {
 	host  [4]byte
 	index uint16
@@ -39,14 +39,14 @@ type nameRef struct {
 
 func (x nameIndex) hash(key string) uint32 { return uint32(maphash.String(x.seed, key)) }
 
-// matches reports whether key is that name in its host's network.
+// matches reports whether key equals NAME.NETWORK for the name that ref identifies.
 func (x nameIndex) matches(ref nameRef, key string) bool {
 	p := x.hosts[ref.host]
 	rest, ok := strings.CutPrefix(key, p.names[ref.index])
 	return ok && strings.HasPrefix(rest, ".") && rest[1:] == p.group.Value().network
 }
 
-// find returns a name's value in other, or its host in single.
+// find looks up a fully qualified name. If single is true, the name resolves only to host. Otherwise n is its entry, or nil.
 func (x nameIndex) find(full string) (n *name, host [4]byte, single bool) {
 	key, ok := strings.CutSuffix(full, "."+Domain)
 	if !ok {
@@ -68,7 +68,7 @@ func (x nameIndex) hasAddrs(full string) bool {
 	return single || n != nil && n.hasAddrs()
 }
 
-// get returns what a name stands for, the zero name if it does not exist.
+// get returns the entry for a fully qualified name, or the zero value if the name does not exist.
 func (x nameIndex) get(full string) name {
 	switch n, host, single := x.find(full); {
 	case single:
@@ -79,7 +79,7 @@ func (x nameIndex) get(full string) name {
 	return name{}
 }
 
-// set replaces what a name stands for. An empty one deletes it.
+// set replaces the entry for a fully qualified name. An empty entry deletes the name.
 func (x nameIndex) set(full string, n name) {
 	key, ok := strings.CutSuffix(full, "."+Domain)
 	if !ok {
@@ -99,7 +99,7 @@ func (x nameIndex) set(full string, n name) {
 	}
 }
 
-// addSingle reports whether single has taken a name of a host.
+// addSingle tries to store a host's name in x.single, and reports whether it succeeded.
 func (x nameIndex) addSingle(key string, host [4]byte) bool {
 	if _, taken := x.single[x.hash(key)]; taken {
 		return false
@@ -113,7 +113,7 @@ func (x nameIndex) addSingle(key string, host [4]byte) bool {
 	return false
 }
 
-// sorted returns all names in full.
+// sorted returns all fully qualified names in sorted order.
 func (x nameIndex) sorted() []string {
 	all := make([]string, 0, len(x.single)+len(x.other))
 	for _, ref := range x.single {

@@ -8,7 +8,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// nearestLabel before a name selects those of its containers that are nearest to the client.
+// nearestLabel is the prefix, as in nearest.db, that selects the replicas closest to the client.
 const nearestLabel = "nearest"
 
 // distance orders containers by where they run, as seen from this node.
@@ -20,15 +20,15 @@ const (
 	remote
 )
 
-// nearest answers nearest.NAME and _PORT._tcp.nearest.NAME with a part of the answer for NAME,
-// so readiness, draining and projects apply first. The caller has locked z.
+// nearest answers queries for nearest.NAME and _PORT._tcp.nearest.NAME. It filters the ordinary answer for NAME, so
+// readiness, draining and compose projects take precedence over distance. The caller has locked z.
 func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 	asked := q.Name
 	var ok bool
 	if q.Name, ok = cutNearest(asked); !ok {
 		return Answer{}, false
 	}
-	// In nearest.NETWORK.Domain, nearest is a container's name.
+	// In nearest.NETWORK.stellar.internal, "nearest" is an ordinary container name.
 	full := strings.ToLower(q.Name)
 	if _, name := cutPortPrefix(full); InZone(name) && dns.CountLabel(name) < dns.CountLabel(Domain)+2 {
 		if z.names.has(name) || z.expand(full, z.viewOf(client)) == full {
@@ -41,7 +41,7 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 			h.Name = asked
 		}
 	}
-	first := slices.IndexFunc(a.RRs, func(rr dns.RR) bool { return z.addrOf(rr).IsValid() }) // after the aliases
+	first := slices.IndexFunc(a.RRs, func(rr dns.RR) bool { return z.addrOf(rr).IsValid() }) // Skip the CNAME records.
 	if first < 0 {
 		return a, a.Ours
 	}
@@ -51,7 +51,7 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 	return a, true
 }
 
-// cutNearest removes nearestLabel from a name, where it follows at most a port's labels.
+// cutNearest removes the "nearest" label from a name. The label must come first, or directly after SRV labels such as _80._tcp.
 func cutNearest(name string) (string, bool) {
 	rest := name
 	for strings.HasPrefix(rest, "_") {
@@ -65,14 +65,14 @@ func cutNearest(name string) (string, bool) {
 	return prefix + rest, true
 }
 
-// keepNearest returns the nearest of some A, AAAA or SRV records, beginning with another each time.
+// keepNearest filters A, AAAA or SRV records down to the closest replicas, and rotates the result on each call.
 func (z *Zone) keepNearest(rrs []dns.RR) []dns.RR {
 	least := remote
 	for _, rr := range rrs {
 		least = min(least, z.distanceOf(z.addrOf(rr)))
 	}
 	rrs = slices.DeleteFunc(rrs, func(rr dns.RR) bool { return z.distanceOf(z.addrOf(rr)) > least })
-	// The rotation of the whole answer would mostly begin with the same one of a part.
+	// Sort and rotate again, because filtering an already rotated list would put the same replica first most of the time.
 	slices.SortFunc(rrs, func(a, b dns.RR) int { return z.addrOf(a).Compare(z.addrOf(b)) })
 	turn := &z.nearestTurn
 	if rrs[0].Header().Rrtype == dns.TypeAAAA {
@@ -95,8 +95,7 @@ func (z *Zone) distanceOf(a netip.Addr) distance {
 	return remote
 }
 
-// addrOf returns the IPv4 address that an A, AAAA or SRV record leads to, and the zero one for
-// other records.
+// addrOf returns the IPv4 address of the container behind an A, AAAA or SRV record. For other records it returns the zero address.
 func (z *Zone) addrOf(rr dns.RR) (a netip.Addr) {
 	switch r := rr.(type) {
 	case *dns.A:

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Origin says where a zone's content comes from. The server only stores it, for the next agent.
-// In an update, a zero Position and nil lists mean "as before".
+// Origin records which data the zone was built from. The server only stores it, so that a restarted agent can read it back.
+// In an update, a zero Position or a nil list means "unchanged".
 type Origin struct {
 	// Position is zero in a zone that an earlier release saved.
 	Position replica.Position `json:"position,omitzero"`
@@ -31,7 +31,7 @@ func (o *Origin) merge(u Origin) {
 // Peer is another node that holds subnets.
 type Peer struct {
 	ID ipam.NodeID `json:"id"`
-	// Addrs are where it may serve its Report; none if its version does not.
+	// Addrs lists the addresses from which the peer's report can be fetched. It is empty if the peer is too old to serve reports.
 	Addrs   []netip.AddrPort `json:"addrs,omitempty"`
 	Subnets []ipam.SubnetKey `json:"subnets"`
 }

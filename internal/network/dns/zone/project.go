@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// defaultCNINetwork is what `stellar cni install` calls the default network.
+// defaultCNINetwork is the CNI network name that `stellar cni install` gives to the default network.
 const defaultCNINetwork = "stellar"
 
 // maxProjectServices bounds the service names that the zone remembers of one project.

@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// snapshot is a zone at one moment. Taking it only clones two maps, so that sorting and encoding
-// delay no change and no query.
+// snapshot is a point-in-time copy of a zone. It is cheap to take, and can then be sorted and encoded without holding the zone's lock.
 type snapshot struct {
 	rest    Update // without Hosts and Records
 	hosts   hostTable
@@ -22,7 +21,7 @@ func (z *Zone) snapshot() snapshot {
 	}}
 }
 
-// SnapshotToSave returns a snapshot, from which on TakeUnsaved counts.
+// SnapshotToSave returns a snapshot, and resets the change tracking for TakeUnsaved.
 func (z *Zone) SnapshotToSave() snapshot {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -30,7 +29,7 @@ func (z *Zone) SnapshotToSave() snapshot {
 	return z.snapshot()
 }
 
-// WithoutHosts returns all but the hosts as one update.
+// WithoutHosts returns the snapshot as a single update that omits the hosts.
 func (s snapshot) WithoutHosts() Update {
 	u := s.rest
 	u.Records = []Record{}

@@ -8,16 +8,15 @@ import (
 
 // view is the zone as one client sees it.
 //
-// A container's resolv.conf has two search domains: that of its first network, and Domain. Its
-// resolver therefore asks for db.FIRST.Domain, which stays that network's name, and then for
-// db.Domain, which stands for db in all its networks. So the file need not change when the
-// container joins or leaves a network.
+// A container's resolv.conf has two search domains, so a lookup of "db" makes up to two queries. The first,
+// db.NETWORK.stellar.internal, covers the container's first network. The second, db.stellar.internal, searches all of the
+// container's networks. The file therefore need not change when the container joins or leaves a network.
 type view struct {
-	host Host // zero if the client is no container, or not in the zone yet
-	// source is the network of the client's address. Sees has all the client's other networks too,
-	// and what those see.
+	host Host // zero if the client is not a container, or is not in the zone yet
+	// source is the network of the client's address. Its Sees field also includes the client's other networks, and the networks
+	// that they may access.
 	source   Network
-	networks []string // in the order of the search; none for a client outside all networks
+	networks []string // the client's networks, in search order
 }
 
 // viewOf returns a client's view. The caller has locked z.
@@ -39,8 +38,8 @@ func (z *Zone) viewOf(client netip.Addr) view {
 	return v
 }
 
-// expand returns the name of the zone that full stands for in a view, or "" if full is for the
-// host's resolver. The result need not exist. The caller has locked z.
+// expand applies the client's links and search order to a queried name. It returns the name to look up in the zone, which
+// may not exist, or "" if the query is for the host's resolver. The caller has locked z.
 func (z *Zone) expand(full string, v view) string {
 	if full == Domain {
 		return full
@@ -57,8 +56,8 @@ func (z *Zone) expand(full string, v view) string {
 		if target, linked := v.host.Links[short]; linked {
 			return prefix + z.expandTarget(target, v)
 		}
-		// A resolver that gets an answer here, or another one at short.Domain, never sees the
-		// container of a later network.
+		// Search all of the client's networks now. The client stops at the first name that exists, so it would otherwise miss the
+		// right container in a later network.
 		if len(v.networks) > 1 && (z.exists(name) || z.reserved(short)) {
 			if found := z.search(short, v); found != "" {
 				return prefix + found
@@ -77,7 +76,7 @@ func (z *Zone) expand(full string, v view) string {
 	return full
 }
 
-// expandShort is expand for a name outside Domain, without its last dot.
+// expandShort is like expand, but for a name outside Domain. The name must not end with a dot.
 func (z *Zone) expandShort(short string, v view) string {
 	if short == "" || len(v.networks) == 0 {
 		return ""
@@ -97,7 +96,7 @@ func (z *Zone) expandShort(short string, v view) string {
 	return ""
 }
 
-// expandTarget returns the name of the zone for the target of a link. Links do not chain.
+// expandTarget returns the fully qualified name of a link's target. It does not follow further links.
 func (z *Zone) expandTarget(target string, v view) string {
 	if found := z.search(target, v); found != "" {
 		return found
@@ -111,8 +110,8 @@ func (z *Zone) expandTarget(target string, v view) string {
 	return HostName(target, v.networks[0])
 }
 
-// search returns the full name of short in the first of the view's networks that has it, or "".
-// The client's compose project comes first, in whichever network; also while its service is down.
+// search looks for a short name in the client's networks, in order, and returns the fully qualified match or "". A service
+// in the client's compose project takes precedence in any network, even if the service is stopped.
 func (z *Zone) search(short string, v view) string {
 	var stopped, foreign string
 	for _, network := range v.networks {
@@ -135,13 +134,13 @@ func (z *Zone) search(short string, v view) string {
 	return foreign
 }
 
-// hasHost reports whether a host of that name matches.
+// hasHost reports whether any host with the given fully qualified name satisfies match.
 func (z *Zone) hasHost(full string, match func(Host) bool) bool {
 	n, at := z.names.get(full), func(a netip.Addr) bool { return match(z.hosts.get(a)) }
 	return slices.ContainsFunc(n.hosts, at) || slices.ContainsFunc(n.ready, at)
 }
 
-// hasData is exists without the names that only have others below them.
+// hasData reports whether a name has addresses or static records. Unlike z.exists, it ignores names that only have subdomains.
 func (z *Zone) hasData(full string) bool {
 	if z.names.hasAddrs(full) {
 		return true
@@ -150,13 +149,13 @@ func (z *Zone) hasData(full string) bool {
 	return isAddr || z.records[full] != nil
 }
 
-// reserved reports whether short.Domain has a meaning of its own.
+// reserved reports whether the name directly under Domain is already taken, for example by a static record.
 func (z *Zone) reserved(short string) bool {
 	full := short + "." + Domain
 	return full == ownHostName || z.hasData(full)
 }
 
-// cutPortPrefix splits _PORT._tcp. or _tcp. off a name.
+// cutPortPrefix splits the SRV prefix "_PORT._tcp." or "_tcp." from a name.
 func cutPortPrefix(full string) (prefix, name string) {
 	name, _, ok := portName(full)
 	if !ok {
