@@ -77,7 +77,8 @@ type Container struct {
 
 // HasProcess reports whether the container has a task, including a task that is paused or not yet started.
 func (c Container) HasProcess() bool {
-	return c.State.Running || c.State.Paused || c.State.Pid != 0 && c.State.FinishedAt == ""
+	isCreated := c.State.Pid != 0 && c.State.FinishedAt == ""
+	return c.State.Running || c.State.Paused || isCreated
 }
 
 // Started returns the container's start time, or the zero time if the engine does not report it.

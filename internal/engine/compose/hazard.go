@@ -95,25 +95,25 @@ func (s *Share) sharedData(here, there string) (hazards []string) {
 	return hazards
 }
 
-func (s *Share) borrowedVolumes(borrower, lender string) []string {
-	for _, entry := range s.whole.services[borrower].Config.VolumesFrom {
+func (s *Share) borrowedVolumes(consumer, provider string) []string {
+	for _, entry := range s.whole.services[consumer].Config.VolumesFrom {
 		reference, isContainer := strings.CutPrefix(entry, "container:")
 		name, _, _ := strings.Cut(reference, ":")
 		if isContainer {
 			name = s.whole.ServiceOf(name)
 		}
-		if name == lender {
-			return []string{fmt.Sprintf("%s has volumes_from %s, which cannot work across machines; run both services on one machine", s.located(borrower), s.located(lender))}
+		if name == provider {
+			return []string{fmt.Sprintf("%s has volumes_from %s, which cannot work across machines; run both services on one machine", s.located(consumer), s.located(provider))}
 		}
 	}
 	return nil
 }
 
-func (s *Share) borrowedNamespaces(borrower, lender string) (hazards []string) {
+func (s *Share) borrowedNamespaces(consumer, provider string) (hazards []string) {
 	for _, key := range []string{"ipc", "network_mode", "pid"} {
-		if s.whole.services[borrower].Config.Keys[key] == "service:"+lender {
+		if s.whole.services[consumer].Config.Keys[key] == "service:"+provider {
 			hazards = append(hazards, fmt.Sprintf("%s shares a namespace with %s through the setting %s, which cannot work across machines; run both services on one machine",
-				s.located(borrower), s.located(lender), key))
+				s.located(consumer), s.located(provider), key))
 		}
 	}
 	return hazards

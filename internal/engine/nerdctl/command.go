@@ -71,7 +71,9 @@ func ParseCommand(args []string) (*Command, error) {
 		if _, err := strconv.ParseBool(f.Value); f.Known && f.Switch && err != nil {
 			return nil, fmt.Errorf("--%s: %q is not true or false", f.Name, f.Value)
 		}
-		if _, err := publish.Parse(f.Value); f.AfterVerb && c.Verb == "run" && f.Name == "project-name" && f.Short && err == nil {
+		isRunFlag := f.AfterVerb && c.Verb == "run"
+		isShortP := f.Name == "project-name" && f.Short
+		if _, err := publish.Parse(f.Value); isRunFlag && isShortP && err == nil {
 			f.Name = "publish" // As in Docker, `run -p` means --publish.
 		}
 		c.add(*f)
@@ -89,6 +91,7 @@ func (c *Command) add(f compose.Flag) {
 	if !f.Bare {
 		text += "=" + f.Value
 	}
+	isProjectFlag := in(projectFlags) || !f.AfterVerb
 	switch {
 	case f.Name == "engine":
 	case f.Name == "file":
@@ -101,7 +104,7 @@ func (c *Command) add(f compose.Flag) {
 		c.EnvFile = f.Value
 	case in(globalFlags):
 		c.global = append(c.global, text)
-	case f.Name != "help" && f.Name != "join" && (in(projectFlags) || !f.AfterVerb):
+	case f.Name != "help" && f.Name != "join" && isProjectFlag:
 		c.project = append(c.project, text)
 	case !in(ownFlags[c.Verb]):
 		c.passed = append(c.passed, text)

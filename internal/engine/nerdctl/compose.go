@@ -69,7 +69,9 @@ func (c *Compose) Run(ctx context.Context) error {
 	if c.line.Switch("help") && c.line.Creates() {
 		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n%s\n", compose.OwnFlagsHelp, FlagsHelp) // Ignore errors, so that nerdctl still prints its help.
 	}
-	if c.line.Switch("help") || !c.line.Known() || verb == "version" || verb == "run" && len(c.line.Args) == 0 {
+	needsNoProject := c.line.Switch("help") || verb == "version"
+	lacksService := verb == "run" && len(c.line.Args) == 0
+	if needsNoProject || lacksService || !c.line.Known() {
 		return c.exec()
 	}
 	if err := c.load(ctx); err != nil {

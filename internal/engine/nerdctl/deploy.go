@@ -37,11 +37,11 @@ type deployment struct {
 
 	checks   map[string]*Healthcheck // the health checks being waited for, by container ID
 	verdicts map[string]error        // the result of each finished health check; nil means healthy
-	told     map[string]bool         // the keys of the messages that were already printed
+	printed  map[string]bool         // the keys of the messages that were already printed
 }
 
 func (c *Compose) emptyDeployment() *deployment {
-	return &deployment{Compose: c, replaced: map[string]bool{}, checks: map[string]*Healthcheck{}, verdicts: map[string]error{}, told: map[string]bool{}}
+	return &deployment{Compose: c, replaced: map[string]bool{}, checks: map[string]*Healthcheck{}, verdicts: map[string]error{}, printed: map[string]bool{}}
 }
 
 func (d *deployment) refresh(ctx context.Context) (err error) {
@@ -213,7 +213,9 @@ func (d *deployment) createNew(ctx context.Context, services []string) error {
 
 // isNew reports whether a service needs containers and has none yet. It is false for the target of `compose run`.
 func (d *deployment) isNew(service string) bool {
-	return len(replicasOf(d.containers, service)) == 0 && d.creation(service).Replicas > 0 && (d.oneOff == nil || service != d.oneOff.Service)
+	isOneOff := d.oneOff != nil && service == d.oneOff.Service
+	hasContainers := len(replicasOf(d.containers, service)) > 0
+	return !hasContainers && d.creation(service).Replicas > 0 && !isOneOff
 }
 
 func (d *deployment) creation(service string) Creation {

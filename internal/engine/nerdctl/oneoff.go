@@ -84,8 +84,8 @@ func (c *Compose) newOneOff(project string) *oneOff {
 	var id [6]byte
 	_, _ = rand.Read(id[:]) // Read never fails.
 	run.Name = cmp.Or(run.Name, project+"-"+run.Service+"-run-"+hex.EncodeToString(id[:]))
-	run.Terminal = c.env.Terminal && c.interactive() &&
-		!c.line.Switch("no-TTY") && !c.line.Switch("no-tty") && !c.line.Switch("detach")
+	disablesTTY := c.line.Switch("no-TTY") || c.line.Switch("no-tty") || c.line.Switch("detach")
+	run.Terminal = c.env.Terminal && c.interactive() && !disablesTTY
 	return run
 }
 

@@ -68,7 +68,8 @@ func (p *plan) avoidLabels(s *service) map[string]string {
 		inRange := func(r publish.Port) bool {
 			return r.Dynamic() && r.HostPort <= port.HostPort && port.HostPort <= r.Last
 		}
-		if !port.Dynamic() && (slices.ContainsFunc(picked, inRange) || s.Setting(labels.PublishAll) == "true") {
+		mayBePicked := slices.ContainsFunc(picked, inRange) || s.Setting(labels.PublishAll) == "true"
+		if !port.Dynamic() && mayBePicked {
 			ports = append(ports, port.Port)
 		}
 	}

@@ -115,7 +115,9 @@ func mergeRanges(ports []portRange) (merged []portRange) {
 	for _, p := range ports {
 		if len(merged) > 0 {
 			last := &merged[len(merged)-1]
-			follows := p.Published == "" && last.Published == "" || last.hostPort() != 0 && p.hostPort() == last.hostPort()+last.count
+			bothDynamic := p.Published == "" && last.Published == ""
+			isNextHostPort := last.hostPort() != 0 && p.hostPort() == last.hostPort()+last.count
+			follows := bothDynamic || isNextHostPort
 			if follows && p.Protocol == last.Protocol && p.HostIP == last.HostIP && p.Target == last.Target+last.count {
 				last.count++
 				continue

@@ -28,10 +28,15 @@ func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []
 	replaced := map[string]bool{} // the IDs of the containers that this command keeps, replaces or removes
 	unknown := false              // true if such a container may have ports that the agent does not list
 	selected := where(d.containers, func(k Container) bool {
-		return !k.OneOff() && slices.Contains(d.services, k.Service()) && (d.oneOff == nil || k.Service() != d.oneOff.Service)
+		isRunTarget := d.oneOff != nil && k.Service() == d.oneOff.Service
+		return !k.OneOff() && slices.Contains(d.services, k.Service()) && !isRunTarget
 	})
 	for _, k := range slices.Concat(selected, d.orphans) {
-		replaced[k.ID], unknown = true, unknown || k.HasProcess() && !slices.Equal(k.Networks(), []string{"none"}) && d.plan.Owner(k.Service()) == ""
+		replaced[k.ID] = true
+		usesNerdctlNetwork := !slices.Equal(k.Networks(), []string{"none"}) && d.plan.Owner(k.Service()) == ""
+		if k.HasProcess() && usesNerdctlNetwork {
+			unknown = true
+		}
 	}
 	for _, k := range d.stranded() {
 		replaced[k.OwnerID()] = true
@@ -86,6 +91,7 @@ func (c *Compose) publishedPort(ctx context.Context) (address netip.AddrPort) {
 func publishes(e api.Endpoint, p publish.Port) bool {
 	return slices.ContainsFunc(e.Ports, func(have api.PublishedPort) bool {
 		offset := int(p.HostPort) - have.HostPort
-		return have.Protocol == p.ProtocolName() && offset >= 0 && offset < max(have.Count, 1) && p.Overlaps(p.WithAddress(have.HostAddress))
+		inRange := offset >= 0 && offset < max(have.Count, 1)
+		return have.Protocol == p.ProtocolName() && inRange && p.Overlaps(p.WithAddress(have.HostAddress))
 	})
 }

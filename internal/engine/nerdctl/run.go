@@ -13,7 +13,8 @@ import (
 // user has named is kept. iptables says whether that program is installed, because nerdctl rejects --publish without it.
 func RunArgs(r runline.Line, iptables bool) []string {
 	r, front, theirs := r.WithNetworkLabels(func(names []string) []string { return []string{strings.Join(names, ",")} })
-	if policy := r.Last("restart"); policy != "" && policy != "no" && len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:") {
+	isSidecar := len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:")
+	if policy := r.Last("restart"); policy != "" && policy != "no" && isSidecar {
 		r.Flags = append(r.Without("restart"), runline.NewLabel(labels.SidecarRestart, policy))
 	}
 	switch wanted := len(r.Networks()) > 0 || len(front) > 0; {
@@ -48,7 +49,9 @@ func needsLabel(mapping string) bool {
 // needsLabelWithCNI is like needsLabel, but for a container whose only network is Stellar's CNI network.
 func needsLabelWithCNI(mapping string) bool {
 	ports, err := publish.Parse(mapping)
-	return err == nil && slices.ContainsFunc(ports, func(p publish.Port) bool { return !p.ServesIPv4() || p.Family == publish.IPv4 }) || hasDNSPort(mapping)
+	hasOneFamily := func(p publish.Port) bool { return !p.ServesIPv4() || p.Family == publish.IPv4 }
+	limitsFamily := err == nil && slices.ContainsFunc(ports, hasOneFamily)
+	return limitsFamily || hasDNSPort(mapping)
 }
 
 func hasDNSPort(mapping string) bool {

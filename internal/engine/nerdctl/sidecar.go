@@ -33,7 +33,9 @@ func (d *deployment) owner(ctx context.Context, service string) (Container, erro
 // stranded returns the running sidecars whose owner container was removed. It considers only owners that belong to a selected service.
 func (d *deployment) stranded() []Container {
 	return where(d.containers, func(k Container) bool {
-		return k.HasProcess() && k.OwnerID() != "" && slices.Contains(d.services, d.plan.Owner(k.Service())) && !slices.ContainsFunc(d.containers, k.Joins)
+		isRunningSidecar := k.HasProcess() && k.OwnerID() != ""
+		ownerIsSelected := slices.Contains(d.services, d.plan.Owner(k.Service()))
+		return isRunningSidecar && ownerIsSelected && !slices.ContainsFunc(d.containers, k.Joins)
 	})
 }
 

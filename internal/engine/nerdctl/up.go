@@ -164,7 +164,8 @@ func (c *Compose) start(ctx context.Context) error {
 		})
 	}
 	absent := func(service string) bool { return len(replicasOf(d.containers, service)) == 0 }
-	if i := slices.IndexFunc(c.namedServices(), absent); c.line.Verb == "start" && i >= 0 && (len(c.line.Args) > 0 || len(d.containers) == 0) {
+	mustExist := len(c.line.Args) > 0 || len(d.containers) == 0
+	if i := slices.IndexFunc(c.namedServices(), absent); c.line.Verb == "start" && i >= 0 && mustExist {
 		return fmt.Errorf("service %s has no container to start", c.namedServices()[i])
 	}
 	if d.services = slices.DeleteFunc(slices.Clone(d.services), absent); slices.ContainsFunc(d.services, c.plan.Strict) {

@@ -42,7 +42,11 @@ func planUpdate(want Creation, have []Container, o updateOptions) (steps []step)
 	current := where(existing, func(k Container) bool { return slices.Contains(o.names, k.Name) })
 	surplus := where(existing, func(k Container) bool { return !slices.Contains(o.names, k.Name) })
 	recreate := slices.ContainsFunc(current, func(k Container) bool {
-		return o.owner.ID != "" && !k.Joins(o.owner) || !o.keep && (o.force || k.Outdated(want.Hash, want.Image))
+		if ownerChanged := o.owner.ID != "" && !k.Joins(o.owner); ownerChanged {
+			return true
+		}
+		needsUpdate := o.force || k.Outdated(want.Hash, want.Image)
+		return needsUpdate && !o.keep
 	})
 	if !recreate && len(current) == len(o.names) {
 		if steps = addStep(steps, actionRemove, surplus); o.createOnly {
@@ -77,7 +81,8 @@ func planStop(containers, have []Container) (steps []step) {
 // set, or if it is a sidecar that is still in its owner's old network namespace.
 func planStart(containers []Container, o updateOptions) []step {
 	steps := addStep(nil, actionRestart, where(containers, func(k Container) bool {
-		return k.HasProcess() && (o.restart || o.owner.HasProcess() && k.netNS != o.owner.netNS)
+		inOldNamespace := o.owner.HasProcess() && k.netNS != o.owner.netNS
+		return k.HasProcess() && (o.restart || inOldNamespace)
 	}))
 	return addStep(steps, actionStart, where(containers, func(k Container) bool { return !k.HasProcess() }))
 }

@@ -123,8 +123,8 @@ func (d *deployment) meets(ctx context.Context, service, condition string) (met 
 
 // once calls tell, unless it was already called with this key.
 func (d *deployment) once(key string, tell func()) {
-	if !d.told[key] {
-		d.told[key] = true
+	if !d.printed[key] {
+		d.printed[key] = true
 		tell()
 	}
 }

@@ -152,7 +152,10 @@ func bindMount(volume string, h Host) []string {
 	source, target, _ := strings.Cut(volume, ":")
 	target, mode, _ := strings.Cut(target, ":")
 	mode = cmp.Or(mode, "rw")
-	if !path.IsAbs(source) || !path.IsAbs(target) || mode != "ro" && mode != "rw" || strings.ContainsAny(volume, ",=\"\n") || !h.Exists(source) {
+	isAbsolute := path.IsAbs(source) && path.IsAbs(target)
+	hasKnownMode := mode == "ro" || mode == "rw"
+	needsQuoting := strings.ContainsAny(volume, ",=\"\n")
+	if !isAbsolute || !hasKnownMode || needsQuoting || !h.Exists(source) {
 		return nil
 	}
 	return []string{fmt.Sprintf("type=bind,src=%s,dst=%s,options=rbind:%s", source, target, mode)}
@@ -192,7 +195,9 @@ func fullName(image string) string {
 // Quote makes an argument safe to paste into a shell.
 func Quote(arg string) string {
 	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		return isLetter || isDigit || strings.ContainsRune("-_./:=,@%+", r)
 	}
 	if arg != "" && !strings.ContainsFunc(arg, func(r rune) bool { return !plain(r) }) {
 		return arg

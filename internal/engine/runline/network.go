@@ -103,7 +103,10 @@ func (r Line) WithNetworkLabels(networkValues func([]string) []string) (rest Lin
 // Mappings returns the ports that Stellar is to publish, as the user wrote them.
 func (r Line) Mappings() []string {
 	mappings := []string{r.Setting(labels.Publish)}
-	if _, theirs := r.SplitNetworks(); slices.Contains(theirs, "stellar") || len(r.Networks()) > 0 && (theirs == nil || slices.Equal(theirs, []string{"none"})) {
+	_, theirs := r.SplitNetworks()
+	noEngineNetwork := theirs == nil || slices.Equal(theirs, []string{"none"})
+	onlyStellarNetworks := len(r.Networks()) > 0 && noEngineNetwork
+	if slices.Contains(theirs, "stellar") || onlyStellarNetworks {
 		mappings = append(mappings, r.Values("publish")...)
 	}
 	return mappings

@@ -35,14 +35,14 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		}
 		owner := cmp.Or(n.Project.Name, c.Project, standaloneProject(c.Network))
 		own := project.Local(owner, placements)
-		if n.partOf(owner) {
+		if n.joinedFor(owner) {
 			own.Up = true // Until now, the node may have used this network only on behalf of other projects.
 		}
 		shared := project.ForCommand(own, placements, project.Command{Join: join, OwnNetworks: true})
 		elsewhere := cmp.Or(shared.UpElsewhere(), shared.JoinedElsewhere())
 		// A network that the user has created by hand counts as external, unless it has a name that compose generates.
 		belongsToCompose := c.Project != "" || strings.HasPrefix(c.Name, owner+"_")
-		takesPart := shared.HasJoined() || n.partOf(owner)
+		takesPart := shared.HasJoined() || n.joinedFor(owner)
 		needsJoin := belongsToCompose && elsewhere != "" && !takesPart
 		if needsJoin && !join {
 			return out, api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, owner, elsewhere).

@@ -25,12 +25,12 @@ func departureOf(n Network) departure { return departure{n.ID, n.Subnet.Fence()}
 
 // departures tracks the subnets that this node may have given up.
 type departures struct {
-	proposing []departure // one entry for each proposal in progress
-	doubtful  []departure // proposals that succeeded or whose outcome is unknown
+	proposing   []departure // one entry for each proposal in progress
+	unconfirmed []departure // proposals that succeeded or whose outcome is unknown
 }
 
 func (d departures) has(x departure) bool {
-	return slices.Contains(d.proposing, x) || slices.Contains(d.doubtful, x)
+	return slices.Contains(d.proposing, x) || slices.Contains(d.unconfirmed, x)
 }
 
 // departing returns errDeparting if the cluster may have freed this node's subnet in n.
@@ -72,7 +72,7 @@ func (m *Manager) departuresIn(p Plan) (out []departure) {
 // dropFinishedDepartures stops tracking a released subnet once it is absent from both the applied plan and the latest plan.
 func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.mu.Lock()
-	was := slices.Clone(m.departures.doubtful)
+	was := slices.Clone(m.departures.unconfirmed)
 	m.mu.Unlock()
 	if len(was) == 0 {
 		return
@@ -80,7 +80,7 @@ func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	open := slices.Concat(m.departuresIn(inForce), m.departuresIn(m.latest()))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.departures.doubtful = slices.DeleteFunc(m.departures.doubtful, func(d departure) bool { return slices.Contains(was, d) && !slices.Contains(open, d) })
+	m.departures.unconfirmed = slices.DeleteFunc(m.departures.unconfirmed, func(d departure) bool { return slices.Contains(was, d) && !slices.Contains(open, d) })
 }
 
 // confirmHeld cancels the pending departure from each given network in which this node still has its subnet. Call it only
@@ -88,7 +88,7 @@ func (m *Manager) dropFinishedDepartures(inForce Plan) {
 func (m *Manager) confirmHeld(networks ...string) {
 	latest := m.latest()
 	m.logUnsaved(m.changeDepartures(func(d *departures) {
-		d.doubtful = slices.DeleteFunc(d.doubtful, func(x departure) bool {
+		d.unconfirmed = slices.DeleteFunc(d.unconfirmed, func(x departure) bool {
 			name := x.Fence.Subnet.Network
 			return slices.Contains(networks, name) && departureOf(latest.network(name)) == x
 		})
@@ -108,7 +108,7 @@ func (p *Parts) proposeDown(ctx context.Context, c ipam.DownProject) error {
 	m, plan := p.Manager, p.Manager.latest()
 	var own []departure
 	for _, name := range c.Networks {
-		if n := plan.network(name); n.partOf(c.Project) {
+		if n := plan.network(name); n.joinedFor(c.Project) {
 			own = append(own, departureOf(n))
 		}
 	}
@@ -122,8 +122,8 @@ func (p *Parts) proposeDown(ctx context.Context, c ipam.DownProject) error {
 		for _, x := range own {
 			i := slices.Index(d.proposing, x)
 			d.proposing = slices.Delete(d.proposing, i, i+1)
-			if (err == nil || errors.Is(err, raftstore.ErrUnknownOutcome)) && !slices.Contains(d.doubtful, x) {
-				d.doubtful = append(d.doubtful, x)
+			if (err == nil || errors.Is(err, raftstore.ErrUnknownOutcome)) && !slices.Contains(d.unconfirmed, x) {
+				d.unconfirmed = append(d.unconfirmed, x)
 			}
 		}
 	}))

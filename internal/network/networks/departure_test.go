@@ -115,7 +115,7 @@ func TestLostProjectSubnetIsGone(t *testing.T) {
 	}
 	c.change(ipam.DownProject{Node: node, Project: "shop", Networks: []string{"front"}})
 	m.Changed()
-	c.until("the subnet is retired", func() bool { return !m.plan.Load().network("front").partOf("shop") })
+	c.until("the subnet is retired", func() bool { return !m.plan.Load().network("front").joinedFor("shop") })
 	if !m.Gone(l.Addr) || c.kernelServes(l.Addr) {
 		t.Errorf("%s: gone %t, in a subnet of the kernel %t", l.Addr, m.Gone(l.Addr), c.kernelServes(l.Addr))
 	}

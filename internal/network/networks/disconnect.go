@@ -112,7 +112,7 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	n := m.latest().network(o.Network)
 	project := n.Project.Name
 	servesOtherDockerNetwork := m.sharesWithDocker(n) || b.Docker.Connects(n.Name)
-	if !n.partOf(project) || servesOtherDockerNetwork {
+	if !n.joinedFor(project) || servesOtherDockerNetwork {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
@@ -138,7 +138,7 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 // stay, because it says which machine has a service's data.
 func (m *Manager) recordedOnlyByConnect(project string) bool {
 	p := m.Projects().ProjectOf(project, nil)
-	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.partOf(project) })
+	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.joinedFor(project) })
 	startedByStellar := p.Own.Source != nil
 	return p.Own.Recorded && !p.HasJoined() && !startedByStellar && !hasNetwork
 }

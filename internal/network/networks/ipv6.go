@@ -15,7 +15,9 @@ func (m *Manager) IPv6() netip.Prefix { return m.plan.Load().IPv6 }
 // then a missing prefix may just mean that the saved plan was lost. Errors are only logged, because the Kernel retries by
 // itself.
 func (m *Manager) setIPv6(ctx context.Context, prefix netip.Prefix, caughtUp bool) {
-	if m.ipv6 != nil && *m.ipv6 == prefix || !prefix.IsValid() && !caughtUp {
+	unchanged := m.ipv6 != nil && *m.ipv6 == prefix
+	tooEarlyToDisable := !prefix.IsValid() && !caughtUp
+	if unchanged || tooEarlyToDisable {
 		return
 	}
 	m.ipv6 = &prefix

@@ -61,7 +61,7 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	case n.Project.Fixed:
 		return bindFixed(ctx, a, n, r)
 	case m.sharesWithDocker(n):
-		return bindBesideDocker(ctx, a, n, r)
+		return bindOutsideDockerRange(ctx, a, n, r)
 	}
 	return a.Bind(ctx, r)
 }
@@ -73,11 +73,11 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 	if err != nil {
 		return netip.Addr{}, nil, err
 	}
-	part := a.network.Subnet.Prefix
+	pool := a.network.Subnet.Prefix
 	if m.sharesWithDocker(n) {
-		part, _ = dockerstate.Halves(part)
+		pool, _ = dockerstate.Halves(pool)
 	}
-	addr, giveBack, err = a.BorrowIn(part, n.Project.Gateway, revoke)
+	addr, giveBack, err = a.BorrowIn(pool, n.Project.Gateway, revoke)
 	if errors.Is(err, ipam.ErrNoAvailableIP) && !m.sharesWithDocker(n) && !n.hasBroadcast() {
 		return a.BorrowBroadcast()
 	}
@@ -139,8 +139,8 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 	return l, err
 }
 
-// bindBesideDocker assigns an address from the half of the subnet that is not reserved for Docker.
-func bindBesideDocker(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
+// bindOutsideDockerRange assigns an address from the half of the subnet that is not reserved for Docker.
+func bindOutsideDockerRange(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
 	var ofDocker netip.Prefix
 	if r.Range, ofDocker = dockerstate.Halves(n.Subnet.Prefix); ofDocker.Contains(r.Want) {
 		return holder.Lease{}, fmt.Errorf("the addresses in %s are Docker's: %w", ofDocker, ipam.ErrAddressReserved)

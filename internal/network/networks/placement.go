@@ -51,7 +51,7 @@ func (m *Manager) newProjectKeeper() *projects.Keeper {
 func (p Plan) projectView() projects.View {
 	view := projects.View{Published: p.Placements}
 	for _, n := range p.Networks {
-		if n.partOf(n.Project.Name) {
+		if n.joinedFor(n.Project.Name) {
 			view.WithSubnet = append(view.WithSubnet, n.Project.Name)
 		}
 	}

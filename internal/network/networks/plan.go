@@ -58,8 +58,8 @@ func (n Network) Gateway() netip.Addr {
 	return n.Subnet.Gateway()
 }
 
-// partOf reports whether the network belongs to the given project and this node has a subnet in it.
-func (n Network) partOf(project string) bool {
+// joinedFor reports whether the network belongs to the given project and this node has a subnet in it.
+func (n Network) joinedFor(project string) bool {
 	return project != "" && n.Project.Name == project && n.Subnet.Prefix.IsValid()
 }
 
@@ -67,7 +67,9 @@ func (n Network) partOf(project string) bool {
 // namespace "default" also admits Docker's containers.
 func (n Network) admits(namespace string) bool {
 	ofDocker := dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
-	return n.Access.Admits(namespace) || ofDocker && (n.Access.Admits(dockerstate.Namespace) || n.Project.Name != "" && n.Access.Admits(defaultNamespace))
+	isDefaultProject := n.Project.Name != "" && n.Access.Admits(defaultNamespace)
+	admitsDocker := n.Access.Admits(dockerstate.Namespace) || isDefaultProject
+	return n.Access.Admits(namespace) || ofDocker && admitsDocker
 }
 
 // closedToGuests reports whether the network blocks containers in other Docker networks, as Docker itself would. Those
@@ -110,8 +112,8 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 
 // same reports whether two plans are equal, ignoring their Raft indexes.
 func (p Plan) same(o Plan) bool {
-	return p.Generation == o.Generation && p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants) &&
-		slices.Equal(p.Placements, o.Placements)
+	sameNetworks := p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants)
+	return p.Generation == o.Generation && sameNetworks && slices.Equal(p.Placements, o.Placements)
 }
 
 // without returns a copy of the plan that omits the failed networks. Grants for those networks remain, but have no effect.
@@ -200,8 +202,9 @@ func (p Plan) fingerprints() map[string]string {
 
 // sameForAgent reports whether two plans give containers the same networks, routes and placements.
 func (p Plan) sameForAgent(o Plan) bool {
-	return slices.Equal(p.Grants, o.Grants) &&
-		slices.Equal(p.Placements, o.Placements) && slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
-		return a.Network == b.Network && a.Access.Namespaces == b.Access.Namespaces && a.Access.Internal == b.Access.Internal && a.Subnet.Prefix == b.Subnet.Prefix
+	sameNetworks := slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
+		sameAccess := a.Access.Namespaces == b.Access.Namespaces && a.Access.Internal == b.Access.Internal
+		return a.Network == b.Network && sameAccess && a.Subnet.Prefix == b.Subnet.Prefix
 	})
+	return sameNetworks && slices.Equal(p.Grants, o.Grants) && slices.Equal(p.Placements, o.Placements)
 }

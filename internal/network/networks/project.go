@@ -84,7 +84,7 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 	for _, want := range c.Networks {
 		n := plan.network(want.Name)
 		switch have := n.Definition(n.Access); {
-		case !n.partOf(c.Project):
+		case !n.joinedFor(c.Project):
 			up.Added = append(up.Added, want.Name)
 		case have.Subnet != want.Subnet:
 			up.Notices = append(up.Notices, fmt.Sprintf("network %s was recreated without its grants, because its subnet has changed", n.Name))
@@ -114,7 +114,7 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 		if want.Subnet == n.Definition(n.Access).Subnet {
 			continue
 		}
-		if n.partOf(c.Project) && len(p.awaitEmpty(ctx, c.Node, []string{n.Name})) > 0 {
+		if n.joinedFor(c.Project) && len(p.awaitEmpty(ctx, c.Node, []string{n.Name})) > 0 {
 			return nil, api.Errorf(api.CodeConflict, "the subnet of network %s cannot change while containers are in it", n.Name).WithHint(hintDown)
 		}
 		if err := refuseHostRange(hosts, want.Subnet); err != nil {
@@ -191,7 +191,7 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	for _, n := range p.Manager.latest().Networks {
 		requested := len(networks) == 0 || slices.Contains(networks, n.Name)
 		connected := b.Docker != nil && b.Docker.Connects(n.Name)
-		if n.partOf(name) && requested && !connected {
+		if n.joinedFor(name) && requested && !connected {
 			own = append(own, n.Name)
 		}
 	}
@@ -219,7 +219,7 @@ func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []
 	p.View(func(s *ipam.State) { down.DockerAllowFrom = dockerAllowFrom(s) })
 	after := p.Manager.latest()
 	for _, n := range own {
-		if after.network(n).partOf(name) {
+		if after.network(n).joinedFor(name) {
 			down.Kept = append(down.Kept, n)
 		} else {
 			down.Left = append(down.Left, n)
@@ -264,8 +264,12 @@ func (m *Manager) awaitUsable(ctx context.Context, networks []ipam.ProjectNetwor
 		plan, latest := m.plan.Load(), m.latest()
 		i := slices.IndexFunc(networks, func(want ipam.ProjectNetwork) bool {
 			n, a := plan.network(want.Name), m.byNetwork(want.Name)
-			return failed[want.Name] != nil || a == nil || departureOf(a.network) != departureOf(latest.network(want.Name)) ||
-				n.ID != a.network.ID || n.Definition(n.Access) != want
+			if failed[want.Name] != nil || a == nil {
+				return true
+			}
+			hasOldSubnet := departureOf(a.network) != departureOf(latest.network(want.Name))
+			hasOldDefinition := n.ID != a.network.ID || n.Definition(n.Access) != want
+			return hasOldSubnet || hasOldDefinition
 		})
 		if i < 0 {
 			return nil

@@ -27,9 +27,12 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 			fallthrough
 		case lost:
 			p = p.replacedBy(n)
-		case i >= 0 && (!p.Networks[i].Subnet.Prefix.IsValid() || n.Project.Name != "") &&
-			p.Networks[i].Contains(n.Subnet.Prefix.Addr()) && s.Claimable(n.Subnet.Fence()):
-			p.Networks[i].Subnet, p.Networks[i].Unclaimed = n.Subnet, true
+		case i >= 0:
+			restored := &p.Networks[i]
+			mayReplaceSubnet := !restored.Subnet.Prefix.IsValid() || n.Project.Name != ""
+			if mayReplaceSubnet && restored.Contains(n.Subnet.Prefix.Addr()) && s.Claimable(n.Subnet.Fence()) {
+				restored.Subnet, restored.Unclaimed = n.Subnet, true
+			}
 		}
 	}
 	return p

@@ -50,7 +50,10 @@ func resizeCommands(s *ipam.State, self ipam.NodeID, name string, bits int) ([]i
 		return refuse("it has several prefixes")
 	}
 	for sub := range s.Subnets() {
-		if sub.Network == name && sub.Node != self && (s.Usage(sub.SubnetKey).Used > 0 || sub.State == ipam.Quarantined) {
+		if sub.Network != name || sub.Node == self {
+			continue
+		}
+		if s.Usage(sub.SubnetKey).Used > 0 || sub.State == ipam.Quarantined {
 			node, _ := s.Node(sub.Node)
 			return refuse("node %s may have containers in it", node.Name)
 		}

@@ -27,7 +27,7 @@ func (m *Manager) load() {
 		kept = saved{}
 	}
 	m.plan.Store(&kept.Plan)
-	m.saved, m.departures.doubtful = kept, slices.Clone(kept.Departing)
+	m.saved, m.departures.unconfirmed = kept, slices.Clone(kept.Departing)
 }
 
 // save writes the plan to disk before its subnets are used. It creates no file as long as the node has only the default
@@ -39,8 +39,11 @@ func (m *Manager) save(p Plan) error {
 	}
 	m.saving.Lock()
 	defer m.saving.Unlock()
-	if len(p.named())+len(now.Leaving)+len(m.saved.Plan.named())+len(m.saved.Leaving)+len(p.Placements)+len(m.saved.Plan.Placements) == 0 && !p.limited() && !m.saved.Plan.limited() &&
-		!p.IPv6.IsValid() && !m.saved.Plan.IPv6.IsValid() {
+	isDefault := func(s saved) bool {
+		isEmpty := len(s.Plan.named())+len(s.Leaving)+len(s.Plan.Placements) == 0
+		return isEmpty && !s.Plan.limited() && !s.Plan.IPv6.IsValid()
+	}
+	if isDefault(now) && isDefault(m.saved) {
 		return nil
 	}
 	return m.write(now)

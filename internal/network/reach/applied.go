@@ -109,8 +109,10 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 			a.graceEnd = now.Add(graceTime)
 		}
 		peers := a.step(*w, conditions{now: now, link: cfg.Link, encrypt: policy.Encrypt, graceEnd: a.graceEnd}, alive)
-		changed = a.Version == version{} || a.Version.Generation != at.Generation || a.Encrypt != policy.Encrypt || a.Router != w.Router ||
-			!maps.EqualFunc(a.Peers, peers, peerPath.sameStored) || !slices.Equal(a.Own, w.Own)
+		isNewGeneration := a.Version == version{} || a.Version.Generation != at.Generation
+		policyChanged := a.Encrypt != policy.Encrypt || a.Router != w.Router
+		pathsChanged := !maps.EqualFunc(a.Peers, peers, peerPath.sameStored) || !slices.Equal(a.Own, w.Own)
+		changed = isNewGeneration || policyChanged || pathsChanged
 		if changed {
 			a.Own, a.Removed = slices.Clone(w.Own), a.removedAfter(w.Own, peers)
 		}

@@ -110,7 +110,8 @@ func confirms(list []api.Route, toPlain bool) bool {
 	for _, r := range list {
 		path := routes.Path(r.Path)
 		wantsPlain := plain(path) && r.PathReason != whyNoHandshake || r.PathReason == whyPeerPending
-		if wantsPlain != toPlain || !toPlain && (plain(path) || r.State == string(routes.Missing)) {
+		maySendPlain := plain(path) || r.State == string(routes.Missing)
+		if wantsPlain != toPlain || !toPlain && maySendPlain {
 			return false
 		}
 	}

@@ -122,7 +122,8 @@ func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	proven := slices.ContainsFunc(v.others, func(o neighbour) bool { return o.lan == "" && o.tunnels })
 	for _, o := range v.others {
 		exists[o.ID] = true
-		if o.lan >= lan || proven && !o.tunnels || !k.probe.onLink(o.link) {
+		lanIsUnproven := proven && !o.tunnels
+		if o.lan >= lan || lanIsUnproven || !k.probe.onLink(o.link) {
 			continue
 		}
 		if a := k.attemptWith(o.ID); a.lan != o.lan || a.link != o.link {

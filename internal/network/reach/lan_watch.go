@@ -53,7 +53,9 @@ func (m *lanMember) present() bool { return m.verdict == passed || m.verdict == 
 // failed reports whether enough consecutive link proofs have failed to conclude that the direct link is unusable. Dropped
 // packets need more failures, because an overloaded host can lose packets too.
 func (m *lanMember) failed() bool {
-	return m.verdict == elsewhere && m.failures >= 2 || m.verdict == dropped && m.failures >= 4
+	hasMoved := m.verdict == elsewhere && m.failures >= 2
+	isFiltered := m.verdict == dropped && m.failures >= 4
+	return hasMoved || isFiltered
 }
 
 func (m *lanMember) record(v verdict, now time.Time) {
@@ -212,13 +214,15 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 		var err error
 		passes, err = k.probe.prove(ctx, m.neighbour, mac)
 		// A legacy node refuses a proof with a node that is not on its link.
-		answers = err == nil || m.legacy() && !onLink && api.CodeOf(err) == api.CodeConflict
+		legacyRefusal := err != nil && m.legacy() && api.CodeOf(err) == api.CodeConflict
+		answers = err == nil || legacyRefusal && !onLink
 	}
+	isFirstARPReply := m.mac == nil && mac != nil
 	switch {
 	case passes:
 		m.mac = mac
 		return passed
-	case answers && (onLink || m.mac == nil && mac != nil):
+	case answers && (onLink || isFirstARPReply):
 		return dropped
 	case answers:
 		return elsewhere

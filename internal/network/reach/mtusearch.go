@@ -70,7 +70,8 @@ func searchMTU(ctx context.Context, probes sizer, limit, current int) (int, erro
 		s.round(append(slices.DeleteFunc(slices.Clone(s.sizes), func(size int) bool { return size <= s.best }), controlSize)...)
 	}
 	for passed := 0; s.best > controlSize && s.running(ctx); {
-		if s.best == limit || passed >= lowerRounds || s.best >= current && passed >= raiseRounds {
+		riseConfirmed := s.best >= current && passed >= raiseRounds
+		if s.best == limit || passed >= lowerRounds || riseConfirmed {
 			return s.best, nil
 		}
 		size := s.best

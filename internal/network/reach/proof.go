@@ -146,5 +146,10 @@ func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
 	}
 	defer c.Close()
 	l, err := c.LookupRoute(nlx.Query{Dst: a})
-	return l.Index, err == nil && l.Err == nil && l.Type == unix.RTN_UNICAST && l.Index != 0 && !l.Routed && (w.device == nil || l.Index != w.device.Index())
+	if err != nil || l.Err != nil {
+		return l.Index, false
+	}
+	isDirect := l.Type == unix.RTN_UNICAST && l.Index != 0 && !l.Routed
+	usesTunnel := w.device != nil && l.Index == w.device.Index()
+	return l.Index, isDirect && !usesTunnel
 }

@@ -17,7 +17,8 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 	for _, p := range w.Peers {
 		sub, ok := s.Subnet(ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: p.Subnet})
 		m, member := s.Node(sub.Node)
-		if !ok || !member || m.Removed || p.Client || p.Quarantined {
+		isMember := ok && member && !m.Removed
+		if !isMember || p.Client || p.Quarantined {
 			continue
 		}
 		t := monitor.Target{ID: m.ID, Name: m.Name, Path: string(p.Path), Interval: monitor.SlowInterval}

@@ -22,14 +22,14 @@ type Traffic struct {
 
 // Heard returns the tunnel peers from which packets have arrived since the last call. It returns nothing in a cluster of
 // more than monitor.MaxMesh nodes, where reading all WireGuard counters would cost more than the probes that it saves.
-func (t *Traffic) Heard(targets []monitor.Target, look func() ([]tunnel.Contact, error)) (u monitor.Update) {
+func (t *Traffic) Heard(targets []monitor.Target, readContacts func() ([]tunnel.Contact, error)) (u monitor.Update) {
 	last := *t
 	*t = Traffic{at: time.Now()}
 	tunnelled := func(t monitor.Target) bool { return t.Path == string(routes.Tunnel) }
 	if len(targets) >= monitor.MaxMesh || !slices.ContainsFunc(targets, tunnelled) {
 		return u
 	}
-	contacts, err := look()
+	contacts, err := readContacts()
 	if err != nil {
 		return u // the device reports its own errors
 	}

@@ -89,7 +89,8 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 	}
 	closed := c.encrypt && !c.now.Before(c.graceEnd)
 	hopeless := p.offLink && c.now.Sub(p.since) >= graceTime
-	if p.Path == routes.Direct && want.Path == routes.Tunnel && !c.alive && !closed && !hopeless {
+	awaitsHandshake := p.Path == routes.Direct && want.Path == routes.Tunnel && !c.alive
+	if awaitsHandshake && !closed && !hopeless {
 		return
 	}
 	if plain(p.Path) {
@@ -98,12 +99,14 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 	p.Path = want.Path
 	settled := c.now.Sub(p.moved) >= blockDelay
 	readdressed := p.Plain.Path == routes.Direct && (p.Plain.From != c.link || p.Plain.To != want.Address)
-	if want.Path == routes.NoPath || settled && (p.confirmed || p.Plain.Keyless || p.offLink || readdressed) {
+	peerLeftPlainPath := p.confirmed || p.Plain.Keyless || p.offLink || readdressed
+	if want.Path == routes.NoPath || settled && peerLeftPlainPath {
 		p.Plain = plainPath{}
 	}
 	p.BlockOut = closed || settled || want.Path == routes.NoPath
 	// Without encrypt=always, keep accepting packets from a peer that has no path, because the operator may have added routes manually.
-	p.BlockIn = closed || p.Plain.Path == "" && (c.encrypt || want.Path != routes.NoPath)
+	mayBeRoutedManually := !c.encrypt && want.Path == routes.NoPath
+	p.BlockIn = closed || p.Plain.Path == "" && !mayBeRoutedManually
 }
 
 // pending reports whether p waits for the peer's confirmation.
@@ -135,5 +138,7 @@ func (p *peerPath) apply(peer *routes.Peer) {
 
 // sameStored reports whether p and o have the same saved fields, ignoring the MTU.
 func (p peerPath) sameStored(o peerPath) bool {
-	return p.Path == o.Path && p.BlockOut == o.BlockOut && p.BlockIn == o.BlockIn && p.Plain == o.Plain && slices.Equal(p.Subnets, o.Subnets)
+	samePaths := p.Path == o.Path && p.Plain == o.Plain
+	sameBlocking := p.BlockOut == o.BlockOut && p.BlockIn == o.BlockIn
+	return samePaths && sameBlocking && slices.Equal(p.Subnets, o.Subnets)
 }

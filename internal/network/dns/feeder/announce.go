@@ -11,17 +11,17 @@ import (
 
 // replicate keeps this node's names and services up to date in the replicated state until ctx ends. It blocks while there is no leader.
 func (a *Announcer) replicate(ctx context.Context) {
-	var told error
+	var lastErr error
 	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
 	defer retry.Stop()
 	for chans.Wait(ctx, a.announce) {
 		// Propose names and services in separate log entries, because the leader rejects names while any member runs a release
 		// that does not support them.
 		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))
-		if err != nil && told == nil && ctx.Err() == nil {
+		if err != nil && lastErr == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
 		}
-		told = err
+		lastErr = err
 		if retry.Stop(); err != nil {
 			retry.Reset(offerRetry)
 		}
@@ -62,7 +62,9 @@ func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	stored := s.Service(l)
 	// Until the container's labels have been read, update only the readiness. The service's name and port in the offer may be out of date.
-	if stored == o.service || !o.Known && (stored.Name != o.service.Name || stored.Port != o.service.Port) {
+	changesDefinition := stored.Name != o.service.Name || stored.Port != o.service.Port
+	mayBeStale := !o.Known && changesDefinition
+	if stored == o.service || mayBeStale {
 		return nil
 	}
 	return ipam.SetService{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Service: o.service}

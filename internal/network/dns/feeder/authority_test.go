@@ -119,7 +119,7 @@ func (b *agentBed) restart() {
 
 // connect starts a new feed.
 func (b *agentBed) connect() {
-	b.feed, b.seq, b.feeder.untold.all = b.server.OpenFeed(), 0, true
+	b.feed, b.seq, b.feeder.unsent.all = b.server.OpenFeed(), 0, true
 }
 
 // send passes the next update of the feed to the server.

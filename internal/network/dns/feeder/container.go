@@ -41,7 +41,8 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 		}
 	}
 	for _, list := range all {
-		known := !slices.ContainsFunc(list, func(e Endpoint) bool { return !e.Known && (e.Attached || !e.Unusable) })
+		awaitsLabels := func(e Endpoint) bool { return !e.Known && (e.Attached || !e.Unusable) }
+		known := !slices.ContainsFunc(list, awaitsLabels)
 		rank := func(e Endpoint) int {
 			if known {
 				return e.Position
@@ -64,7 +65,8 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 func networksOf(all []Endpoint) (networks []string) {
 	unread := slices.ContainsFunc(all, func(e Endpoint) bool { return e.Attached && !e.Known })
 	for _, e := range all {
-		if (e.Attached || !e.Unusable && !unread) && !slices.Contains(networks, e.Network) {
+		willAttach := !e.Unusable && !unread
+		if (e.Attached || willAttach) && !slices.Contains(networks, e.Network) {
 			networks = append(networks, e.Network)
 		}
 	}
@@ -116,7 +118,8 @@ func parseResolvers(e Endpoint, all []Endpoint) (servers []netip.Addr) {
 	for _, item := range ipam.SplitNames(e.Resolvers) {
 		a, err := netip.ParseAddr(item)
 		own := a == e.Addr || slices.ContainsFunc(all, func(sibling Endpoint) bool { return sibling.Addr == a })
-		if err == nil && !own && !a.IsLoopback() && !a.IsUnspecified() && len(servers) < zone.MaxServers {
+		isLocal := own || a.IsLoopback() || a.IsUnspecified()
+		if err == nil && !isLocal && len(servers) < zone.MaxServers {
 			servers = append(servers, a)
 		}
 	}

@@ -74,7 +74,7 @@ type Feeder struct {
 	fetches   map[ipam.NodeID]*fetchState
 
 	mu     sync.Mutex // guards the field below
-	untold changes
+	unsent changes
 }
 
 // changes tracks the parts of the zone that must be sent to the server again. It stores only keys, and the values are read
@@ -156,8 +156,8 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 // note records changes and wakes the feed.
 func (f *Feeder) note(change func(*changes)) {
 	f.mu.Lock()
-	change(&f.untold)
-	none := f.untold.none()
+	change(&f.unsent)
+	none := f.unsent.none()
 	f.mu.Unlock()
 	if !none {
 		chans.Notify(f.wake)
@@ -190,11 +190,11 @@ func (f *Feeder) Run(ctx context.Context) error {
 		tasks.Go(func() { f.runFetches(ctx) })
 	}
 	start := f.mayStart()
-	var told error
+	var lastErr error
 	for ctx.Err() == nil {
 		status, err := f.client.Status(ctx)
 		if err == nil {
-			told = nil
+			lastErr = nil
 			f.replaceOld(ctx, status)
 			if f.cfg.Connected != nil {
 				f.cfg.Connected()
@@ -203,8 +203,8 @@ func (f *Feeder) Run(ctx context.Context) error {
 			start = f.mayStart()
 		} else if f.cfg.Start != nil && time.Now().After(start) {
 			start = time.Now().Add(startAfter)
-			if err = f.cfg.Start(); err != nil && told == nil && ctx.Err() == nil {
-				told = err
+			if err = f.cfg.Start(); err != nil && lastErr == nil && ctx.Err() == nil {
+				lastErr = err
 				f.cfg.Logger.Warn("the DNS server does not start, will retry", "err", err)
 			}
 		}

@@ -166,7 +166,7 @@ func (f *Feeder) fetch(ctx context.Context, id ipam.NodeID, at netip.AddrPort, l
 		case err == nil:
 			changed = f.overlay.setReport(b, p, r, !current || time.Since(s.leaderless) < leaderlessTimeout)
 		case current && time.Since(s.failing) >= overrideTimeout:
-			changed = f.overlay.dropDoubtful(b, id)
+			changed = f.overlay.dropStale(b, id)
 		}
 	})
 	f.note(func(c *changes) { c.lease(changed...) })

@@ -252,7 +252,7 @@ func (c *churn) rebuild() *zone.Zone {
 	cfg := c.feeder.cfg
 	cfg.Own = own
 	f := NewFeeder(cfg)
-	f.overlay.overrides, f.untold.all = maps.Clone(c.feeder.overlay.overrides), true
+	f.overlay.overrides, f.unsent.all = maps.Clone(c.feeder.overlay.overrides), true
 	z := zone.NewZone()
 	for _, u := range f.news(control.Protocol) {
 		z.Apply(u)

@@ -37,8 +37,11 @@ func (o *observation) add(e *offer) {
 // follows reports whether the given inputs would produce the same observation again. It returns false if an attached
 // endpoint's labels are unknown, because the result then also depends on the replicated state.
 func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
-	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) &&
-		slices.EqualFunc(o.offers, endpoints, func(was *offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
+	unchanged := func(was *offer, e Endpoint) bool {
+		awaitsLabels := e.Attached && !e.Known
+		return was.Endpoint == e && !awaitsLabels
+	}
+	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) && slices.EqualFunc(o.offers, endpoints, unchanged)
 }
 
 // offer holds an endpoint together with the DNS host and the service to publish for it. Successive observations share unchanged offers.

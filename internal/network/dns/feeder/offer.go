@@ -22,9 +22,9 @@ const (
 	// offerIdle is the polling interval for endpoints that have not changed for 2*offerIdle. Until then, the endpoints are
 	// polled every offerRetry.
 	offerIdle = 4 * time.Second
-	// Refreshes are throttled to 1/refreshShare of the elapsed time. Up to refreshBurst of idle time is credited, so that a
+	// Refreshes are throttled to 1/refreshDivisor of the elapsed time. Up to refreshBurst of idle time is credited, so that a
 	// short burst of changes is not delayed.
-	refreshShare, refreshBurst = 10, 20 * time.Millisecond
+	refreshDivisor, refreshBurst = 10, 20 * time.Millisecond
 )
 
 // Endpoint describes one of this node's leases and the DNS settings of its container. The lease may not have been replicated yet.
@@ -162,7 +162,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 			next = oldest
 		}
 		took := time.Since(began)
-		next = next.Add(took + min((refreshShare-1)*took, probeSoon))
+		next = next.Add(took + min((refreshDivisor-1)*took, probeSoon))
 		if pause := time.Until(next); pause > 0 {
 			chans.Sleep(ctx, pause)
 		}

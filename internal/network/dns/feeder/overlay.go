@@ -161,8 +161,8 @@ func (o *overlay) dropReplicated(b base) {
 	o.drop(func(addr netip.Addr, over override) bool { return b.saved == nil && over.host.Equal(b.host(addr)) })
 }
 
-// dropDoubtful drops an unreachable peer's overrides if the replicated data may have changed since they were fetched.
-func (o *overlay) dropDoubtful(b base, node ipam.NodeID) (changed []netip.Addr) {
+// dropStale drops an unreachable peer's overrides if the replicated data may have changed since they were fetched.
+func (o *overlay) dropStale(b base, node ipam.NodeID) (changed []netip.Addr) {
 	return o.drop(func(addr netip.Addr, over override) bool {
 		return over.node == node && (over.base == nil || !over.base.Equal(b.host(addr)))
 	})

@@ -32,7 +32,7 @@ type target struct {
 func (a *Announcer) probe(ctx context.Context, t target) {
 	var misses int
 	for ctx.Err() == nil {
-		ready, sure := takes(ctx, t.at)
+		ready, sure := acceptsConnection(ctx, t.at)
 		if misses++; ready {
 			misses = 0
 		}
@@ -57,9 +57,9 @@ func (a *Announcer) setReady(ctx context.Context, t target, ready bool) {
 	}
 }
 
-// takes reports whether a TCP connection to the address succeeds. sure is false if the attempt failed for any reason other
+// acceptsConnection reports whether a TCP connection to the address succeeds. sure is false if the attempt failed for any reason other
 // than a refused connection.
-func takes(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
+func acceptsConnection(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())

@@ -61,7 +61,8 @@ func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
 // no log position, so it counts as newer until the state has caught up.
 func (z *savedZone) newerThan(v replica.View) bool {
 	at := z.Origin.Position
-	return len(z.Machines) > 0 && (!v.Overrules(at) || at.Cluster == "" && !v.CaughtUp)
+	cannotCompare := at.Cluster == "" && !v.CaughtUp
+	return len(z.Machines) > 0 && (!v.Overrules(at) || cannotCompare)
 }
 
 // restoredSince reports whether the state was restored after p, and may lack leases that the nodes

@@ -12,8 +12,10 @@ import (
 func (s *Server) respondToHost(q *query) []byte {
 	question := q.msg.Question[0]
 	a := s.zone.Resolve(question, q.client)
+	isReverse := dns.IsSubDomain(zone.Reverse[1:], question.Name) || dns.IsSubDomain(zone.Reverse6[1:], question.Name)
+	isExternal := !zone.InZone(question.Name) && !isReverse
 	switch {
-	case !a.Ours || !zone.InZone(question.Name) && !dns.IsSubDomain(zone.Reverse[1:], question.Name) && !dns.IsSubDomain(zone.Reverse6[1:], question.Name):
+	case !a.Ours || isExternal:
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeRefused))
 	case a.Follow != "":
 		return nil

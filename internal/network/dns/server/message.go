@@ -84,7 +84,9 @@ func (q *query) truncate(m *dns.Msg) {
 	q.sortTargets(m.Answer)
 	answers, authorities, truncated := len(m.Answer), len(m.Ns), m.Truncated
 	m.Truncate(q.maxSize())
-	m.Truncated = truncated || len(m.Answer) < answers || answers == 0 && len(m.Ns) < authorities
+	lostAnswers := len(m.Answer) < answers
+	lostAuthority := answers == 0 && len(m.Ns) < authorities
+	m.Truncated = truncated || lostAnswers || lostAuthority
 }
 
 // sortTargets puts SRV records into an order that is fixed for one client and differs between

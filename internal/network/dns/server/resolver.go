@@ -25,8 +25,8 @@ const (
 	thirdAfter      = 15 // the further delay before the third server is queried
 	denialAfter     = 90 // when a negative answer is returned without waiting for earlier servers
 
-	// lookEvery is how often the host's resolv.conf is checked for changes.
-	lookEvery = time.Second
+	// reloadInterval is how often the host's resolv.conf is checked for changes.
+	reloadInterval = time.Second
 
 	maxMessage = 65535
 )
@@ -46,7 +46,7 @@ type resolver struct {
 	suspected chan struct{}
 
 	mu      sync.Mutex // guards the fields below
-	looked  time.Time
+	checked time.Time
 	file    os.FileInfo
 	servers []netip.AddrPort
 	search  []string
@@ -69,8 +69,8 @@ func (r *resolver) step(percent time.Duration) time.Duration { return r.timeout 
 func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now := time.Now(); now.Sub(r.looked) >= lookEvery {
-		r.looked = now
+	if now := time.Now(); now.Sub(r.checked) >= reloadInterval {
+		r.checked = now
 		r.reread()
 	}
 	for _, s := range r.servers {
@@ -90,7 +90,11 @@ func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 // in effect. The caller holds r.mu.
 func (r *resolver) reread() {
 	info, err := os.Stat(r.path)
-	if err != nil || r.file != nil && os.SameFile(info, r.file) && info.ModTime().Equal(r.file.ModTime()) && info.Size() == r.file.Size() {
+	if err != nil {
+		return
+	}
+	sameFile := r.file != nil && os.SameFile(info, r.file)
+	if sameFile && info.ModTime().Equal(r.file.ModTime()) && info.Size() == r.file.Size() {
 		return
 	}
 	conf, err := resolvconf.Read(r.path)

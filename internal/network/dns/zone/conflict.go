@@ -76,17 +76,18 @@ func (in Inventory) Conflicts() (out []Conflict) {
 func (in Inventory) unrelated(hosts []*Host) bool {
 	// A host's role is its service, or its container if it has no service.
 	roles, byProject := map[string]bool{}, map[string]string{}
-	apart := true
+	separated := true
 	for _, h := range hosts {
 		role := in.container(h)
 		if len(h.Services) > 0 {
 			role = h.Services[0]
 		}
 		other, seen := byProject[h.Project]
-		apart = apart && h.Project != "" && (!seen || other == role)
+		conflictsInProject := seen && other != role
+		separated = separated && h.Project != "" && !conflictsInProject
 		roles[role], byProject[h.Project] = true, role
 	}
-	return len(roles) > 1 && !apart
+	return len(roles) > 1 && !separated
 }
 
 // shadowed returns the names of the static records that a container's fully qualified name would hide. These are the name

@@ -13,9 +13,9 @@ import (
 // liveness is the part of a Zone that the peer monitor reads and writes. Zone.mu guards it.
 type liveness struct {
 	silent map[ipam.NodeID]bool // dead machines; see Rank
-	// doubtful holds the machines that do not answer, possibly because of a local fault. Their containers are returned only if
+	// unreachable holds the machines that do not answer, possibly because of a local fault. Their containers are returned only if
 	// a name has no other replicas.
-	doubtful map[ipam.NodeID]bool
+	unreachable map[ipam.NodeID]bool
 	// asked records for each machine whether its containers have been queried. The flags are atomic, so that queries need only the read lock.
 	asked map[ipam.NodeID]*atomic.Bool
 	// revision counts the changes of hosts.
@@ -31,18 +31,18 @@ func (z *Zone) hostsChanged() {
 
 // SetPeers records which machines the peer monitor considers dead or unreachable.
 func (z *Zone) SetPeers(peers monitor.Snapshot) {
-	silent, doubtful := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
+	silent, unreachable := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
 	for id, p := range peers {
 		switch state := MachineStateOf(p); {
 		case state.Dead:
 			silent[id] = true
 		case state.Unreachable:
-			doubtful[id] = true
+			unreachable[id] = true
 		}
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.silent, z.doubtful = silent, doubtful
+	z.silent, z.unreachable = silent, unreachable
 	z.unsaved = nil // Force a full save, because the journal does not store the monitor's state.
 }
 

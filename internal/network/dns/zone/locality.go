@@ -109,7 +109,8 @@ func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
 	self, at := z.local.node, m.At.Addr()
 	sameLAN := m.LAN == self.LAN
 	// Avoid the private address of a machine at another site, because an unrelated local device may have the same address.
-	elsewhere := !sameLAN && (m.Hidden || self.Hidden && ipam.AllowPrivate.Contains(at))
+	mayCollide := self.Hidden && ipam.AllowPrivate.Contains(at)
+	elsewhere := !sameLAN && (m.Hidden || mayCollide)
 	v4 := at
 	switch {
 	case m.Overlay.IsValid() && (elsewhere || z.isLaptop(client)): // a laptop routes only the cluster's range

@@ -63,5 +63,5 @@ func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)
 		h.Unready = isSharedName || slices.Contains(h.Services, h.Name)
 	}
-	return RankReplica(&h, MachineState{Draining: z.machines[h.Node].Leaving, Unreachable: z.doubtful[h.Node], Dead: z.silent[h.Node]})
+	return RankReplica(&h, MachineState{Draining: z.machines[h.Node].Leaving, Unreachable: z.unreachable[h.Node], Dead: z.silent[h.Node]})
 }

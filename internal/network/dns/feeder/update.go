@@ -22,8 +22,8 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 	led := f.cfg.Current()
 	f.zoneMu.Lock()
 	f.mu.Lock()
-	c := f.untold
-	f.untold = changes{}
+	c := f.unsent
+	f.unsent = changes{}
 	f.mu.Unlock()
 	f.cfg.Read(func(v replica.View) {
 		current := led && v.CaughtUp
