@@ -24,7 +24,7 @@ func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	unclaimed := filter(c.change.Add, func(name string) bool { return c.before.Verdict(project.Service{Name: name}) == workload.Adopted })
-	expectsPeers := c.Share.Split() || c.Line.Switch("join")
+	expectsPeers := c.Local.Split() || c.Line.Switch("join")
 	if len(unclaimed) == 0 || !expectsPeers {
 		return nil
 	}
@@ -34,20 +34,20 @@ func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
-	now := newShare(c.Plan, c.Line, all)
+	now := newLocalServices(c.Plan, c.Line, all)
 	for _, name := range unclaimed {
 		if err := c.refuseRivalClaim(name, now); err != nil {
 			return cmp.Or(cl.ChangePlacement(ctx, c.withdrawal()), err)
 		}
 	}
-	if now.Split() && !c.Share.Split() {
+	if now.Split() && !c.Local.Split() {
 		return cl.ChangePlacement(ctx, api.PlacementChange{Project: c.Plan.Project, Joined: true})
 	}
 	return nil
 }
 
 // refuseRivalClaim returns an error if another machine has just claimed the service too, unless the user wants replicas.
-func (c *Cluster) refuseRivalClaim(service string, now *Share) error {
+func (c *Cluster) refuseRivalClaim(service string, now *LocalServices) error {
 	home := now.machinesOf(service)
 	if home == "" {
 		return nil
@@ -59,10 +59,10 @@ func (c *Cluster) refuseRivalClaim(service string, now *Share) error {
 	switch {
 	case isDependency:
 		return refusal.WithHint("repeat this command, which then uses " + service + " on " + home)
-	case !c.Share.keepsData(service):
+	case !c.Local.keepsData(service):
 	case hasUnwantedCopy:
 		return refusal.WithHint(fmt.Sprintf("to run it here instead, type `stellar compose down %s` there, and then `%s %s` here",
-			service, c.Share.upCommand(), strings.Join(union(c.change.Add), " ")))
+			service, c.Local.upCommand(), strings.Join(union(c.change.Add), " ")))
 	default:
 		c.Env.Warn(separateDataWarning, service, home)
 	}
@@ -74,6 +74,6 @@ func (c *Cluster) withdrawal() api.PlacementChange {
 	own := c.before.Own
 	return api.PlacementChange{
 		Project: c.Plan.Project, Replace: true, Joined: true,
-		Add: own.Services, Named: own.Named, Volumes: filter(own.Services, c.Share.keepsData), Remove: own.Removed,
+		Add: own.Services, Named: own.Named, Volumes: filter(own.Services, c.Local.keepsData), Remove: own.Removed,
 	}
 }

@@ -35,8 +35,8 @@ type Cluster struct {
 	// really enabled.
 	ReadWhole func(context.Context) (whole *Plan, enabled []string, err error)
 
-	Keep  []string // this node stays in these networks even after Down
-	Share *Share   // which services belong to which machine; set by Locate
+	Keep  []string       // this node stays in these networks even after Down
+	Local *LocalServices // which services belong to which machine; set by Locate
 
 	before project.Project     // the project's state before Select changed it
 	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
@@ -82,7 +82,7 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 // project's own networks. A network of another project needs a separate request, because the node must join that
 // project to get a subnet.
 func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
-	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Share.Split()}
+	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Local.Split()}
 	if c.Namespace == dockerstate.Namespace {
 		// Use nerdctl's containerd namespace even for Docker, so that machines with nerdctl can join the project. Docker's
 		// containers can still use the networks (see admits).
@@ -127,7 +127,7 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			//   - The compose file declares the network as `external`.
 			//   - This project has used the other project's networks before.
 			shared = append(shared, api.ProjectSpec{
-				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Share.own.Uses, have.Project),
+				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Local.own.Uses, have.Project),
 				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}}, Docker: own.Docker,
 			})
 		}

@@ -28,7 +28,7 @@ import (
 //   - A service that is assigned only to other machines still belongs to them after a rename.
 //   - The first `up --join` without service names starts every service, unless the machines are set up with separate
 //     compose profiles.
-func (s *Share) verdict(service string) workload.Verdict {
+func (s *LocalServices) verdict(service string) workload.Verdict {
 	// The compose file does not show volumes that the image declares. Another machine may know of such a volume.
 	hasVolumeElsewhere := slices.ContainsFunc(s.project.Peers(), func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
 	return s.project.Verdict(project.Service{
@@ -38,7 +38,7 @@ func (s *Share) verdict(service string) workload.Verdict {
 
 // homeOf returns the names of the other machines that a service is assigned to, or "" if there are none. A renamed
 // service is also looked up under its old name.
-func (s *Share) homeOf(service string) string {
+func (s *LocalServices) homeOf(service string) string {
 	if former := s.formerName(service); s.OnlyElsewhere(former) {
 		return cmp.Or(s.machinesOf(service), s.machinesOf(former))
 	}
@@ -63,7 +63,7 @@ func (d *decision) warn(format string, args ...any) {
 }
 
 // decide selects the services to start. It also computes the update to this machine's saved service list.
-func (s *Share) decide() (d decision, err error) {
+func (s *LocalServices) decide() (d decision, err error) {
 	if err := s.requireJoin(); err != nil {
 		return d, err
 	}
@@ -89,7 +89,7 @@ func (s *Share) decide() (d decision, err error) {
 
 // requireJoin keeps this machine from joining a project by accident. If other machines already share a project with the
 // same name, the user must pass --join once. Until then, requireJoin returns an error.
-func (s *Share) requireJoin() error {
+func (s *LocalServices) requireJoin() error {
 	node := s.project.JoinedElsewhere()
 	if node == "" || s.Split() || !s.hasOwnNetworks() {
 		return nil
@@ -102,14 +102,14 @@ func (s *Share) requireJoin() error {
 //  1. This machine ran the project alone.
 //  2. The user took the project down.
 //  3. The user now passes --join for the first time.
-func (s *Share) recordPredatesSplit() bool {
+func (s *LocalServices) recordPredatesSplit() bool {
 	joinsNow := s.line.Switch("join") && !s.project.HasJoined() && s.Split()
 	return joinsNow && s.own.Recorded && !s.project.IsActive()
 }
 
 // choose returns the services to start on this machine. It also returns the candidates that it considered, so that the
 // caller can tell the user which services were skipped.
-func (s *Share) choose(named []string) (services, candidates []string, err error) {
+func (s *LocalServices) choose(named []string) (services, candidates []string, err error) {
 	joinsNow := !s.project.HasJoined() && (s.line.Switch("join") || !s.hasOwnNetworks())
 	switch {
 	case !s.Split():
@@ -134,14 +134,14 @@ func (s *Share) choose(named []string) (services, candidates []string, err error
 //   - The old name is assigned to this machine.
 //   - The new name is not assigned to any machine.
 //   - The old container is gone, or this command removes it.
-func (s *Share) succeedsLocal(service string) bool {
+func (s *LocalServices) succeedsLocal(service string) bool {
 	former := s.formerName(service)
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
 }
 
 // chooseNamed returns the named services plus their dependencies that belong on this machine. skipped lists the
 // remaining dependencies, and the sidecars that this machine does not have.
-func (s *Share) chooseNamed(named []string) (services, skipped []string, err error) {
+func (s *LocalServices) chooseNamed(named []string) (services, skipped []string, err error) {
 	services = slices.Clone(named)
 	for i := 0; i < len(services); i++ {
 		for _, dep := range s.plan.Dependencies(services[i], without(s.plan.Services(nil, false), services)) {
@@ -165,7 +165,7 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 }
 
 // mayAdoptUnasked reports whether this machine may automatically start a dependency that belongs to no machine yet.
-func (s *Share) mayAdoptUnasked(service string) bool {
+func (s *LocalServices) mayAdoptUnasked(service string) bool {
 	// Do not start a renamed service on an empty volume. For example, "db" may have become "postgres" in the compose file
 	// while another machine holds the data of "db".
 	//
@@ -180,7 +180,7 @@ func (s *Share) mayAdoptUnasked(service string) bool {
 
 // explainSkipped adds a note with advice for each skipped service. Services that belong only to other machines get no
 // note.
-func (s *Share) explainSkipped(d *decision, skipped []string) {
+func (s *LocalServices) explainSkipped(d *decision, skipped []string) {
 	var unplaced []string
 	for _, name := range filter(skipped, s.whole.Has) {
 		switch former := s.formerName(name); {
@@ -208,7 +208,7 @@ const separateDataWarning = "service %s keeps its data on %s; this copy starts w
 
 // place fills in d.change to assign the selected services to this machine. If a service already belongs to another
 // machine, place adds a note or warning for the user.
-func (s *Share) place(d *decision, named []string) {
+func (s *LocalServices) place(d *decision, named []string) {
 	placed := d.services
 	if run := s.line.OneOff(); run != nil {
 		placed, named = without(placed, []string{run.Service}), nil

@@ -12,23 +12,23 @@ import (
 // This file cleans up after the user deletes a service from the compose file. Docker and nerdctl then reject the
 // service's name. But the name is still in this machine's saved service list, so Stellar's DNS keeps it reserved.
 
-func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
+func (s *LocalServices) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 
-// findLeftovers sets Share.leftovers to the services that were deleted from the compose file, but whose containers will
+// findLeftovers sets LocalServices.leftovers to the services that were deleted from the compose file, but whose containers will
 // still exist after this command.
 func (c *Cluster) findLeftovers(ctx context.Context) error {
-	if len(c.Share.deleted()) == 0 || c.Line.Switch("remove-orphans") {
+	if len(c.Local.deleted()) == 0 || c.Line.Switch("remove-orphans") {
 		return nil
 	}
 	existing, err := c.Services(ctx)
-	c.Share.leftovers = filter(c.Share.deleted(), func(name string) bool { return slices.Contains(existing, name) })
+	c.Local.leftovers = filter(c.Local.deleted(), func(name string) bool { return slices.Contains(existing, name) })
 	return err
 }
 
 // ForgetDeleted drops obsolete services from this machine's saved service list. A service is obsolete once both its
 // compose file entry and its containers are gone. ForgetDeleted is the last step of `up`.
 func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
-	s, gone := c.Share, c.Share.deleted()
+	s, gone := c.Local, c.Local.deleted()
 	// Keep the old name of a renamed service until some machine claims the new name. The old entry tells other machines
 	// where the data is.
 	for _, name := range s.whole.Services(nil, false) {
@@ -59,11 +59,11 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 // up the services that were deleted from the compose file.
 func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) error {
 	if c.Line.Switch("remove-orphans") && !c.Line.Switch("dry-run") {
-		if err := c.Remove(ctx, c.Share.deleted()); err != nil {
+		if err := c.Remove(ctx, c.Local.deleted()); err != nil {
 			return err
 		}
 	}
-	if leftovers := c.Share.leftovers; len(leftovers) > 0 {
+	if leftovers := c.Local.leftovers; len(leftovers) > 0 {
 		c.Env.Warn("the file no longer has %s; --remove-orphans removes the containers", strings.Join(leftovers, ", "))
 	}
 	c.ForgetDeleted(ctx, cl)
@@ -82,7 +82,7 @@ func (c *Cluster) RemoveDeleted(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	existing, err := c.Services(ctx)
-	if err != nil || len(without(named, union(existing, c.Share.Here()))) > 0 {
+	if err != nil || len(without(named, union(existing, c.Local.Here()))) > 0 {
 		return false, err
 	}
 	return true, c.Remove(ctx, named)

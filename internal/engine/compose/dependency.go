@@ -17,7 +17,7 @@ type remoteDependency struct {
 
 // remoteDependencies looks through the depends_on entries of the given services, and returns the entries whose target
 // does not run on this machine. The local engine cannot wait for these targets.
-func (s *Share) remoteDependencies(services []string) (list []remoteDependency) {
+func (s *LocalServices) remoteDependencies(services []string) (list []remoteDependency) {
 	notHere := without(s.whole.Services(nil, false), union(services, s.inFile(s.Here())))
 	for _, name := range filter(services, s.whole.Has) {
 		for _, dep := range s.whole.Dependencies(name, notHere) {
@@ -64,7 +64,7 @@ func (a assessment) String() string {
 }
 
 // assess evaluates a dependency from the reports of the other machines.
-func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessment {
+func (s *LocalServices) assess(dep Dependency, instances []api.ServiceInstance) assessment {
 	var all []assessment
 	for _, i := range instances {
 		onPeer := slices.ContainsFunc(s.project.Peers(), func(p api.Placement) bool { return p.Node == i.Node })
@@ -91,7 +91,7 @@ func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessme
 // blockerOf finds the dependency that keeps a service from starting, and returns that dependency's assessment. A
 // required dependency counts if it is pending or has failed. If nothing blocks the service, blockerOf
 // returns its first argument.
-func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
+func (s *LocalServices) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
 	// Omit this service's instances, so that a dependency cycle cannot cause endless recursion.
 	others := filter(instances, func(i api.ServiceInstance) bool { return i.Service != service })

@@ -19,7 +19,7 @@ import (
 
 // fileHazards returns sorted warnings about compose settings that do not work across machines: shared data,
 // volumes_from, shared namespaces and fixed addresses. It checks the local services against those on other machines.
-func (s *Share) fileHazards(local []string) []string {
+func (s *LocalServices) fileHazards(local []string) []string {
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
 	// `compose run SERVICE` starts a container here even if SERVICE belongs to another machine. Such a service is in
 	// both lists, so treat it as local only.
@@ -39,9 +39,9 @@ func (s *Share) fileHazards(local []string) []string {
 }
 
 // Hazards returns the warnings about the compose file for all of this machine's services.
-func (s *Share) Hazards() []string { return s.fileHazards(s.Here()) }
+func (s *LocalServices) Hazards() []string { return s.fileHazards(s.Here()) }
 
-// RecordedHazards is the fallback for Share.Hazards when the compose file is unreadable. It returns the warnings that `up`
+// RecordedHazards is the fallback for LocalServices.Hazards when the compose file is unreadable. It returns the warnings that `up`
 // has recorded, except for warnings about services that have since moved.
 func RecordedHazards(p project.Project) []string {
 	var remote []string
@@ -70,14 +70,14 @@ func sameProblem(hazard string) func(string) bool {
 }
 
 // located returns "SERVICE on MACHINE" for use in a message.
-func (s *Share) located(service string) string {
+func (s *LocalServices) located(service string) string {
 	if s.OnlyElsewhere(service) && !slices.Contains(s.line.Services(), service) {
 		return service + " on " + s.machinesOf(service)
 	}
 	return service + " on this machine"
 }
 
-func (s *Share) sharedData(here, there string) (hazards []string) {
+func (s *LocalServices) sharedData(here, there string) (hazards []string) {
 	for _, a := range s.whole.dataMounts(here) {
 		for _, b := range s.whole.dataMounts(there) {
 			inner, outer := a, b
@@ -95,7 +95,7 @@ func (s *Share) sharedData(here, there string) (hazards []string) {
 	return hazards
 }
 
-func (s *Share) borrowedVolumes(consumer, provider string) []string {
+func (s *LocalServices) borrowedVolumes(consumer, provider string) []string {
 	for _, entry := range s.whole.services[consumer].Config.VolumesFrom {
 		reference, isContainer := strings.CutPrefix(entry, "container:")
 		name, _, _ := strings.Cut(reference, ":")
@@ -109,7 +109,7 @@ func (s *Share) borrowedVolumes(consumer, provider string) []string {
 	return nil
 }
 
-func (s *Share) borrowedNamespaces(consumer, provider string) (hazards []string) {
+func (s *LocalServices) borrowedNamespaces(consumer, provider string) (hazards []string) {
 	for _, key := range []string{"ipc", "network_mode", "pid"} {
 		if s.whole.services[consumer].Config.Keys[key] == "service:"+provider {
 			hazards = append(hazards, fmt.Sprintf("%s shares a namespace with %s through the setting %s, which cannot work across machines; run both services on one machine",
@@ -121,7 +121,7 @@ func (s *Share) borrowedNamespaces(consumer, provider string) (hazards []string)
 
 // fixedAddresses warns when clients on other machines cannot reach a service's fixed IP address. `clients` lists the
 // services on those machines. A client is ignored unless it is in the same network as the address.
-func (s *Share) fixedAddresses(service string, clients []string) (hazards []string) {
+func (s *LocalServices) fixedAddresses(service string, clients []string) (hazards []string) {
 	planned := s.whole.services[service]
 	for _, n := range planned.Networks {
 		options := planned.Config.Networks[n.Key]
@@ -147,7 +147,7 @@ func (s *Share) fixedAddresses(service string, clients []string) (hazards []stri
 //   - The user passed --join, but the project was not found on any other machine.
 //   - Another machine runs some of the project's services on plain Docker or nerdctl, outside Stellar's networks.
 func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards []string) {
-	s := c.Share
+	s := c.Local
 	if c.Line.Switch("join") && !s.Split() && !s.offline {
 		return s.nothingToJoin(c.networks(ctx, cl))
 	}
@@ -179,7 +179,7 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 
 // nothingToJoin returns a warning that --join did not find the project on any other machine. It returns nil if the flag
 // may have been meant for another project's network.
-func (s *Share) nothingToJoin(existing []api.Network) []string {
+func (s *LocalServices) nothingToJoin(existing []api.Network) []string {
 	// Ignore Select's error. A later call reports the errors of the services that actually start.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	for _, n := range need.Networks {

@@ -31,7 +31,7 @@ func TestFileHazards(t *testing.T) {
 		{"address here", fixed, "networks: {a: {}}", "which php on other cannot reach"},
 		{"address in another network", fixed, "networks: {b: {}}", ""},
 	} {
-		got := strings.Join(mustShare(t, fmt.Sprintf(config, tt.web, tt.php), "up", "+ web", "php").fileHazards([]string{"web"}), "\n")
+		got := strings.Join(mustLocalServices(t, fmt.Sprintf(config, tt.web, tt.php), "up", "+ web", "php").fileHazards([]string{"web"}), "\n")
 		unexpected := tt.want == "" && got != ""
 		if !strings.Contains(got, tt.want) || unexpected {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
@@ -42,14 +42,14 @@ func TestFileHazards(t *testing.T) {
 func TestRecordedHazardEndsWithTheSplit(t *testing.T) {
 	t.Parallel()
 	const config = "name: blog\nservices: {web: {}, php: {}, cron: {}}"
-	s := mustShare(t, config, "up", "+ web", "php")
+	s := mustLocalServices(t, config, "up", "+ web", "php")
 	s.whole.services["web"].Config.Keys = map[string]any{"pid": "service:php"}
 	recorded := &api.ProjectSource{Hazards: s.Hazards()}
 	for _, tt := range []struct {
 		here, there string
 		want        int
 	}{{"+ web", "php", 1}, {"+ web php", "cron", 0}, {"+ cron", "web php", 0}, {"+ web", "cron", 0}} {
-		later := mustShare(t, config, "up", tt.here, tt.there)
+		later := mustLocalServices(t, config, "up", tt.here, tt.there)
 		later.own.Source = recorded
 		if got := RecordedHazards(later.project); len(got) != tt.want {
 			t.Errorf("%+v: got %q", tt, got)

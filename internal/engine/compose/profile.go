@@ -23,7 +23,7 @@ func (p *Plan) profilesOf(services ...string) (profiles []string) {
 
 // ByProfiles reports whether compose profiles decide which services run on which machine. Profiles that merely switch
 // on optional services do not count.
-func (s *Share) ByProfiles() bool {
+func (s *LocalServices) ByProfiles() bool {
 	disabled := without(s.whole.Services(nil, false), s.enabled)
 	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByName) {
 		return false
@@ -36,7 +36,7 @@ func (s *Share) ByProfiles() bool {
 
 // isExcludedByName reports whether the user has kept a service off this machine. For example, `down db` excludes db.
 // `up web` can also exclude db, by leaving it out.
-func (s *Share) isExcludedByName(service string) bool {
+func (s *LocalServices) isExcludedByName(service string) bool {
 	if s.has(service) {
 		return false
 	}
@@ -47,7 +47,7 @@ func (s *Share) isExcludedByName(service string) bool {
 
 // chooseByProfiles returns the services that the enabled profiles select. It returns an error if the selection suggests
 // that .env is missing, or was copied from another machine.
-func (s *Share) chooseByProfiles() (services []string, err error) {
+func (s *LocalServices) chooseByProfiles() (services []string, err error) {
 	for _, name := range s.enabled {
 		switch verdict := s.verdict(name); {
 		case verdict == workload.Stray:
@@ -72,7 +72,7 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 
 // upCommand returns the `up` command to suggest in an error's hint. It repeats --join, because the failed command has not
 // joined the project.
-func (s *Share) upCommand() string {
+func (s *LocalServices) upCommand() string {
 	if s.line.Switch("join") {
 		return "stellar compose up -d --join"
 	}
@@ -81,7 +81,7 @@ func (s *Share) upCommand() string {
 
 // requireLocalProfile rejects a command that has selected none of this machine's services. It returns nil only if no
 // service in the compose file is assigned to this machine.
-func (s *Share) requireLocalProfile() error {
+func (s *LocalServices) requireLocalProfile() error {
 	local := filter(s.own.Services, s.whole.Has)
 	if len(local) == 0 {
 		return nil
@@ -92,7 +92,7 @@ func (s *Share) requireLocalProfile() error {
 
 // profilesHint suggests a COMPOSE_PROFILES value for this machine. It omits profiles that would also start another
 // machine's services.
-func (s *Share) profilesHint() string {
+func (s *LocalServices) profilesHint() string {
 	foreign := s.whole.profilesOf(filter(s.whole.Services(nil, false), s.OnlyElsewhere)...)
 	if own := without(s.whole.profilesOf(s.own.Services...), foreign); len(own) > 0 {
 		return "restore this machine's .env, with COMPOSE_PROFILES=" + strings.Join(own, ",")
@@ -104,7 +104,7 @@ func (s *Share) profilesHint() string {
 //
 // A dependency in another machine's profile counts as required, even with `required: false`. That profile is disabled
 // here, so Compose forces the user to write `required: false`.
-func (s *Share) isRequired(service string, dep Dependency) bool {
+func (s *LocalServices) isRequired(service string, dep Dependency) bool {
 	if dep.Required || !s.whole.hasProfile(dep.Service) {
 		return dep.Required
 	}

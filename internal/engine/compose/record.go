@@ -42,48 +42,48 @@ func AnySplit(all []api.Placement) bool {
 	return slices.ContainsFunc(all, func(own api.Placement) bool { return own.Local && project.Of(own, all).MaySplit() })
 }
 
-// Locate works out which services belong to which machine, and stores the answer in c.Share. The arguments `all` and
+// Locate works out which services belong to which machine, and stores the answer in c.Local. The arguments `all` and
 // `offline` come from Placements.
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
-	c.Share = newShare(c.Plan, c.Line, all)
-	c.Share.offline = offline
+	c.Local = newLocalServices(c.Plan, c.Line, all)
+	c.Local.offline = offline
 	changesRecord := c.Line.Creates() || c.Line.Verb == "down" || c.Line.Verb == OverrideVerb
-	needsServices := c.Share.Split() || changesRecord
-	if c.Share.own.Recorded || !needsServices {
+	needsServices := c.Local.Split() || changesRecord
+	if c.Local.own.Recorded || !needsServices {
 		return nil
 	}
 	// No services are recorded, perhaps because an earlier release started the project. Infer the services from the
 	// existing containers.
 	existing, err := c.Services(ctx)
-	c.Share.own.Services = filter(union(existing), c.Share.project.Inherits)
+	c.Local.own.Services = filter(union(existing), c.Local.project.Inherits)
 	return err
 }
 
-// ReadProfiles loads the services of all profiles into Share. If that fails, as when a disabled profile has errors,
-// Share keeps only the services that were loaded for the command.
+// ReadProfiles loads the services of all profiles into c.Local. If that fails, as when a disabled profile has errors,
+// c.Local keeps only the services that were loaded for the command.
 func (c *Cluster) ReadProfiles(ctx context.Context) {
 	if whole, enabled, err := c.ReadWhole(ctx); err == nil {
-		c.Share.whole, c.Share.enabled, c.Share.wholeKnown = whole, enabled, true
+		c.Local.whole, c.Local.enabled, c.Local.wholeKnown = whole, enabled, true
 	}
 }
 
 // maySplit reports whether the project might span several machines, now or after this command. Only such a project
 // needs the extra compose calls that read all profiles.
 func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
-	if c.Share.Split() {
+	if c.Local.Split() {
 		return true
 	}
 	// Services that are missing from c.Plan could run on another machine. Services may be missing in two cases:
 	//   - The command selects services, as in `up web`. Docker then loads only web and its dependencies.
 	//   - The project uses profiles. Both Docker and nerdctl load only the enabled profiles.
 	seesOnlyNamed := len(c.Line.Services()) > 0 && c.Namespace == dockerstate.Namespace
-	seesPart := seesOnlyNamed || slices.ContainsFunc(c.Share.enabled, c.Plan.hasProfile)
+	seesPart := seesOnlyNamed || slices.ContainsFunc(c.Local.enabled, c.Plan.hasProfile)
 	return seesPart && !IsAlone(c.networks(ctx, cl))
 }
 
 // networks returns the cluster's networks, or none if the agent does not answer.
 func (c *Cluster) networks(ctx context.Context, cl *client.Client) []api.Network {
-	if c.Share.offline {
+	if c.Local.offline {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
@@ -103,7 +103,7 @@ func IsAlone(networks []api.Network) bool {
 // services are, and warns of settings that do not work across machines. On a terminal, it may ask for confirmation (see
 // announce).
 func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
-	s := c.Share
+	s := c.Local
 	if c.maySplit(ctx, cl) {
 		c.ReadProfiles(ctx)
 	}
@@ -165,7 +165,7 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 // The usual call of c.Record comes later, after steps that may need a Raft leader. This early call lets the user keep
 // the containers even without a leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
-	if len(copies) == 0 || !c.Share.project.HasJoined() || c.Line.Switch("dry-run") {
+	if len(copies) == 0 || !c.Local.project.HasJoined() || c.Line.Switch("dry-run") {
 		return nil
 	}
 	existing, err := c.Services(ctx)
@@ -177,7 +177,7 @@ func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies 
 
 // Source returns what this machine has recorded about the project's files.
 func (c *Cluster) Source() api.ProjectSource {
-	return *cmp.Or(c.Share.own.Source, &api.ProjectSource{})
+	return *cmp.Or(c.Local.own.Source, &api.ProjectSource{})
 }
 
 // RecordFiles saves the paths of the project's compose files in the placement record, if they have changed.
@@ -199,7 +199,7 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.CallTimeout)
 	defer cancel()
 	// CodeConflict means that the agent is too old to record placements.
-	if err := cl.ChangePlacement(ctx, change); err != nil && c.Share.Split() && api.CodeOf(err) != api.CodeConflict {
+	if err := cl.ChangePlacement(ctx, change); err != nil && c.Local.Split() && api.CodeOf(err) != api.CodeConflict {
 		return err
 	}
 	return nil
@@ -207,13 +207,13 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 
 // forget records that the given services no longer belong to this machine, as after `down SERVICE…`.
 func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []string) {
-	own := *c.Share.own
-	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Share.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Share.has(name) })}
+	own := *c.Local.own
+	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Local.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Local.has(name) })}
 	if !own.Recorded {
 		// An earlier release started the project and recorded nothing. First record the services that had containers.
 		change.Add = own.Services
 	}
-	recordsJoin := c.Share.Split() && own.Recorded && !c.Share.project.HasJoined()
+	recordsJoin := c.Local.Split() && own.Recorded && !c.Local.project.HasJoined()
 	if len(change.Add)+len(change.Remove) == 0 && !recordsJoin {
 		return
 	}
@@ -223,8 +223,8 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 	case err != nil:
 		c.Env.Warn("this machine still has %s, and the next `up` starts that again; repeat this command when the agent runs: %v", list, err)
 	default:
-		c.Share.own.Services = slices.DeleteFunc(slices.Clone(own.Services), func(name string) bool { return slices.Contains(services, name) })
-		c.Share.own.Removed = union(own.Removed, change.Remove)
+		c.Local.own.Services = slices.DeleteFunc(slices.Clone(own.Services), func(name string) bool { return slices.Contains(services, name) })
+		c.Local.own.Removed = union(own.Removed, change.Remove)
 		c.Env.Say("This machine no longer has %s.", list)
 	}
 }
@@ -232,7 +232,7 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 // Explain tells the user which services are on other machines. It is called for verbs that create no containers. It
 // returns an error if the verb needs a container, as `logs` does, and all named services are on other machines.
 func (c *Cluster) Explain(ctx context.Context) error {
-	s, verb := c.Share, c.Line.Verb
+	s, verb := c.Local, c.Line.Verb
 	named := s.inFile(c.Line.Services())
 	remote := slices.DeleteFunc(slices.Clone(named), func(name string) bool { return s.has(name) || s.machinesOf(name) == "" })
 	needsContainer := slices.Contains([]string{"logs", "exec", "restart", "start", "port", "top", "attach"}, verb)

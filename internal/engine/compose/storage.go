@@ -64,7 +64,7 @@ func (p *Plan) storageOf(service string) (sources []string) {
 	return sources
 }
 
-func (s *Share) recordedStorage() map[string]string {
+func (s *LocalServices) recordedStorage() map[string]string {
 	if s.own.Source == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (s *Share) recordedStorage() map[string]string {
 // formerName returns the old name of a renamed service, or "". It detects a rename through the service's mounts.
 //
 // For example, db mounts a volume that was recorded for pg. If pg is gone from the compose file, the result is "pg".
-func (s *Share) formerName(service string) (name string) {
+func (s *LocalServices) formerName(service string) (name string) {
 	for _, source := range s.whole.storageOf(service) {
 		switch former := s.recordedStorage()[source]; {
 		case s.whole.Has(former):
@@ -96,7 +96,7 @@ func (s *Share) formerName(service string) (name string) {
 //
 // The old name of a renamed service also qualifies. After pg is renamed to db, the map keeps "pg" as long as only pg
 // is assigned to a machine.
-func (s *Share) storage() map[string]string {
+func (s *LocalServices) storage() map[string]string {
 	rank := func(service string) int {
 		switch {
 		case s.has(service):

@@ -32,17 +32,17 @@ const (
 // early by calling startFirst.
 func (c *Cluster) AwaitDependencies(ctx context.Context, cl *client.Client, services []string, startFirst func([]string) error) error {
 	starts := c.Line.Verb != "create" && !c.Line.Switch("no-start") && !c.Line.Switch("dry-run")
-	hasOtherMachines := c.Share.Split() || c.Share.ByProfiles()
+	hasOtherMachines := c.Local.Split() || c.Local.ByProfiles()
 	if !starts || !hasOtherMachines || c.Line.Switch("no-deps") {
 		return nil
 	}
-	w := newWaiter(c.Env, c.Share, startFirst, func(ctx context.Context) ([]api.ServiceInstance, error) { return c.instances(ctx, cl) })
+	w := newWaiter(c.Env, c.Local, startFirst, func(ctx context.Context) ([]api.ServiceInstance, error) { return c.instances(ctx, cl) })
 	return w.await(ctx, services)
 }
 
 // instances returns the project's containers on all machines.
 func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.ServiceInstance, error) {
-	if len(c.Share.project.Peers()) == 0 {
+	if len(c.Local.project.Peers()) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
@@ -56,7 +56,7 @@ func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.Servi
 // waiter holds the state of a command that waits for dependencies on other machines.
 type waiter struct {
 	env        *engine.Env
-	share      *Share
+	share      *LocalServices
 	startFirst func([]string) error
 	list       func(context.Context) ([]api.ServiceInstance, error)
 
@@ -67,7 +67,7 @@ type waiter struct {
 	lastPending map[string]time.Time // when each dependency was last reported as not ready yet, keyed by service
 }
 
-func newWaiter(env *engine.Env, share *Share, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
+func newWaiter(env *engine.Env, share *LocalServices, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
 	return &waiter{
 		env: env, share: share, startFirst: startFirst, list: list, began: time.Now(),
 		firstSeen: map[string]time.Time{}, lastShown: map[string]time.Time{}, lastPending: map[string]time.Time{},

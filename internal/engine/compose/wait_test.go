@@ -26,7 +26,7 @@ services:
 // "created,running/starting" means:
 //   - The service "job" is in the state "created".
 //   - The service "db" is in the state "running", with the health "starting". This part is optional.
-func awaitReports(t *testing.T, s *Share, reports string) (said string, err error) {
+func awaitReports(t *testing.T, s *LocalServices, reports string) (said string, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		say := func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) }
 		words := strings.Fields(reports)
@@ -68,7 +68,7 @@ func TestAwaitDependencies(t *testing.T) {
 		{condition: Started, reports: "stopped", says: "without waiting"},
 		{condition: Started, reports: "crashed", fails: true},
 	} {
-		s := mustShare(t, fmt.Sprintf(chainConfig, tt.condition, !tt.optional), "up "+tt.flags, cmp.Or(tt.here, "+ app"), "db job")
+		s := mustLocalServices(t, fmt.Sprintf(chainConfig, tt.condition, !tt.optional), "up "+tt.flags, cmp.Or(tt.here, "+ app"), "db job")
 		if said, err := awaitReports(t, s, tt.reports); errors.Is(err, ErrDependency) != tt.fails || !strings.Contains(said, tt.says) {
 			t.Errorf("%+v: %s", tt, said)
 		}
@@ -77,7 +77,7 @@ func TestAwaitDependencies(t *testing.T) {
 
 func TestDependencyAcrossProfilesIsRequired(t *testing.T) {
 	t.Parallel()
-	if said, err := awaitReports(t, mustShare(t, profilesConfig, "up", "+ app", "db job", "db", "job"), "crashed"); !errors.Is(err, ErrDependency) {
+	if said, err := awaitReports(t, mustLocalServices(t, profilesConfig, "up", "+ app", "db job", "db", "job"), "crashed"); !errors.Is(err, ErrDependency) {
 		t.Error(said)
 	}
 }

@@ -97,7 +97,7 @@ func (c *Compose) connectCommand(networks ...string) string {
 	for _, name := range networks {
 		command += " " + runline.Quote(name)
 	}
-	if c.line.Switch("join") || c.cluster.Share.Split() {
+	if c.line.Switch("join") || c.cluster.Local.Split() {
 		command += " --join"
 	}
 	return command

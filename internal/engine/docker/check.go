@@ -122,9 +122,9 @@ func (k *projectCheck) run(ctx context.Context) error {
 		return err
 	}
 	plan := newPlan(project, nil)
-	share := compose.ShareOf(plan, k.all)
-	k.hazards = share.Hazards()
-	if reason := overrideDefect(k.files.Override, project, share); reason != "" {
+	local := compose.LocalServicesOf(plan, k.all)
+	k.hazards = local.Hazards()
+	if reason := overrideDefect(k.files.Override, project, local); reason != "" {
 		k.report(cause.ComposeOverride, k.own.Project, "the override %s of project %s is outdated or from another machine: %s", k.files.Override, k.own.Project, reason)
 	}
 	return k.checkNetworks(ctx, project, plan)
@@ -149,7 +149,7 @@ func configAsOwner(ctx context.Context, docker, project string, files *api.Compo
 
 // overrideDefect checks the compose override file that Stellar saved at path. It returns the reason why the file is
 // wrong for this machine, or "" if it finds no defect.
-func overrideDefect(path string, project *compose.Project, share *compose.Share) string {
+func overrideDefect(path string, project *compose.Project, local *compose.LocalServices) string {
 	if !compose.IsOverride(path) {
 		return ""
 	}
@@ -161,9 +161,9 @@ func overrideDefect(path string, project *compose.Project, share *compose.Share)
 	for _, name := range slices.Sorted(maps.Keys(project.Services)) {
 		startsEverywhere := len(project.Services[name].Profiles) == 0
 		switch {
-		case disables(name) && slices.Contains(share.Here(), name):
+		case disables(name) && slices.Contains(local.Here(), name):
 			return "it disables " + name + ", which is on this machine"
-		case !disables(name) && startsEverywhere && share.OnlyElsewhere(name):
+		case !disables(name) && startsEverywhere && local.OnlyElsewhere(name):
 			return "it does not disable " + name + ", which is on another machine"
 		}
 	}

@@ -72,7 +72,7 @@ func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 		}
 		services = slices.Concat(services, sidecars)
 	}
-	if len(services) > 0 && c.cluster.Share.Split() {
+	if len(services) > 0 && c.cluster.Local.Split() {
 		if err := c.addOverride(override(c.project, nil, nil, withoutDependencies)); err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (c *Compose) removeServices(ctx context.Context, services []string) error {
 //   - Removed services are disabled. They may be moving to another machine, and must not restart here with old data.
 //   - Removed networks are no longer declared external, so compose can create them again.
 func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
-	if !c.cluster.Share.Split() {
+	if !c.cluster.Local.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 		defer cancel()
 		if networks, _, err := cl.Networks(ctx); err == nil {
@@ -128,8 +128,8 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 // these services with a plain `docker compose up`, which cannot rejoin a Stellar network. Only multi-machine projects
 // get this protection.
 func (c *Compose) keepForPlainUp(removed []string) {
-	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return slices.Contains(removed, name) })
-	if len(remaining) == 0 || !c.cluster.Share.HasPeers() {
+	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Local.Here()), func(name string) bool { return slices.Contains(removed, name) })
+	if len(remaining) == 0 || !c.cluster.Local.HasPeers() {
 		return
 	}
 	need, _ := c.plan.Select(c.plan.Services(remaining, false)) // `down` must work even if the compose file has errors.

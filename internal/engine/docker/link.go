@@ -39,7 +39,7 @@ func (c *Compose) unlabelledLinks(ctx context.Context, project *compose.Project)
 	localNames, _ := c.docker(ctx, "ps", "--all", "--format", "{{.Names}}")
 	isRemoteContainer := func(name string) bool { return !slices.Contains(strings.Fields(localNames), name) }
 	isRemoteService := func(name string) bool {
-		return c.needsOverride(project) && !slices.Contains(c.cluster.Share.Here(), name)
+		return c.needsOverride(project) && !slices.Contains(c.cluster.Local.Here(), name)
 	}
 	for _, existing := range containers {
 		switch s := project.Services[existing.service()]; {
@@ -70,13 +70,13 @@ func aliasedTargets(links []string) (targets []string) {
 //
 // The check applies only to projects that use compose profiles to assign services to machines.
 func (c *Compose) linksToOtherProfile(project *compose.Project) bool {
-	share := c.cluster.Share
-	if c.alone || !share.ByProfiles() {
+	local := c.cluster.Local
+	if c.alone || !local.ByProfiles() {
 		return false
 	}
-	for _, name := range share.Here() {
+	for _, name := range local.Here() {
 		for _, link := range project.Services[name].Links {
-			if target, _, _ := strings.Cut(link, ":"); !slices.Contains(share.Here(), target) {
+			if target, _, _ := strings.Cut(link, ":"); !slices.Contains(local.Here(), target) {
 				return true
 			}
 		}

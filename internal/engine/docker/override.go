@@ -50,7 +50,7 @@ func (c *Compose) up(ctx context.Context) error {
 	if err := c.findManaged(ctx); err != nil {
 		return err
 	}
-	project, share := c.wholeProject(ctx), c.cluster.Share
+	project, local := c.wholeProject(ctx), c.cluster.Local
 	c.leaveLinksToDocker(ctx, project)
 	c.keepOldLabels(project)
 	if !offline {
@@ -62,11 +62,11 @@ func (c *Compose) up(ctx context.Context) error {
 	// Disable the services that this machine does not run, in two cases:
 	//   - The project spans several machines.
 	//   - An external network is missing. Compose tolerates that if no enabled service uses the network.
-	here := slices.Concat(share.Here(), services)
-	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(share.Split() || c.lacksExternal(project), here))); err != nil {
+	here := slices.Concat(local.Here(), services)
+	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(local.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
 	}
-	if share.Split() {
+	if local.Split() {
 		if len(services) == 0 && len(c.line.Args) == 0 {
 			return c.cluster.UpWithoutServices(ctx, cl)
 		}

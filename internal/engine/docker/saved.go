@@ -91,17 +91,17 @@ func (c *Compose) needsOverride(project *compose.Project) bool {
 // selects reports whether the override file must restrict a plain `docker compose up` to this machine's services. That
 // is always the case for a multi-machine project.
 func (c *Compose) selects(project *compose.Project) bool {
-	share := c.cluster.Share
+	local := c.cluster.Local
 	for name, s := range project.Services {
-		userHasChosen := len(share.Here()) > 0 || c.line.Verb == "down"
-		wouldStartUnasked := len(s.Profiles) == 0 && !slices.Contains(share.Here(), name)
+		userHasChosen := len(local.Here()) > 0 || c.line.Verb == "down"
+		wouldStartUnasked := len(s.Profiles) == 0 && !slices.Contains(local.Here(), name)
 		if !c.alone && userHasChosen && wouldStartUnasked {
 			// The user runs only part of the project here, so another machine may start the rest at any time. That
 			// machine cannot edit the local override file, so restrict `up` now.
 			return true
 		}
 	}
-	return share.Split()
+	return local.Split()
 }
 
 // savedOverride returns the override for plain `docker compose`.
@@ -109,9 +109,9 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 	if c.leavesSelectionToProfiles() {
 		return c.labelsOverride(project)
 	}
-	here := slices.Clone(c.cluster.Share.Here())
+	here := slices.Clone(c.cluster.Local.Here())
 	for name, s := range project.Services {
-		if len(s.Profiles) > 0 && !c.cluster.Share.Split() {
+		if len(s.Profiles) > 0 && !c.cluster.Local.Split() {
 			here = append(here, name)
 		}
 	}
@@ -123,8 +123,8 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
 	// If the user asked for an override file in a single-machine project, the file must cover every profile.
-	mustCoverAllProfiles := requested && !c.cluster.Share.Split()
-	return c.cluster.Share.ByProfiles() && !mustCoverAllProfiles
+	mustCoverAllProfiles := requested && !c.cluster.Local.Split()
+	return c.cluster.Local.ByProfiles() && !mustCoverAllProfiles
 }
 
 // labelsOverride returns an override file that only adds Stellar's labels to this machine's services. That is enough
@@ -134,7 +134,7 @@ func (c *Compose) leavesSelectionToProfiles() bool {
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)
-	maps.DeleteFunc(local.Services, func(name string, _ compose.ServiceConfig) bool { return !slices.Contains(c.cluster.Share.Here(), name) })
+	maps.DeleteFunc(local.Services, func(name string, _ compose.ServiceConfig) bool { return !slices.Contains(c.cluster.Local.Here(), name) })
 	b := bytes.NewBufferString(compose.OverrideHeader)
 	newPlan(&local, nil).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
 	return b.Bytes()

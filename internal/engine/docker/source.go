@@ -17,7 +17,7 @@ import (
 
 // recordFiles tells the agent where the project's files are, for `stellar check`. override is "" if none is saved.
 func (c *Compose) recordFiles(ctx context.Context, cl *client.Client, override string) {
-	hasRecord := len(c.cluster.Share.Here()) > 0
+	hasRecord := len(c.cluster.Local.Here()) > 0
 	if c.line.Switch("dry-run") || !hasRecord {
 		return
 	}

@@ -104,8 +104,8 @@ func (c *Compose) Run(ctx context.Context) error {
 func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
 	switch c.line.Verb {
 	case "pull", "build", "push":
-		if c.cluster.Share.Split() && len(c.line.Args) == 0 {
-			if c.line.Args = slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return !c.plan.Has(name) }); len(c.line.Args) == 0 {
+		if c.cluster.Local.Split() && len(c.line.Args) == 0 {
+			if c.line.Args = slices.DeleteFunc(slices.Clone(c.cluster.Local.Here()), func(name string) bool { return !c.plan.Has(name) }); len(c.line.Args) == 0 {
 				return nil
 			}
 		}

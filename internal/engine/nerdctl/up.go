@@ -30,7 +30,7 @@ func (c *Compose) up(ctx context.Context) error {
 	if err := d.selectServices(ctx, cl); err != nil {
 		return err
 	}
-	if len(d.services) == 0 && c.cluster.Share.Split() {
+	if len(d.services) == 0 && c.cluster.Local.Split() {
 		return errors.Join(c.cluster.Record(ctx, cl), c.cluster.UpWithoutServices(ctx, cl))
 	}
 	need, err := c.plan.Select(d.services)

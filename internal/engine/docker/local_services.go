@@ -105,8 +105,8 @@ func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	if err := c.cluster.Explain(ctx); err != nil {
 		return err
 	}
-	if share := c.cluster.Share; share.Split() && slices.Contains([]string{"build", "pull", "push", "start", "restart"}, c.line.Verb) {
-		here := slices.Concat(share.Here(), c.line.Services())
+	if local := c.cluster.Local; local.Split() && slices.Contains([]string{"build", "pull", "push", "start", "restart"}, c.line.Verb) {
+		here := slices.Concat(local.Here(), c.line.Services())
 		if err := c.addOverride(override(c.project, nil, nil, selection(true, here))); err != nil || !slices.ContainsFunc(here, c.plan.Has) {
 			return err
 		}

@@ -44,7 +44,7 @@ func TestDecide(t *testing.T) {
 		{here: "+ proxy", there: "app db", line: "up db", starts: "db", says: "type there: stellar compose down db"},
 	} {
 		line := mustLine(t, tt.line)
-		d, err := newShare(plan, line, append(placement("", tt.here), placement("other", tt.there)...)).decide()
+		d, err := newLocalServices(plan, line, append(placement("", tt.here), placement("other", tt.there)...)).decide()
 		if said := fmt.Sprint(d.notes, d.warnings, err); strings.Join(d.services, " ") != tt.starts || !strings.Contains(said, tt.says) {
 			t.Errorf("%+v: starts %v and says %s", tt, d.services, said)
 		}
@@ -91,16 +91,16 @@ func mustLine(t *testing.T, text string) *Line {
 	return line
 }
 
-// mustShare builds a Share for two machines, with all profiles loaded. `here` lists the local services, and `there`
+// mustLocalServices builds a LocalServices for two machines, with all profiles loaded. `here` lists the local services, and `there`
 // lists the remote services. For the syntax of the lists, see placement().
-func mustShare(t *testing.T, config, line, here, there string, disabled ...string) *Share {
+func mustLocalServices(t *testing.T, config, line, here, there string, disabled ...string) *LocalServices {
 	t.Helper()
-	s := newShare(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))
+	s := newLocalServices(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))
 	s.whole, s.wholeKnown = mustPlan(t, config), true
 	return s
 }
 
-func wantDecision(t *testing.T, name string, s *Share, starts, says string) {
+func wantDecision(t *testing.T, name string, s *LocalServices, starts, says string) {
 	t.Helper()
 	d, err := s.decide()
 	if said := fmt.Sprint(d.notes, d.warnings, err); strings.Join(d.services, " ") != starts || !strings.Contains(said, says) {
@@ -113,11 +113,11 @@ func TestStoppedNamesakeIsUnrelated(t *testing.T) {
 	plan, line := mustPlan(t, blogConfig), mustLine(t, "up")
 	all := slices.Concat(placement("", "app db proxy"), placement("other", "+ app"))
 	all[0].Up = false
-	wantDecision(t, "on the namesake's machine", newShare(plan, line, all), "", "has services on other")
+	wantDecision(t, "on the namesake's machine", newLocalServices(plan, line, all), "", "has services on other")
 
 	all = slices.Concat(placement("third", "app db proxy"), placement("", "+ proxy"), placement("other", "+ db"))
 	all[0].Up = false
-	wantDecision(t, "in the split project", newShare(plan, line, all), "proxy", "No machine has app")
+	wantDecision(t, "in the split project", newLocalServices(plan, line, all), "proxy", "No machine has app")
 }
 
 // TestRenamedService checks the decisions after the service pg was renamed to db in the compose file.
@@ -131,7 +131,7 @@ func TestRenamedService(t *testing.T) {
 		{name: "here", line: "up", here: "+ pg", there: "app", starts: "db", storage: "db"},
 		{name: "beside the old container", line: "up", here: "+ pg", there: "app", leftovers: "pg", says: "--remove-orphans", storage: "pg"},
 	} {
-		s := mustShare(t, blogConfig, tt.line, tt.here, tt.there)
+		s := mustLocalServices(t, blogConfig, tt.line, tt.here, tt.there)
 		s.own.Source, s.leftovers = &api.ProjectSource{Storage: map[string]string{"data": "pg"}}, strings.Fields(tt.leftovers)
 		wantDecision(t, tt.name, s, tt.starts, tt.says)
 		s.own.Services = union(s.own.Services, strings.Fields(tt.starts))
@@ -163,7 +163,7 @@ func TestDecideByProfiles(t *testing.T) {
 		{name: "wrong .env, unknown peer", line: "up", here: "+ app", there: "?", disabled: "app web", says: "none of this machine's services"},
 		{name: "all profiles", line: "up", here: "+ app", there: "db job", starts: "app"},
 	} {
-		wantDecision(t, tt.name, mustShare(t, profilesConfig, tt.line, tt.here, tt.there, strings.Fields(tt.disabled)...), tt.starts, tt.says)
+		wantDecision(t, tt.name, mustLocalServices(t, profilesConfig, tt.line, tt.here, tt.there, strings.Fields(tt.disabled)...), tt.starts, tt.says)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestJoinDoesNotInheritLeftoverDatabase(t *testing.T) {
 	if err := c.Locate(t.Context(), placement("other", "db"), false); err != nil {
 		t.Fatal(err)
 	}
-	if d, err := c.Share.decide(); err != nil || !slices.Equal(union(d.change.Add), []string{"app", "proxy"}) {
+	if d, err := c.Local.decide(); err != nil || !slices.Equal(union(d.change.Add), []string{"app", "proxy"}) {
 		t.Errorf("the join records %v: %v", d.change.Add, err)
 	}
 }
@@ -189,8 +189,8 @@ func TestJobWithLostExitCodeIsUncertain(t *testing.T) {
 
 func TestMountedFileIsData(t *testing.T) {
 	t.Parallel()
-	const config = "name: blog\nservices: {proxy: {}, app: {volumes: [{type: bind, source: share.go}]}}"
-	wantDecision(t, "a second copy", mustShare(t, config, "up app", "+ proxy", "app"), "app", "app keeps its data on other")
+	const config = "name: blog\nservices: {proxy: {}, app: {volumes: [{type: bind, source: local_services.go}]}}"
+	wantDecision(t, "a second copy", mustLocalServices(t, config, "up app", "+ proxy", "app"), "app", "app keeps its data on other")
 }
 
 func TestRunningNamesakeProvidesNoDependency(t *testing.T) {
@@ -198,7 +198,7 @@ func TestRunningNamesakeProvidesNoDependency(t *testing.T) {
 	all := slices.Concat(placement("third", "db"), placement("", "+ app"), placement("other", "+ proxy"))
 	all[0].Up, all[0].Running, all[0].Networks = false, []string{"db"}, []string{"unrelated"}
 	for _, line := range []string{"up app", "up --join app"} {
-		wantDecision(t, line, newShare(mustPlan(t, blogConfig), mustLine(t, line), all), "app db", "")
+		wantDecision(t, line, newLocalServices(mustPlan(t, blogConfig), mustLine(t, line), all), "app db", "")
 	}
 }
 
@@ -206,16 +206,16 @@ func TestRunningNamesakeProvidesNoDependency(t *testing.T) {
 func TestHintsOfRefusedJoin(t *testing.T) {
 	t.Parallel()
 	const config = "name: blog\nnetworks: {a: {}}\nservices: {app: {profiles: [server], depends_on: {db: {}}}, db: {profiles: [home], networks: {a: {}}, volumes: [{type: volume}]}}"
-	sidecar := mustShare(t, config, "up --join app", "", "+ db")
+	sidecar := mustLocalServices(t, config, "up --join app", "", "+ db")
 	sidecar.plan.services["app"].Owner = "db"
-	for starts, s := range map[string]*Share{"db": mustShare(t, config, "up --join", "", "+ db", "app"), "app db": sidecar} {
+	for starts, s := range map[string]*LocalServices{"db": mustLocalServices(t, config, "up --join", "", "+ db", "app"), "app db": sidecar} {
 		_, err := s.decide()
 		refusal, isRefused := errors.AsType[*api.Error](err)
 		if !isRefused {
 			t.Fatalf("%s: got %v", starts, err)
 		}
 		_, line, _ := strings.Cut(strings.TrimSuffix(refusal.Hint, "`"), "`stellar compose ")
-		wantDecision(t, line, mustShare(t, config, line, "", "+ db"), starts, "db keeps its data")
+		wantDecision(t, line, mustLocalServices(t, config, line, "", "+ db"), starts, "db keeps its data")
 	}
 }
 
@@ -230,9 +230,9 @@ func TestRivalClaims(t *testing.T) {
 		{"a replica", "up --join app", "app", "app", "", ""},
 	} {
 		var said string
-		now := mustShare(t, blogConfig, tt.line, tt.service, tt.there)
+		now := mustLocalServices(t, blogConfig, tt.line, tt.service, tt.there)
 		now.own.Named, now.project.Peers()[0].Named = now.line.Services(), strings.Fields(tt.namedThere)
-		c := &Cluster{Line: now.line, Share: now, Env: &engine.Env{Warn: func(format string, _ ...any) { said = format }}}
+		c := &Cluster{Line: now.line, Local: now, Env: &engine.Env{Warn: func(format string, _ ...any) { said = format }}}
 		if err := c.refuseRivalClaim(tt.service, now); err != nil {
 			said = err.Error()
 		}

@@ -9,10 +9,10 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// Share determines which of a compose project's services run on this machine. It combines the cluster's placements with the
+// LocalServices determines which of a compose project's services run on this machine. It combines the cluster's placements with the
 // compose file and the command line. Its methods only make decisions, which Cluster carries out. The rules for starting a
 // service are in decision.go.
-type Share struct {
+type LocalServices struct {
 	line *Line
 	plan *Plan // the services that compose loaded for this command
 	// `whole` starts out equal to `plan`. ReadProfiles extends it to all profiles, and sets wholeKnown.
@@ -27,9 +27,9 @@ type Share struct {
 	offline bool            // no agent has answered, so the other machines are not known
 }
 
-// newShare builds the Share of plan's project from the placements of the whole cluster.
-func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
-	s := &Share{plan: plan, whole: plan, enabled: plan.Services(nil, false), line: line, all: all}
+// newLocalServices builds the LocalServices of plan's project from the placements of the whole cluster.
+func newLocalServices(plan *Plan, line *Line, all []api.Placement) *LocalServices {
+	s := &LocalServices{plan: plan, whole: plan, enabled: plan.Services(nil, false), line: line, all: all}
 	// The error from Select is ignored, because it may concern a service that the command does not start. A later step
 	// reports the relevant errors.
 	need, _ := plan.Select(s.enabled)
@@ -42,60 +42,62 @@ func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
 	return s
 }
 
-// ShareOf returns the Share of a project for a caller that runs no compose command.
-func ShareOf(plan *Plan, all []api.Placement) *Share { return newShare(plan, &Line{}, all) }
+// LocalServicesOf returns the LocalServices of a project for a caller that runs no compose command.
+func LocalServicesOf(plan *Plan, all []api.Placement) *LocalServices {
+	return newLocalServices(plan, &Line{}, all)
+}
 
-func (s *Share) hasOwnNetworks() bool {
+func (s *LocalServices) hasOwnNetworks() bool {
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	return slices.ContainsFunc(need.Networks, func(n Network) bool { return !n.External })
 }
 
 // Split reports whether the project is, or was, on several machines.
-func (s *Share) Split() bool { return s.project.Split() }
+func (s *LocalServices) Split() bool { return s.project.Split() }
 
 // HasPeers reports whether other machines run services of the project. If the agent is unreachable, HasPeers returns
 // true for every split project.
-func (s *Share) HasPeers() bool {
+func (s *LocalServices) HasPeers() bool {
 	assumesPeers := s.offline && s.Split()
 	return len(s.project.Peers()) > 0 || assumesPeers
 }
 
 // OnlyElsewhere reports whether a service is recorded for another machine, and not for this machine.
-func (s *Share) OnlyElsewhere(service string) bool { return s.project.OnlyElsewhere(service) }
+func (s *LocalServices) OnlyElsewhere(service string) bool { return s.project.OnlyElsewhere(service) }
 
 // keepsData reports whether a service has a volume. The compose file does not show volumes that the image declares, so
 // keepsData also checks the agent's record.
-func (s *Share) keepsData(service string) bool {
+func (s *LocalServices) keepsData(service string) bool {
 	return s.whole.hasVolume(service) || slices.Contains(s.own.Volumes, service)
 }
 
 // peersUnknown reports whether the list of services on other machines may be incomplete.
-func (s *Share) peersUnknown() bool {
+func (s *LocalServices) peersUnknown() bool {
 	listsNoServices := func(p api.Placement) bool { return len(p.Services) == 0 }
 	return s.offline || slices.ContainsFunc(s.project.Peers(), listsNoServices)
 }
 
 // isDeleted reports whether a service is absent from the compose file. It returns false unless all profiles were
 // loaded.
-func (s *Share) isDeleted(service string) bool { return s.wholeKnown && !s.whole.Has(service) }
+func (s *LocalServices) isDeleted(service string) bool { return s.wholeKnown && !s.whole.Has(service) }
 
 // Here returns this machine's services, including the services that the current command has added.
-func (s *Share) Here() []string { return s.own.Services }
+func (s *LocalServices) Here() []string { return s.own.Services }
 
-func (s *Share) has(service string) bool { return s.project.Has(service) }
+func (s *LocalServices) has(service string) bool { return s.project.Has(service) }
 
 // machinesOf lists the other machines that a service belongs to, such as "node2 and node3". It returns "" for none.
-func (s *Share) machinesOf(service string) string {
+func (s *LocalServices) machinesOf(service string) string {
 	return strings.Join(s.project.HomeOf(service), " and ")
 }
 
 // inFile filters the given services, keeping only the services in s.plan.
-func (s *Share) inFile(services []string) []string {
+func (s *LocalServices) inFile(services []string) []string {
 	return slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !s.plan.Has(name) })
 }
 
 // elsewhere returns a one-line message that lists the services on other machines, or "" if no other machine is known.
-func (s *Share) elsewhere() string {
+func (s *LocalServices) elsewhere() string {
 	var parts []string
 	for _, p := range s.project.Peers() {
 		services := p.Services
