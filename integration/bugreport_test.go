@@ -175,7 +175,7 @@ func TestBugreportHasNoSecrets(t *testing.T) {
 		"commands/status.json": `"kind": "Status"`, "commands/events.json": "web", "commands/endpoint-ls.json": "[redacted]",
 		"commands/node-ls.json": `"kind": "NodeList"`, "commands/route-ls.json": "172.16.0.0/22", "commands/raft-peers.json": "voter",
 		"commands/raft-stats.json": `"term"`, "commands/ipam-ls.json": "172.16.0.0/22", "commands/version.json": `"agent"`,
-		"host/links.txt": web.HostIfname, "host/routes.txt": "172.16.0.0/12", "host/filter.txt": "table inet stellar",
+		"host/links.txt": web.HostIfname, "host/routes.txt": "172.16.0.0/12", "host/filter.txt": "table ip stellar",
 		"host/sysctl.txt": "net/ipv4/conf/stellar0/forwarding = 1", "host/config.toml": `log.level = "debug"`, "host/files.txt": "node.key",
 		"host/machine.txt": "Linux version", "host/containerd.txt": "containerd", "README.txt": "left\nout",
 	} {
@@ -196,7 +196,7 @@ func TestBugreportHasNoSecrets(t *testing.T) {
 	}
 	for file, part := range map[string]string{
 		"agent/ERROR.txt": "no agent at", "README.txt": "agent/ERROR.txt: no agent", "commands/status.json": "no agent at",
-		"host/links.txt": web.HostIfname, "host/config.toml": "mtu = 1400", "host/files.txt": "node.key", "host/filter.txt": "table inet stellar",
+		"host/links.txt": web.HostIfname, "host/config.toml": "mtu = 1400", "host/files.txt": "node.key", "host/filter.txt": "table ip stellar",
 	} {
 		if !strings.Contains(dead[file], part) {
 			t.Errorf("without an agent %s lacks %q:\n%.2000s", file, part, dead[file])

@@ -25,7 +25,7 @@ func (n *node) setEncrypt(value string) string {
 func (n *node) dropsPlainFrom(subnet string, want bool) {
 	n.t.Helper()
 	n.eventually(fmt.Sprintf("%s drops plain packets from %s: %t", n.name, subnet, want), func() error {
-		if out, _ := n.host.Output("nft", "list", "table", "ip", "stellar-sources"); strings.Contains(out, subnet) != want {
+		if out, _ := n.host.Output("nft", "list", "set", "ip", "stellar", "tunnel-only"); strings.Contains(out, subnet) != want {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -73,7 +73,7 @@ func TestEncryptFailsClosed(t *testing.T) {
 	// What a reboot leaves, and then a route that is not the agent's.
 	_, _ = a.stopAgent(syscall.SIGKILL), b.stopAgent(syscall.SIGKILL)
 	b.host.Run(t, "ip", "route", "del", subnetA)
-	b.host.Run(t, "nft", "delete table ip stellar; delete table ip stellar-sources")
+	b.host.Run(t, "nft", "delete table ip stellar")
 	b.host.Run(t, "ip", "route", "add", subnetA, "via", "192.0.2.1")
 	b.returns()
 	b.dropsPlainFrom(subnetA, true)

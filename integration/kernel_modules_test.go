@@ -29,7 +29,7 @@ func newModulesNode(t *testing.T, host *testx.NetNS) (n *node, modules []string)
 	}
 	dir := t.TempDir()
 	n = &node{t: t, name: "a", host: host, dir: dir, log: filepath.Join(dir, "agent.log")}
-	modules = strings.Fields(`nft_ct nft_chain_nat nft_nat nft_masq nft_fib_ipv4 nft_fib_ipv6 nft_fib_inet nft_reject_ipv4
+	modules = strings.Fields(`nft_ct nft_chain_nat nft_nat nft_masq nft_fib_ipv4 nft_fib_ipv6 nft_reject_ipv4
 		nft_reject_ipv6 nft_socket nft_meta_bridge nf_conntrack_netlink veth bridge wireguard sch_ingress cls_bpf`)
 	if exec.Command("modinfo", "nft_counter").Run() == nil { // Since Linux 5.17 it is a part of nf_tables.
 		modules = append(modules, "nft_counter")
@@ -103,7 +103,7 @@ func TestModulesAreNamed(t *testing.T) {
 	(&node{t: t, host: host, dir: t.TempDir()}).checkNamesModules()
 
 	n, modules := newModulesNode(t, host)
-	dependents := map[string][]string{"nft_fib_ipv4": {"nft_fib_inet"}, "nft_fib_ipv6": {"nft_fib_inet"}, "bridge": {"nft_meta_bridge"}}
+	dependents := map[string][]string{"bridge": {"nft_meta_bridge"}}
 	for _, module := range append(modules, "nf_tables") {
 		n.removeModule(module)
 		removed := append(dependents[module], module)

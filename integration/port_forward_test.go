@@ -93,7 +93,7 @@ func TestForwardedPort(t *testing.T) {
 		t.Errorf("before the ports the server had:\n%s\nand after them:\n%s", before, after)
 	}
 	home.eventually("nothing is left at home", func() error {
-		if left := home.host.Run(t, "sh", "-c", "nft list tables; ip rule; ip route show table all"); strings.Contains(left, "stellar-forward") || strings.Contains(left, "table 147") {
+		if left := home.host.Run(t, "sh", "-c", "nft list ruleset; ip rule; ip route show table all"); strings.Contains(left, "forwarded ports") || strings.Contains(left, "table 147") {
 			return errors.New(left)
 		}
 		return nil
@@ -235,7 +235,7 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 	}
 	client.gets("udp", "192.0.2.1:8002", "near 7000")
 	client.gets("tcp", "192.0.2.1:8003", "far 7000")
-	if !strings.Contains(saved, "stellar-forward") {
+	if !strings.Contains(saved, "forwarded ports") {
 		t.Error("the rules that were loaded again lack the table")
 	}
 }

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // admit gives a link that is not up yet the right to speak for the endpoint.
@@ -18,29 +21,36 @@ func (a *attachment) admit() error {
 // 0.0.0.0 stands for addresses that only the other node knows: it refuses there what comes from a
 // container, unless this host cannot mark packets because it is in a user namespace. GuardPorts replaces the earlier list.
 func (n *Network) GuardPorts(ports []netip.AddrPort) error {
-	return n.filters.guard.changeNodes(&ports, nil)
+	if err := n.updateRules(context.Background(), func(node *noderules.Node) { node.Agents = sortedPorts(ports) }); err != nil {
+		return fmt.Errorf("protect %d ports of other agents: %w", len(ports), err)
+	}
+	return nil
 }
 
-// syncGuard writes the guard's tables for the known endpoints. The first call keeps the MAC
-// addresses that an earlier process admitted.
+func sortedPorts(ports []netip.AddrPort) []netip.AddrPort {
+	return slices.Compact(slices.SortedFunc(slices.Values(ports), netip.AddrPort.Compare))
+}
+
+// syncGuard makes the source filter admit the known endpoints.
 func (fs *filters) syncGuard(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	err := fs.withConn(func(c *nlx.Conn) error {
-		return fs.guard.sync(func(admitted, recorded map[string]admission) map[string]admission {
-			return fs.admissions(c, admitted, recorded)
+		return fs.guard.sync(func(admitted map[string]admission) map[string]admission {
+			return fs.admissions(c, admitted, nil)
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("nftables tables %s: %w", tablesName, err)
+		return fmt.Errorf("nftables tables %s: %w", layout.Table, err)
 	}
 	return nil
 }
 
 // admissions returns the elements of the guard's sets: all endpoints, and the links of attaches in
-// progress. It omits those whose network is gone or is not isolated by the kernel.
-func (fs *filters) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
+// progress. It omits those whose network is gone or is not isolated by the kernel. installed has the MAC
+// addresses that an earlier process has admitted.
+func (fs *filters) admissions(c *nlx.Conn, admitted map[string]admission, installed map[string]noderules.Endpoint) map[string]admission {
 	want, networks := make(map[string]admission, len(admitted)), fs.networks.Load()
 	for name, a := range admitted {
 		if fs.table.locked(a.owner) && !networks.lacksSubnetAt(a.addr) {
@@ -55,9 +65,9 @@ func (fs *filters) admissions(c *nlx.Conn, admitted, recorded map[string]admissi
 			continue
 		}
 		a := admission{owner: ep.Owner, index: ep.HostIndex, addr: ep.Addr, mac: ep.MAC, routed: ep.Routed}
-		for _, known := range []admission{admitted[ep.HostIfname], recorded[ep.HostIfname]} {
-			if a.mac == nil && known.addr == ep.Addr {
-				a.mac = known.mac
+		for _, known := range []noderules.Endpoint{admitted[ep.HostIfname].describe(), installed[ep.HostIfname]} {
+			if a.mac == nil && known.Addr == ep.Addr {
+				a.mac = known.MAC
 			}
 		}
 		if a.mac == nil {
@@ -110,5 +120,9 @@ func guestMAC(c *nlx.Conn, ep endpoint) net.HardwareAddr {
 // GuardNodes is GuardPorts and BlockPlainTo in one transaction.
 func (n *Network) GuardNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) error {
 	n.fast.block(&n.fast.blocked.to, tunnelled)
-	return n.filters.guard.changeNodes(&ports, &tunnelled)
+	err := n.updateRules(context.Background(), func(node *noderules.Node) { node.Agents, node.TunnelTo = sortedPorts(ports), sortedPrefixes(tunnelled) })
+	if err != nil {
+		return fmt.Errorf("set anti-spoofing rules for %d nodes and %d tunnelled subnets: %w", len(ports), len(tunnelled), err)
+	}
+	return nil
 }

@@ -6,21 +6,20 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
 // elements are those of the kernel's set, as text.
 func (b *bed) elements() []string {
 	b.t.Helper()
-	have, err := newGuard(rules.New(b.host.FD), b.n.cfg, true, nil).section.Elements()
+	have, err := noderules.ReadInstalled(b.host.FD, noderules.Host{})
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	var out []string
-	for key := range have[endpointSet] {
-		name, mac, addr, _ := splitKey(key)
-		out = append(out, fmt.Sprint(name, " ", mac, " ", addr))
+	for name, e := range have.Endpoints {
+		out = append(out, fmt.Sprint(name, " ", e.MAC, " ", e.Addr))
 	}
 	return out
 }
@@ -116,7 +115,7 @@ func TestAdmitUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustPing(t, static, "172.16.0.2")
-	if err := b.n.filters.guard.remove(); err != nil {
+	if err := b.n.filters.rules.Remove(); err != nil {
 		t.Fatal(err)
 	}
 	// While there was no guard this one has taken the gateway's MAC.
@@ -162,7 +161,7 @@ func TestDamageDuringSync(t *testing.T) {
 	b := newBed(t).ensure()
 	b.attach("172.16.0.2")
 	b.quiet()
-	if err := b.n.filters.guard.sync(func(admitted, _ map[string]admission) map[string]admission {
+	if err := b.n.filters.guard.sync(func(admitted map[string]admission) map[string]admission {
 		b.host.Run(t, "nft", "delete table bridge stellar")
 		return admitted
 	}); err != nil {

@@ -9,12 +9,13 @@ import (
 	"strconv"
 	"strings"
 
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 )
 
 const (
 	// linkGroup marks our links; the same number marks our routes.
-	linkGroup = 147
+	linkGroup = noderules.LinkGroup
 	// aliasMark begins each alias; the digit is the version of its form.
 	aliasMark = "stellar1"
 	// aliasLimit is the kernel's IFALIASZ less the terminating zero.

@@ -13,7 +13,9 @@ import (
 // that we switched on, the nftables tables. It goes on past failures and may be
 // repeated. Containers lose their network. It needs no subnet; Run must not run.
 func (n *Network) Cleanup(ctx context.Context) error {
-	err := errors.Join(n.fast.cleanup(), n.docker.cleanup(), n.filters.dnsPort.Remove(), n.links.cleanup(ctx), n.filters.guard.remove(), n.BlockPlainFrom(nil), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
+	n.filters.rules.Stop() // The rules stay as they are until cleanForwarding deletes them.
+	n.fast.block(&n.fast.blocked.from, nil)
+	err := errors.Join(n.fast.cleanup(), n.docker.cleanup(), n.links.cleanup(ctx), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
 		n.shared(ctx, n.cleanForwarding), n.iptables.apply(ctx, true))
 	n.modeChecked.Store(false)
 	n.loaded.Store(false)
@@ -81,5 +83,5 @@ func (n *Network) cleanForwarding(c *nlx.Conn) error {
 	}
 	n.forwarding.state = forwardingState{}
 	n.ensured.Store(false)
-	return nil
+	return n.forwarding.ports.forgetStale()
 }

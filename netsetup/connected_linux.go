@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -93,7 +93,7 @@ func removeTranslationTable(ns *Namespace, ifname string) error {
 }
 
 func withTranslationTable(ns *Namespace, ifname string, use func(*rules.Section) error) error {
-	name := dockerstate.TranslationTable(ifname)
+	name := layout.LinkTable(ifname)
 	keeper := rules.New(ns.FD())
 	// After a transaction, closing the socket blocks for some 20 ms. A container's start must not wait for that.
 	defer func() { go keeper.Close() }()

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 )
 
@@ -211,7 +212,7 @@ func (ls *endpointLinks) deleteLinks(indexes []int) []error {
 		errs[0] = deleteLink(c, indexes[0])
 		return errs
 	}
-	group := leavingGroup | rand.Uint32N(leavingGroup)
+	group := noderules.LeavingGroup | rand.Uint32N(noderules.LeavingGroup)
 	for i, index := range indexes {
 		if err := c.LinkSetGroup(nlx.ByIndex(index), int(group)); ignoreErrno(err, unix.ENODEV) != nil {
 			errs[i] = fmt.Errorf("set link group: %w", err)

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
@@ -123,7 +124,7 @@ func (pub *publishing) foreignNAT(ctx context.Context, x xtables) (firewall.Rule
 		c.valid = c.valid && (err == nil || errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist))
 	}
 	for _, t := range tables {
-		if !firewall.OwnTable(t.Name) {
+		if !layout.IsOwn(t.Name) {
 			add(pub.listNFT(listCtx, x, t))
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -13,10 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/uplinks"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 // dockerBridges makes Docker's bridges parts of their networks. All that it writes follows from the host's
@@ -25,19 +22,17 @@ type dockerBridges struct {
 	*env
 	filters    *filters
 	forwarding *forwarding
-	section    *rules.Section
 	state      atomic.Pointer[dockerState] // as last observed; never nil
 	changed    atomic.Bool                 // the bridges have changed, and Network.syncDocker has not followed yet
 	failed     atomic.Bool                 // the last write of the table has failed
 
-	mu         sync.Mutex        // guards what follows, and one sync
-	translated map[string]string // the elements of toDockerMap; nil: those of an earlier process are not read yet
-	absent     bool              // the table is known to be absent
+	mu         sync.Mutex                // guards what follows, and one sync
+	translated map[netip.Addr]netip.Addr // Docker's address for each lease that the rules translate
+	synced     bool                      // this process has called writeTable
 }
 
 func newDockerBridges(fw *forwarding) *dockerBridges {
 	d := &dockerBridges{env: fw.env, filters: fw.filters, forwarding: fw}
-	d.section = d.filters.keeper.Section(dockerName, func() { d.filters.repaired("filter", "ip "+dockerName) }, rules.IPv4, rules.Bridge)
 	d.state.Store(&dockerState{})
 	return d
 }
@@ -73,6 +68,12 @@ func (n *Network) DockerBridges() map[string]string {
 	return networks
 }
 
+// SetDiscoveryPins replaces the pins that keep the clients of discovery sockets from reaching the wrong container
+// after Docker has reassigned an address. It keeps the slice, and does nothing before Ensure or after Close.
+func (n *Network) SetDiscoveryPins(pins []noderules.DiscoveryPin) error {
+	return n.filters.rules.Update(func(node *noderules.Node) { node.DiscoveryPins = pins })
+}
+
 // syncDocker is dockerBridges.sync, followed by the fast path, and by the routes and the rules of iptables that depend on the bridges.
 func (n *Network) syncDocker(ctx context.Context) error {
 	err := n.docker.sync(ctx)
@@ -104,10 +105,10 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 		if !before.sameBridges(s) {
 			d.changed.Store(true)
 		}
-		if !told {
+		if !told || !d.filters.rules.Started() {
 			return nil
 		}
-		if len(s.ports)+len(before.ports) == 0 && len(s.bridges) == 0 && d.translated != nil {
+		if len(s.ports)+len(before.ports) == 0 && len(s.bridges) == 0 && d.synced {
 			return d.writeTable(s, networks)
 		}
 		return errors.Join(d.writeTable(s, networks), syncLeaseRoutes(c, s), d.answerARP(s, links), enableHairpin(c, links))
@@ -120,33 +121,27 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 
 // writeTable writes the table, and then ends the connections of the translations that it has no longer.
 func (d *dockerBridges) writeTable(s *dockerState, networks *networkList) (err error) {
-	if d.translated == nil {
-		have, err := d.section.Elements()
-		if err != nil {
-			return err
-		}
-		d.translated = map[string]string{}
-		maps.Copy(d.translated, have[toDockerMap])
+	d.synced = true
+	docker := s.describe(networks, d.forwarding.uplinkNames())
+	translated := map[netip.Addr]netip.Addr{}
+	for _, l := range docker.Leases {
+		translated[l.Addr] = l.DockerAddr
 	}
-	tables, elements := dockerTable(s, networks, uplinks.Names(loadOrZero(&d.forwarding.observed).uplinks))
-	needed := len(s.bridges)+len(s.strangers) > 0 || s.present && len(elements[noGuestSet]) > 0
-	switch {
-	case needed:
-		err = d.section.Sync(tables, elements)
-	case !d.absent:
-		err = d.section.Remove()
+	hasOwnBridges, hasGuests := len(s.bridges)+len(s.strangers) > 0, s.present && len(docker.NoGuests) > 0
+	if !hasOwnBridges && !hasGuests {
+		docker = nil
 	}
-	d.failed.Store(err != nil)
-	if d.absent = !needed && err == nil; err != nil {
-		return fmt.Errorf("nftables table %s: %w", dockerName, err)
+	err = d.filters.rules.Update(func(node *noderules.Node) { node.Docker = docker })
+	if d.failed.Store(err != nil); err != nil {
+		return err
 	}
 	ended := map[netip.Addr]bool{}
-	for lease, docker := range d.translated {
-		if addr, _ := netip.AddrFromSlice([]byte(lease)); elements[toDockerMap][lease] != docker {
-			ended[addr] = true
+	for lease, dockerAddr := range d.translated {
+		if translated[lease] != dockerAddr {
+			ended[lease] = true
 		}
 	}
-	d.translated = maps.Clone(elements[toDockerMap])
+	d.translated = translated
 	return d.forgetTranslated(ended)
 }
 
@@ -233,11 +228,11 @@ func (d *dockerBridges) setProxyARP(bridge, value string) error {
 func (d *dockerBridges) cleanup() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.translated, d.absent = nil, false
+	d.translated, d.synced = nil, false
 	d.state.Store(&dockerState{})
 	return d.withConn(func(c *nlx.Conn) error {
 		links, err := c.LinkList()
-		errs := []error{err, d.section.Remove(), bridgepin.RemoveClients(int(d.hostNS())), syncLeaseRoutes(c, &dockerState{})}
+		errs := []error{err, syncLeaseRoutes(c, &dockerState{})}
 		for _, l := range links {
 			if _, ok := dockerPortOf(l); ok {
 				errs = append(errs, ignoreErrno(nlx.Sequence(setAlias(c, l.Index, "")), unix.ENODEV))

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -196,14 +196,13 @@ func TestRedirectDNSWhileReplaced(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, func(c *Config) { c.DNS = true }).ensure()
 	replace := func() error {
-		keeper := rules.New(int(b.n.filters.hostNS()))
-		defer keeper.Close()
-		return keeper.Section(dnsPortName, func() {}, rules.IPv4).Sync(dnsPortTable(b.n.cfg.Gateway), nil)
+		_, err := b.network().RedirectDNS()
+		return err
 	}
 	var client net.Conn
 	serve(t, b.host.Do, "own", "172.16.0.1:147")
 	dial := func() (err error) { client, err = net.Dial("udp4", "172.16.0.1:53"); return err }
-	if err := errors.Join(replace(), b.attach("172.16.0.2").in(dial)); err != nil {
+	if err := errors.Join(b.attach("172.16.0.2").in(dial), replace()); err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
@@ -239,7 +238,7 @@ func TestExceptionBeforeDocker(t *testing.T) {
 		isolation:       "-I FORWARD 1 " + jumpTo(dockerChain),
 		isolation + own: "-I FORWARD 1 " + jumpTo(dockerChain),
 	} {
-		if got := planForward(parseRuleset(chains+listed), exception{docker: []string{"-j ACCEPT"}}, false); !strings.Contains(got, want+"\n") {
+		if got := planForward(parseRuleset(chains+listed), exception{Docker: []string{"-j ACCEPT"}}, false); !strings.Contains(got, want+"\n") {
 			t.Errorf("for\n%sgot\n%swant %s", listed, got, want)
 		}
 	}
@@ -264,9 +263,16 @@ func TestExceptionBehindReturn(t *testing.T) {
 		{"dockerd has restarted", early + docker + "-A FORWARD BRIDGES|-A FORWARD JUMP", "-D FORWARD BRIDGES|-I FORWARD 2 BRIDGES"},
 		{"ahead of the user's rules", early + "-A FORWARD JUMP|-A FORWARD BRIDGES|" + docker, "-D FORWARD JUMP|-A FORWARD JUMP|-D FORWARD BRIDGES|-I FORWARD 2 BRIDGES"},
 	} {
-		got := planForward(parseRuleset(expand(chains+tt.rules)), exception{forward: []string{"-j ACCEPT"}, docker: []string{"-j ACCEPT"}}, false)
+		got := planForward(parseRuleset(expand(chains+tt.rules)), exception{Forward: []string{"-j ACCEPT"}, Docker: []string{"-j ACCEPT"}}, false)
 		if got = strings.TrimSuffix(strings.TrimPrefix(got, "*filter\n"), "\nCOMMIT\n"); got != expand(tt.want) {
 			t.Errorf("%s: got\n%s\nwant\n%s", tt.name, got, expand(tt.want))
 		}
+	}
+}
+
+// TestManagedBridgePrefix: the rules recognise the bridges that Stellar has Docker create.
+func TestManagedBridgePrefix(t *testing.T) {
+	if name := dockerstate.BridgeName("web"); !strings.HasPrefix(name, noderules.ManagedBridgePrefix) {
+		t.Errorf("the rules do not match the bridge %s", name)
 	}
 }

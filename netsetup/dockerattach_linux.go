@@ -199,7 +199,7 @@ func syncDockerReplyRule(guest *nlx.Conn, addr netip.Addr, needed bool) error {
 func (d *dockerBridges) translates(ep Endpoint) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.translated[string(ep.Addr.AsSlice())] == string(ep.DockerAddr.AsSlice())
+	return d.translated[ep.Addr] == ep.DockerAddr
 }
 
 // clearAliases takes the owner's endpoint from the links that have it. The links are Docker's, and stay.

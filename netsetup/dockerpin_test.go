@@ -118,7 +118,6 @@ func TestDiscoveredAddressIsPinned(t *testing.T) {
 		namespace, start := int(p.a.n.filters.hostNS()), time.Now()
 		request := func(clients *bridgepin.Clients, after time.Duration, wantHolding bool) {
 			t.Helper()
-			defer clients.Close()
 			pins, observeErr := clients.Observe()
 			holding, err := clients.Set(pins, start.Add(after))
 			if err := errors.Join(observeErr, err, clients.Add(p.client.pid, start.Add(after))); err != nil || holding != wantHolding {
@@ -126,7 +125,7 @@ func TestDiscoveredAddressIsPinned(t *testing.T) {
 			}
 		}
 		bystander := p.a.dockerServer("172.31.192.4")
-		request(bridgepin.NewClients(namespace), 0, false)
+		request(bridgepin.NewClients(namespace, p.a.n.SetDiscoveryPins), 0, false)
 		expectCall(t, "the proxy", p.client.in, address, "172.31.192.3 172.31.192.130")
 		if err := nftsave.RoundTrip(t, p.a.host); err != nil {
 			t.Error(err)
@@ -138,7 +137,7 @@ func TestDiscoveredAddressIsPinned(t *testing.T) {
 			t.Errorf("the successor does not reach the proxy: %v", err)
 		}
 
-		next := bridgepin.NewClients(namespace)
+		next := bridgepin.NewClients(namespace, p.a.n.SetDiscoveryPins)
 		if _, _, err := p.a.n.Attach(t.Context(), successor.spec); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 )
 
@@ -77,7 +78,7 @@ type dockerState struct {
 func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *dockerState {
 	s, macs := &dockerState{}, map[int]net.HardwareAddr{}
 	for _, l := range links {
-		s.present = s.present || isBridge(l) && (l.Name == dockerDefaultBridge || strings.HasPrefix(l.Name, dockerBridgePrefix))
+		s.present = s.present || isBridge(l) && (l.Name == noderules.DockerDefaultBridge || strings.HasPrefix(l.Name, noderules.DockerBridgePrefix))
 		if !isBridge(l) || !dockerstate.IsBridgeName(l.Name) {
 			continue
 		}

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/internal/linux/fastpath"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 // syncDocker updates the fast path to match the current ports of Docker's bridges. Unlike a full sync, it inspects only
@@ -44,20 +43,16 @@ func (f *fastPath) syncDocker() {
 // bypass that pin.
 func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr) (err error) {
 	f.dockerMACs = map[int]net.HardwareAddr{}
-	clientPins := sync.OnceValues(func() ([]bridgepin.Pin, error) { return bridgepin.ClientPins(int(f.hostNS())) })
+	pins := f.filters.rules.DiscoveryPins()
 	for _, p := range f.docker.state.Load().ports {
 		if p.bridge == 0 || p.guest.nsid == nlx.NoNSID {
 			continue
 		}
 		mac, refused := known[p.HostIndex], error(nil)
 		if mac == nil {
-			var pins []bridgepin.Pin
-			pins, refused = clientPins()
-			if slices.ContainsFunc(pins, func(pin bridgepin.Pin) bool { return pin.Addr == p.DockerAddr && pin.Port != p.HostIfname }) {
+			if slices.ContainsFunc(pins, func(pin noderules.DiscoveryPin) bool { return pin.Addr == p.DockerAddr && pin.Port != p.HostIfname }) {
 				continue
 			}
-		}
-		if mac == nil && refused == nil {
 			mac, refused = f.attachDockerPort(c, p)
 		}
 		switch {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
@@ -119,7 +120,7 @@ func testUserOpenedUplinkIn(t *testing.T, mode func(*Config)) {
 	b := newBed(t, mode)
 	b.host.Run(t, "sysctl", "net.ipv4.conf.eth0.forwarding=1")
 	b.ensure()
-	if out := b.host.Run(t, "nft", "list", "table", "inet", "stellar"); strings.Contains(out, "drop") {
+	if out := b.host.Run(t, "nft", "list", "table", "ip", "stellar"); strings.Contains(out, layout.OpenedUplinks) {
 		t.Errorf("guarded: %s", out)
 	}
 	if err := b.n.Cleanup(t.Context()); err != nil {
@@ -208,7 +209,7 @@ func testForward(t *testing.T, mode func(*Config), iptables string, docker bool,
 	})
 	connected()
 	b.host.Run(t, iptables, "-F", "STELLAR")
-	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.iptables.accepting().forward[0], iptables, "-S", "STELLAR") })
+	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.iptables.accepting().Forward[0], iptables, "-S", "STELLAR") })
 	connected()
 }
 

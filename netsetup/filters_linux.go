@@ -9,6 +9,8 @@ import (
 
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -18,23 +20,18 @@ type filters struct {
 	table *table
 	v6    *ipv6State
 
-	keeper         *rules.Keeper
-	guard          *guard
-	ingress        ingress
-	sources        sourceFilter
-	inet           *rules.Section // see filterTable
-	isolationTable *rules.Section
-	blocked        *rules.Section // see blockedTable
-	dnsPort        *rules.Section // see dnsPortTable
+	keeper  *rules.Keeper
+	rules   *noderules.Writer
+	guard   *guard
+	ingress ingress
 
-	networks      atomic.Pointer[networkList] // what SetNetworks was given last; never nil
-	isolation     atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
-	networksSet   atomic.Bool                 // SetNetworks was called
-	ownDNS        atomic.Bool                 // what SetOwnDNS was told last
-	forwardsPorts atomic.Bool                 // ports of this host lead to other nodes
-	nodeAddrs     nodeAddrs
+	networks    atomic.Pointer[networkList] // what SetNetworks was given last; never nil
+	isolation   atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
+	networksSet atomic.Bool                 // SetNetworks was called
+	ownDNS      atomic.Bool                 // what SetOwnDNS was told last
 
-	dnsPortWritten atomic.Bool // dnsPort was written or restored since the last forgetUntranslatedDNS
+	staleDNSFlows       atomic.Bool // forgetUntranslatedDNS has work to do.
+	staleForwardedFlows atomic.Bool // Connections to forwarded ports may lead elsewhere than the rules do.
 
 	savedMu      sync.Mutex // guards savedChecked
 	savedChecked bool       // DiscardSavedTables is done
@@ -46,25 +43,18 @@ func newFilters(env *env, t *table, v6 *ipv6State) *filters {
 	one := defaultOnly(env.cfg)
 	fs.networks.Store(one)
 	fs.isolation.Store(&isolation{wanted: one, active: one})
-	// After a flush of all rules, the sections are restored in this order.
-	fs.isolationTable = fs.section("ip", isolationName, rules.IPv4)
-	fs.ingress.section = fs.section("ip", ingressName, rules.IPv4)
-	fs.guard = newGuard(fs.keeper, env.cfg, env.hasIPv6, func() { env.repaired("filter", "tables stellar of the endpoints") })
-	fs.guard.nodeAddrs, fs.guard.clusterIPv6 = &fs.nodeAddrs, &v6.wanted
-	fs.sources.section = fs.section("ip", sourcesName, rules.IPv4)
-	fs.inet = fs.section("inet", tablesName, rules.INet)
-	fs.blocked = fs.section("ip6", blockedName, rules.IPv6)
-	fs.dnsPort = fs.keeper.Section(dnsPortName, func() {
-		fs.dnsPortWritten.Store(true)
-		fs.repaired("filter", "ip "+dnsPortName)
-	}, rules.IPv4)
-	fs.keeper.OnIPv6Failure(fs.blocked, blockedTable())
+	fs.rules = noderules.NewWriter(fs.keeper, func() {
+		fs.staleDNSFlows.Store(true)
+		fs.staleForwardedFlows.Store(true)
+		env.repaired("filter", "tables "+layout.Table)
+	})
+	fs.guard = newGuard(fs.rules)
 	return fs
 }
 
-// section returns the section for a table. Its repairs are reported with familyName.
-func (fs *filters) section(familyName, name string, family rules.Family) *rules.Section {
-	return fs.keeper.Section(name, func() { fs.repaired("filter", familyName+" "+name) }, family)
+// installed reads the ruleset from the kernel.
+func (fs *filters) installed() (noderules.Installed, error) {
+	return fs.rules.Installed(fs.describeHost())
 }
 
 // setNetworks stores the wanted networks and returns them. syncTables and syncGuard apply them.
@@ -88,97 +78,36 @@ func (fs *filters) isolationFault(a netip.Addr) error {
 	return nil
 }
 
-// adoptNetworks reads the networks of an earlier process from the kernel, unless SetNetworks was called.
-func (fs *filters) adoptNetworks() error {
-	if fs.networksSet.Load() {
-		return nil
-	}
-	have, err := fs.isolationTable.Elements()
-	if err != nil {
-		return err
-	}
-	r, err := parseNetworkList(fs.cfg, have)
-	if err != nil {
-		fs.log.Warn("cannot adopt the networks of the previous agent", "err", err)
-		return nil
-	}
-	if !fs.networksSet.Load() {
-		fs.networks.Store(r)
-	}
-	return nil
-}
-
-// syncTables writes the isolation table, if there are networks to isolate, and the table
-// `inet stellar`. One of the two masquerades at all times. syncMu is held.
+// syncTables applies the wanted networks, and the restrictions for the opened interfaces. syncMu is held.
 //
-// An isolation table that the kernel refuses is no error here, since the default network needs
-// none. It is recorded in fs.isolation, and the audit tries again.
+// It is no error if the kernel refuses the networks, because the default network still works.
+// fs.isolation records the refusal, and the audit tries again.
 func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 	wanted := fs.networks.Load()
 	result := &isolation{wanted: wanted, active: wanted}
-	if wanted.isolated() {
-		result.active, result.err = fs.writeIsolation(wanted)
-	}
-	if err := fs.inet.Sync(filterTable(fs.cfg, result, opened, opened6, fs.forwardsPorts.Load())); err != nil {
-		return err
-	}
-	if !wanted.isolated() {
-		result.err = fs.isolationTable.Remove()
-	}
-	if result.err != nil {
-		result.err, result.failed = fmt.Errorf("nftables table %s: %w", isolationName, result.err), unconfined(wanted, result.active)
+	if err := fs.writeNetworks(wanted); err != nil {
+		result.active = fallback(wanted, fs.isolation.Load().active, fs.writeNetworks)
+		result.err, result.failed = fmt.Errorf("write the isolation rules: %w", err), unconfined(wanted, result.active)
 	}
 	fs.isolation.Store(result)
-	return nil
+	return fs.rules.Update(func(node *noderules.Node) { node.Opened = describeOpened(opened, opened6) })
 }
 
-// writeIsolation writes the table for wanted and returns what is in force: with an error, what
-// fallback has achieved.
-func (fs *filters) writeIsolation(wanted *networkList) (*networkList, error) {
-	write := func(r *networkList) error {
-		elements := r.elements()
-		if fs.ownDNS.Load() {
-			elements[ownDNSSet] = rangeKeys(spansOf(netip.PrefixFrom(fs.cfg.Gateway, 32)))
-		}
-		elements[nodeAddrSet] = fs.nodeAddrs.elements()
-		return fs.isolationTable.Sync(isolationTable(fs.cfg, r.core(), r), elements)
-	}
-	err := write(wanted)
-	if err == nil {
-		return wanted, nil
-	}
-	elements, readErr := fs.isolationTable.Elements()
-	if readErr != nil {
-		return fs.isolation.Load().active, err // a transaction that fails changes nothing
-	}
-	have, readErr := parseNetworkList(fs.cfg, elements)
-	if readErr != nil {
-		have = wanted.with(nil, nil)
-	}
-	return fallback(wanted, have, write), err
+func (fs *filters) writeNetworks(r *networkList) error {
+	return fs.rules.Update(func(node *noderules.Node) { node.Networks = r.describe() })
 }
 
-// hasUrgentTables reports whether networks are open while a table is missing. That is not so on a node
-// with one network that accepts any source. For IPv6, the guard does the ingress table's job.
+// hasUrgentTables reports whether a flush of the ruleset would open a network. That is not so on a node
+// without IPv6 whose only network accepts any source.
 func (fs *filters) hasUrgentTables() bool {
 	return fs.isolation.Load().active.isolated() || fs.ingress.active.Load() || fs.v6.rulesPrefix().IsValid()
 }
 
-// urgentTableGone reports whether one of those tables is missing.
-func (fs *filters) urgentTableGone() (bool, error) {
-	gone, err := fs.isolationTable.Gone()
-	if err == nil && !gone {
-		gone, err = fs.ingress.section.Gone()
-	}
-	if err == nil && !gone && fs.v6.rulesPrefix().IsValid() {
-		gone, err = fs.guard.section.Gone()
-	}
-	return gone, err
-}
-
-// remove deletes the tables that restrict forwarding.
+// remove deletes the ruleset.
 func (fs *filters) remove() error {
-	if err := errors.Join(fs.inet.Remove(), fs.isolationTable.Remove(), fs.ingress.remove(), fs.blocked.Remove(), fs.keeper.SetIPv6(ula.Prefix{})); err != nil {
+	fs.guard.reset()
+	fs.ingress.reset()
+	if err := errors.Join(fs.rules.Remove(), fs.keeper.SetIPv6(ula.Prefix{})); err != nil {
 		return err
 	}
 	none := defaultOnly(fs.cfg)

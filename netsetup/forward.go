@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 	forwardChain = "STELLAR"
 	// localChain accepts packets to our links. forwardChain sends those from our links there, so
 	// that the number of rules is linear in the number of networks.
-	localChain = "STELLAR-LOCAL"
+	localChain = noderules.LocalChain
 	// dnsChain accepts containers' and WireGuard clients' queries to their node's DNS server.
 	dnsChain = "STELLAR-DNS"
 	// dockerChain exempts Docker's bridges in networks from Docker's rules, in the tables filter and raw.
@@ -37,7 +39,7 @@ const (
 
 // exception has the rules of our chains, as iptables lists them. All but forwardChain exist only
 // while they have rules.
-type exception struct{ forward, local, dns, docker, raw []string }
+type exception noderules.Exception
 
 func (e exception) equal(o exception) bool {
 	return reflect.DeepEqual(e, o)
@@ -111,16 +113,16 @@ func planForward(r ruleset, e exception, none bool) string {
 	if !none && r.deniesByDefault(chainForward) {
 		forwardFrom = r.forwardCallers()
 	}
-	if !none && len(e.dns) > 0 && r.deniesByDefault(chainHostInput) {
+	if !none && len(e.DNS) > 0 && r.deniesByDefault(chainHostInput) {
 		dnsFrom = []string{chainHostInput}
 	}
-	if !none && len(e.docker) > 0 { // Docker drops packets whatever the policy is
+	if !none && len(e.Docker) > 0 { // Docker drops packets whatever the policy is
 		dockerFrom = r.forwardCallers()
 	}
 	jumps := slices.Concat(r.planJumps(forwardFrom, forwardChain), r.planJumps(dnsFrom, dnsChain), r.planJumps(dockerFrom, dockerChain))
 	return r.plan("filter", jumps,
-		ownChain{forwardChain, e.forward, forwardFrom != nil}, ownChain{localChain, e.local, forwardFrom != nil && len(e.local) > 0},
-		ownChain{dnsChain, e.dns, dnsFrom != nil}, ownChain{dockerChain, e.docker, dockerFrom != nil})
+		ownChain{forwardChain, e.Forward, forwardFrom != nil}, ownChain{localChain, e.Local, forwardFrom != nil && len(e.Local) > 0},
+		ownChain{dnsChain, e.DNS, dnsFrom != nil}, ownChain{dockerChain, e.Docker, dockerFrom != nil})
 }
 
 // planRaw is planForward for the table raw, in which Docker drops all routed packets for a container's address

@@ -180,7 +180,7 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 	table := func(name string) iptablesTable {
 		return iptablesTable{env: ipt.env, keeper: ipt.filters.keeper, backend: b, name: name, list: list, restore: restore}
 	}
-	if err := ipt.applyRaw(ctx, table("raw"), want.raw, remove); err != nil {
+	if err := ipt.applyRaw(ctx, table("raw"), want.Raw, remove); err != nil {
 		return err
 	}
 	input, err := table("filter").edit(ctx, func(r ruleset) string { return planForward(r, want, remove) })

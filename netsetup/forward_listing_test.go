@@ -46,7 +46,7 @@ func TestForwardListsOnlyAfterChange(t *testing.T) {
 		}
 		tc.change()
 		lists()
-		if err := b.hostSays(b.n.iptables.accepting().forward[0], program, "-S", "STELLAR"); err != nil {
+		if err := b.hostSays(b.n.iptables.accepting().Forward[0], program, "-S", "STELLAR"); err != nil {
 			t.Errorf("after a change of %s: %v", tc.name, err)
 		}
 	}

@@ -158,7 +158,7 @@ func testForged(t *testing.T, frames int) {
 func TestForgedWithoutGuard(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	if err := s.n.filters.guard.remove(); err != nil {
+	if err := s.n.filters.rules.Remove(); err != nil {
 		t.Fatal(err)
 	}
 	for kind, seen := range s.attack(50, func() { // everybody has learned what is wrong

@@ -208,3 +208,8 @@ func sum(b []byte) uint16 {
 	}
 	return uint16(s)
 }
+
+const dnsPort, dhcpServerPort, dhcpClientPort = 53, 67, 68
+
+// port16 returns a number as it is in a header.
+func port16(v uint16) []byte { return binary.BigEndian.AppendUint16(nil, v) }

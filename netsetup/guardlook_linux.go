@@ -1,13 +1,13 @@
 package netsetup
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
@@ -46,60 +46,35 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 	}
 	k := rules.New(namespace)
 	defer k.Close()
-	c := Config{Mode: mode, Network: netip.PrefixFrom(netip.IPv4Unspecified(), 0), rewriteRefused: !k.CanRewrite()}
-	guarded := c
-	guarded.Masquerade = true // the guard then has fewer rules, and the isolation table more
-	g := newGuard(k, guarded, exists(sysctlRoot+"ipv6"), nil)
-	if g.ipv6 {
+	want := noderules.Expected{Routed: mode != ipam.ModeBridge, HasIPv6: exists(sysctlRoot + "ipv6")}
+	for _, e := range endpoints {
+		want.Isolated = want.Isolated || e.Apart
+		want.BridgeInUse = want.BridgeInUse || e.Up && !e.Routed && !e.Apart
+	}
+	if want.HasIPv6 {
 		if err := expectIPv6Tables(k, namespace); err != nil {
 			return Guard{}, err
 		}
 	}
-	have, err := g.section.Elements()
+	found, err := noderules.Inspect(k, want)
 	if err != nil {
 		return Guard{}, err
 	}
-	missing, have, err := g.section.Missing(guardTables(guarded, g.ipv6, addLengths(nil, tunnelledOf(have, 32))))
-	if err != nil {
-		return Guard{}, err
-	}
-	var out Guard
-	if slices.ContainsFunc(endpoints, func(e Endpoint) bool { return e.Apart }) {
-		open, err := missingIsolation(k, c)
-		if err != nil {
-			return Guard{}, err
-		}
-		for _, p := range open {
-			out.Missing = append(out.Missing, p.String())
+	out := Guard{Missing: partNames(found.Missing)}
+	for _, e := range endpoints {
+		admitted := found.Endpoints[e.HostIfname].Addr == e.Addr
+		if e.Up && !admitted && found.SourceFilterIntact(e.Routed || want.Routed) {
+			out.Dropped = append(out.Dropped, e)
 		}
 	}
-	damaged := make(map[rules.Family]bool) // tables that may judge nobody
-	for _, p := range missing {
-		damaged[p.Family] = true
-		out.Missing = append(out.Missing, p.String())
-	}
-	out.Dropped = dropped(slices.DeleteFunc(endpoints, func(e Endpoint) bool {
-		if e.Routed {
-			return damaged[rules.IPv4]
-		}
-		return damaged[setFamily(mode)]
-	}), have)
 	return out, nil
 }
 
-// missingIsolation compares the isolation table with what the networks in its own sets need.
-func missingIsolation(k *rules.Keeper, c Config) ([]rules.Part, error) {
-	section := k.Section(isolationName, nil, rules.IPv4)
-	elements, err := section.Elements()
-	if err != nil {
-		return nil, err
+func partNames(parts []rules.Part) (names []string) {
+	for _, p := range parts {
+		names = append(names, p.String())
 	}
-	networks, err := parseNetworkList(Config{}, elements)
-	if err != nil {
-		networks = defaultOnly(c) // the rules that every node has are still compared
-	}
-	missing, _, err := section.Missing(isolationTable(c, c.Network, networks))
-	return missing, err
+	return names
 }
 
 // expectIPv6Tables gives a new keeper the prefix that the host is set up for. It writes nothing.
@@ -114,26 +89,4 @@ func expectIPv6Tables(k *rules.Keeper, namespace int) error {
 		return err
 	}
 	return k.SetIPv6(prefix)
-}
-
-// dropped are the endpoints without an element.
-func dropped(endpoints []Endpoint, have rules.Elements) (out []Endpoint) {
-	type sender struct {
-		name string
-		addr netip.Addr
-	}
-	admitted := make(map[sender]bool, len(have[endpointSet]))
-	for _, set := range []string{endpointSet, apartSet} {
-		for key := range have[set] {
-			if name, _, addr, ok := splitKey(key); ok {
-				admitted[sender{name, addr}] = true
-			}
-		}
-	}
-	for _, e := range endpoints {
-		if e.Up && !admitted[sender{e.HostIfname, e.Addr}] {
-			out = append(out, e)
-		}
-	}
-	return out
 }

@@ -27,7 +27,7 @@ func TestLookGuard(t *testing.T) {
 			dropped      []*container
 		}{
 			{"healthy", "", nil, nil},
-			{"the other table", "delete table inet stellar", nil, nil},
+			{"masquerading, which is checked elsewhere", "flush chain ip stellar postrouting", nil, nil},
 			{"nft flush ruleset", "flush ruleset", append(slices.Clone(others), first), nil},
 			{"the table with the set", "delete table " + set + " stellar", []string{first}, nil},
 			{"another family's", "delete table arp stellar", []string{"table arp stellar"}, nil},
@@ -124,10 +124,11 @@ func TestLookIsolation(t *testing.T) {
 		if got := b.lookGuard(); !got.Complete() {
 			t.Errorf("nothing is wrong, but lacking are %+v", got)
 		}
-		set := map[bool]string{true: endpointSet, false: apartSet}[b.n.cfg.routed()]
-		b.host.Run(t, "nft", "flush chain ip stellar-networks between; delete element ip stellar "+set+" { "+c.ep.HostIfname+" . "+c.ep.MAC.String()+" . 172.31.240.1 }")
+		set := map[bool]string{true: "endpoints", false: "apart"}[b.n.cfg.routed()]
+		flushed := strings.Count(b.host.Run(t, "nft", "list chain ip stellar between"), " comment ")
+		b.host.Run(t, "nft", "flush chain ip stellar between; delete element ip stellar "+set+" { "+c.ep.HostIfname+" . "+c.ep.MAC.String()+" . 172.31.240.1 }")
 		got := b.lookGuard()
-		if len(got.Missing) != len(between()) || !strings.Contains(got.Missing[0], "stellar-networks between") {
+		if len(got.Missing) != flushed || !strings.Contains(got.Missing[0], "stellar between") {
 			t.Errorf("missing are %q", got.Missing)
 		}
 		if len(got.Dropped) != 1 || got.Dropped[0].Addr != c.ep.Addr {

@@ -1,13 +1,9 @@
 package netsetup
 
 import (
-	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
-
-	"stellar.io/stellar/internal/linux/rules"
 )
 
 // TestGuardNodesAgain: what the kernel has refused is handed in again when it is named again.
@@ -18,38 +14,15 @@ func TestGuardNodesAgain(t *testing.T) {
 	if err := b.n.filters.syncGuard(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	g := b.n.filters.guard
-	good := g.tables
-	g.tables = slices.Clone(good)
-	sets := g.tables[0].Sets
-	g.tables[0].Sets = append(slices.Clone(sets), rules.Set{Name: strings.Repeat("x", 1000), Key: sets[0].Key})
+	unlock := b.lockTable(t, "arp stellar")
 	if err := b.n.GuardNodes(ports, nil); err == nil {
-		t.Fatal("the kernel took a name of 1,000 characters")
+		t.Fatal("the kernel has written a table that another process owns")
 	}
-	g.tables = good
+	unlock()
 	if err := b.n.GuardNodes(ports, nil); err != nil {
 		t.Fatal(err)
 	}
-	have, err := g.section.Elements()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := nodesOf(have); !slices.Equal(got, ports) {
-		t.Errorf("the kernel guards %v, want %v", got, ports)
-	}
-}
-
-// TestTunnelledOf: what is told of tunnelled subnets comes back, and so does what earlier
-// releases have left.
-func TestTunnelledOf(t *testing.T) {
-	t.Parallel()
-	for _, p := range []string{"172.16.4.0/22", "172.31.240.64/26"} {
-		want := netip.MustParsePrefix(p)
-		for _, key := range []string{prefixKey(want), string(want.Addr().AsSlice()), rules.Key(want.Addr().AsSlice(), net.CIDRMask(want.Bits(), 32))} {
-			got := tunnelledOf(rules.Elements{tunnelledSet: {key: ""}}, want.Bits())
-			if !slices.Equal(got, []netip.Prefix{want}) {
-				t.Errorf("%x is %v, want %s", key, got, want)
-			}
-		}
+	if have, err := b.n.filters.installed(); err != nil || !slices.Equal(have.Agents, ports) {
+		t.Errorf("the kernel guards %v, want %v: %v", have.Agents, ports, err)
 	}
 }

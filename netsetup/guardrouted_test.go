@@ -77,7 +77,7 @@ func testForgedRouted(t *testing.T, frames int) {
 		}
 	}
 	mustPing(t, attacker, "172.16.0.3", b.gateway())
-	if err := b.n.filters.guard.remove(); err != nil {
+	if err := b.n.filters.rules.Remove(); err != nil {
 		t.Fatal(err)
 	}
 	control := 0

@@ -2,7 +2,6 @@ package netsetup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -10,12 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
 // ingress keeps the table that limits who may connect to container addresses.
 type ingress struct {
-	section *rules.Section
 	// active: the table is needed. pending: the kernel lacks what SetIngress was given last.
 	active, pending atomic.Bool
 
@@ -36,16 +35,21 @@ func (n *Network) SetIngress(ctx context.Context, in Ingress) error {
 		return err
 	}
 	defer n.fast.refill()
-	return n.filters.setIngress(ctx, in)
+	return n.filters.setIngress(ctx, in, n.checkMode(ctx))
 }
 
-func (fs *filters) setIngress(ctx context.Context, in Ingress) error {
+// setIngress stores in and applies it. If notReady is an error, setIngress returns it and leaves the rest to retryIngress.
+func (fs *filters) setIngress(ctx context.Context, in Ingress, notReady error) error {
 	fs.ingress.mu.Lock()
 	defer fs.ingress.mu.Unlock()
 	if !fs.ingress.pending.Load() && reflect.DeepEqual(in, fs.ingress.want) && len(in.Networks) > 0 {
 		return nil
 	}
 	fs.ingress.want = in.clone()
+	if notReady != nil {
+		fs.ingress.pending.Store(true)
+		return notReady
+	}
 	return fs.syncIngressLocked(ctx)
 }
 
@@ -60,13 +64,16 @@ func (fs *filters) retryIngress(ctx context.Context) error {
 }
 
 func (fs *filters) syncIngressLocked(ctx context.Context) error {
-	err := errors.Join(ctx.Err(), fs.discardSavedOnce())
+	err := ctx.Err()
 	if err == nil {
-		err = fs.ingress.write(fs.cfg)
+		err = fs.rules.Update(func(node *noderules.Node) {
+			node.Ingress = fs.ingress.want.describe(fs.cfg, node.Ingress)
+			fs.ingress.active.Store(node.Ingress != nil)
+		})
 	}
 	fs.ingress.pending.Store(err != nil)
 	if err != nil {
-		return fmt.Errorf("limit connections from outside the cluster: nftables table %s: %w", ingressName, err)
+		return fmt.Errorf("limit connections from outside the cluster: %w", err)
 	}
 	return nil
 }
@@ -78,41 +85,20 @@ func (i *ingress) admits(source netip.Addr, prefixes []netip.Prefix) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return i.want.admits(source, p) })
 }
 
-func (i *ingress) write(c Config) error {
-	var kept rules.Elements
-	if i.want.Partial {
-		var err error
-		if kept, err = i.section.Elements(); err != nil {
-			return err
-		}
-	}
-	elements := i.want.elements(c, kept)
-	i.active.Store(elements != nil)
-	if elements == nil {
-		return i.section.Remove()
-	}
-	return i.section.Sync(ingressTable(c), elements)
-}
-
-// remove deletes the table and forgets what was wanted.
-func (i *ingress) remove() error {
+// reset forgets the wanted limits.
+func (i *ingress) reset() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.want = Ingress{}
 	i.active.Store(false)
 	i.pending.Store(false)
-	return i.section.Remove()
 }
 
 // LookIngress returns the parts of the table of SetIngress that a namespace (-1: the calling
 // thread's) lacks, as nft(8) names them. It needs no Network and changes nothing.
 func LookIngress(namespace int) (missing []string, err error) {
-	tables := ingressTable(Config{Subnet: defaultRoute})
 	k := rules.New(namespace)
 	defer k.Close()
-	parts, _, err := k.Section(ingressName, nil, rules.IPv4).Missing(tables)
-	for _, p := range parts {
-		missing = append(missing, p.String())
-	}
-	return missing, err
+	parts, err := noderules.InspectIngress(k)
+	return partNames(parts), err
 }

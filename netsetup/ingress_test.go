@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
-	"pgregory.net/rapid"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -182,7 +181,7 @@ func TestIngressChanges(t *testing.T) {
 	b.setIngress(outdated)
 	b.expectIngress(fromMember, target, false)
 
-	b.host.Run(t, "nft", "flush chain ip "+ingressName+" forward")
+	b.host.Run(t, "nft", "flush chain ip stellar "+layout.AllowFrom)
 	if missing, err := LookIngress(b.host.FD); err != nil || len(missing) == 0 {
 		t.Errorf("after a flush, missing are %v, %v", missing, err)
 	}
@@ -198,7 +197,7 @@ func TestIngressChanges(t *testing.T) {
 
 	b.setIngress(Ingress{Networks: []NetworkIngress{{b.cfg.Network, prefixes("0.0.0.0/0")}}})
 	b.expectIngress(fromPublic, target, true)
-	if tables := b.host.Run(t, "nft", "list tables"); strings.Contains(tables, ingressName) {
+	if tables := b.host.Run(t, "nft", "list ruleset"); strings.Contains(tables, layout.AllowFrom) {
 		t.Errorf("tables:\n%s", tables)
 	}
 }
@@ -213,7 +212,7 @@ func TestIngressFailsClosed(t *testing.T) {
 		t.Fatal("the kernel has taken overlapping elements")
 	}
 	c := b.container("172.16.0.2")
-	if _, _, err := b.n.Attach(t.Context(), c.spec); err == nil || !strings.Contains(err.Error(), ingressName) {
+	if _, _, err := b.n.Attach(t.Context(), c.spec); err == nil || !strings.Contains(err.Error(), "limit connections from outside") {
 		t.Errorf("attach without the limits: %v", err)
 	}
 	b.setIngress(b.limited())
@@ -223,27 +222,4 @@ func TestIngressFailsClosed(t *testing.T) {
 	if err := b.n.SetIngress(t.Context(), Ingress{Members: prefixes("2001:db8::/32")}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("an IPv6 member: %v", err)
 	}
-}
-
-// TestMergeSpans: the result covers the same addresses, and its ranges neither overlap nor touch.
-func TestMergeSpans(t *testing.T) {
-	t.Parallel()
-	addr := func(b []byte) netip.Addr { return netip.AddrFrom4([4]byte(b)) }
-	rapid.Check(t, func(t *rapid.T) {
-		list := rapid.SliceOf(rapid.Custom(func(t *rapid.T) netip.Prefix {
-			return netip.PrefixFrom(addr([]byte{255, 255, 255, rapid.Byte().Draw(t, "address")}), rapid.IntRange(25, 32).Draw(t, "bits"))
-		})).Draw(t, "prefixes")
-		merged := mergeSpans(spansOf(list...))
-		for i := 1; i < len(merged); i++ {
-			if addr(merged[i][0]).Prev().Compare(addr(merged[i-1][1])) <= 0 {
-				t.Fatalf("%v touches %v", merged[i-1], merged[i])
-			}
-		}
-		for a := addr([]byte{255, 255, 255, 0}); a.IsValid(); a = a.Next() {
-			want := slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Contains(a) })
-			if got := slices.ContainsFunc(merged, func(s span) bool { return addr(s[0]).Compare(a) <= 0 && a.Compare(addr(s[1])) <= 0 }); got != want {
-				t.Fatalf("%s is covered: %t, want %t", a, got, want)
-			}
-		}
-	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 // IPv6Status says how far this node follows SetIPv6.
@@ -100,7 +101,8 @@ func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 		return nil
 	}
 	defer n.fast.refill()
-	return errors.Join(n.filters.guard.rewrite(), n.ipv6.sync(ctx))
+	err := n.filters.rules.Update(func(node *noderules.Node) { node.ClusterIPv6 = p.IsValid() })
+	return errors.Join(err, n.ipv6.sync(ctx))
 }
 
 // sync brings the kernel to what SetIPv6 was told, or repairs it. With IPv6 off it sends no request.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // The sysctls by which a host forwards IPv6. Linux 6.17 has the first, which works for one incoming
@@ -21,8 +21,6 @@ const (
 )
 
 const (
-	// openedSet6 lists the interfaces whose IPv6 forwarding we switched on.
-	openedSet6 = "opened6"
 	// allOpened is our value of all.forwarding; the kernel treats it as 1. It records who set it, as
 	// uplinks.Opened does. It is not 2, which old guides recommend to administrators.
 	allOpened = 6
@@ -72,15 +70,15 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 // recallTransit reads what an earlier process has opened. on: it had IPv6 on. If the nftables set is
 // gone then, each interface with force_forwarding counts as ours: it stays restricted. syncMu is held.
 func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
-	have, errSet := fw.filters.inet.Elements()
+	have, errSet := fw.filters.installed()
 	all, errAll := fw.readHostFile(sysctlConf6("all", "forwarding"))
 	if err := errors.Join(errSet, errAll); err != nil {
 		return err
 	}
 	t := ipv6Transit{all: all == strconv.Itoa(allOpened)}
 	for _, l := range links {
-		_, listed := have[openedSet6][string(rules.Name(l.Name))]
-		lost := on && all == "0" && len(have[openedSet6]) == 0
+		listed := slices.Contains(have.Opened.IPv6, l.Name)
+		lost := on && all == "0" && len(have.Opened.IPv6) == 0
 		if l.Group != linkGroup && l.Index != loIndex && (t.all || l.IPv6.ForceForwarding && (listed || lost)) {
 			t.opened = append(t.opened, l)
 		}
@@ -102,7 +100,7 @@ func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, er
 		fw.state.ipv6 = now
 		if err := fw.filters.syncTables(fw.state.opened, now); err != nil {
 			fw.state.ipv6 = before
-			return false, fmt.Errorf("nftables table %s: %w", tablesName, err)
+			return false, fmt.Errorf("nftables table %s: %w", layout.Table, err)
 		}
 	}
 	opened := func(subject string, repair bool) {

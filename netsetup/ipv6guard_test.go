@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
@@ -85,7 +86,7 @@ func TestIPv6Forged(t *testing.T) {
 		victim := prefixA.Addr(h.web.spec.Addr)
 		for _, guarded := range []bool{true, false} {
 			if !guarded {
-				if err := h.n.filters.guard.remove(); err != nil {
+				if err := h.n.filters.rules.Remove(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -280,7 +281,7 @@ func TestIPv6FailsClosed(t *testing.T) {
 			t.Errorf("a packet from %q arrives without the isolation table", from.from)
 		}
 	}
-	if g, err := LookGuard(h.host.FD, h.n.cfg.Mode); err != nil || !slices.Contains(g.Missing, "table ip6 "+isolationName) {
+	if g, err := LookGuard(h.host.FD, h.n.cfg.Mode); err != nil || !slices.Contains(g.Missing, "chain ip6 stellar "+layout.Isolation) {
 		t.Errorf("LookGuard: %+v, %v", g, err)
 	}
 	h.run()

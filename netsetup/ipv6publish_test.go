@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
@@ -188,7 +189,7 @@ func TestIPv6PortsRetried(t *testing.T) {
 	keeper := rules.New(b.host.FD)
 	defer keeper.Close()
 	p := ports.New(ports.Config{
-		Keeper: keeper, Gateway: b.n.cfg.Gateway, Group: group(linkGroup), InHost: b.host.Do, FD: b.host.FD, Repaired: func() {}, Moved: func() {},
+		Keeper: keeper, Gateway: b.n.cfg.Gateway, Group: noderules.EncodedLinkGroup(), InHost: b.host.Do, FD: b.host.FD, Repaired: func() {}, Moved: func() {},
 		IPv6Rules: func(netip.Addr) (func(publish.Port) string, error) { return nil, failure },
 	})
 	if err := errors.Join(keeper.SetIPv6(prefixA), p.SetIPv6(addr, true), p.Publish(addr, mustParse(t, "8080:80"))); err != nil {

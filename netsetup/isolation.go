@@ -20,12 +20,12 @@ type isolation struct {
 func fallback(wanted, have *networkList, write func(*networkList) error) *networkList {
 	kept := slices.DeleteFunc(slices.Clone(wanted.grants), func(g Grant) bool { return !have.allows(g) })
 	known := slices.DeleteFunc(slices.Clone(wanted.named()), func(w localNetwork) bool { return !have.names(w.Prefix) })
-	current := have.elements()
+	current := have.describe()
 	for _, r := range []*networkList{wanted.with(wanted.named(), kept), wanted.with(known, kept), wanted.with(wanted.named(), nil)} {
 		if !r.isolated() {
 			continue
 		}
-		if reflect.DeepEqual(r.elements(), current) || !r.equal(wanted) && write(r) == nil {
+		if reflect.DeepEqual(r.describe(), current) || !r.equal(wanted) && write(r) == nil {
 			return r
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -58,16 +59,17 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-// lockIsolation has another process own the isolation table, so that the kernel refuses to write it.
-func (b *bed) lockIsolation(t *testing.T) (unlock func()) {
+// lockTable has another process own a table, so that the kernel refuses to write it.
+func (b *bed) lockTable(t *testing.T, table string) (unlock func()) {
 	t.Helper()
+	b.host.Run(t, "nft", "delete table "+table)
 	nft, start := b.host.Command("nft", "-i")
 	in, err := nft.StdinPipe()
 	if err == nil {
 		err = start()
 	}
 	if err == nil {
-		_, err = io.WriteString(in, "add table ip "+isolationName+" { flags owner; }\n")
+		_, err = io.WriteString(in, "add table "+table+" { flags owner; }\n")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +82,7 @@ func (b *bed) lockIsolation(t *testing.T) (unlock func()) {
 	}
 }
 
-// TestIsolationRefused: while the kernel refuses the isolation table, the default network works,
+// TestIsolationRefused: while the kernel refuses the isolation rules, the default network works,
 // and endpoints of a named one are refused or cut off.
 func TestIsolationRefused(t *testing.T) {
 	t.Parallel()
@@ -89,23 +91,21 @@ func TestIsolationRefused(t *testing.T) {
 		b := newBed(t, mode).ensure()
 		b.setNetworks([]NetworkSpec{staging})
 		first, running := b.attach("172.16.0.2"), b.attach("172.31.240.1")
-		b.host.Run(t, "nft", "delete table ip "+isolationName)
-		unlock := b.lockIsolation(t)
+		b.host.Run(t, "nft", "flush ruleset")
 		b.n = b.network()
-		b.ensure()
-		if err := b.n.SetNetworks(t.Context(), []NetworkSpec{staging}, nil); !errors.Is(err, unix.EPERM) {
-			t.Fatalf("SetNetworks: %v", err)
-		}
+		// SetNetworks would reject networks that overlap. The kernel does the same.
+		overlapping, _ := checkNetworks(b.n.cfg, []NetworkSpec{staging})
+		overlapping = append(overlapping, localNetwork{NetworkSpec: NetworkSpec{Prefix: netip.MustParsePrefix("172.31.241.0/24"), Subnet: netip.MustParsePrefix("172.31.241.0/26")}})
+		b.n.filters.setNetworks(defaultOnly(b.n.cfg).with(overlapping, nil))
 		b.ensure()
 		mustPing(t, b.attach("172.16.0.3"), "172.16.0.2", "192.0.2.254")
 		if running.pingOnce("172.16.0.2") == nil || first.pingOnce("172.31.240.1") == nil {
 			t.Error("the failed network is not isolated")
 		}
 		_, err := b.n.links.placementOf(netip.MustParseAddr("172.31.240.2"))
-		if !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), isolationName) || !errors.Is(b.n.NetworkFault(staging.Prefix), unix.EPERM) {
+		if !errors.Is(err, rules.ErrRefused) || !strings.Contains(err.Error(), "isolation rules") || !errors.Is(b.n.NetworkFault(staging.Prefix), rules.ErrRefused) {
 			t.Errorf("an address of the failed network: %v", err)
 		}
-		unlock()
 		b.setNetworks([]NetworkSpec{staging})
 		mustPing(t, running, "192.0.2.254")
 		mustPing(t, b.attach("172.31.240.2"), "172.31.240.1")

@@ -7,7 +7,7 @@
 //
 // Network hands the work to parts. Each uses only those above it:
 //
-//	filters        the nftables tables, and the list of networks that they enforce
+//	filters        the list of networks, and the ruleset that package noderules builds for the node
 //	forwarding     the uplinks: forwarding sysctls, policy routing, and the ports that are forwarded between nodes
 //	dockerBridges  Docker's bridges that are parts of networks, and the translation of their containers' leases
 //	iptables       the exception in other programs' FORWARD and INPUT chains
@@ -103,6 +103,7 @@ func New(cfg Config) (*Network, error) {
 // Close releases all descriptors and leaves the kernel as it is. No other method
 // may be running or be called after it.
 func (n *Network) Close() error {
+	n.filters.rules.Stop()
 	n.filters.keeper.Close()
 	n.gate.close()
 	return errors.Join(n.fast.close(), n.env.close())
@@ -209,7 +210,7 @@ func (n *Network) Ensure(ctx context.Context) error {
 	return nil
 }
 
-// checkMode returns ErrOtherMode while endpoints of the other mode are attached. Otherwise it reads
+// checkMode returns ErrOtherMode while endpoints of the other mode are attached. Otherwise it takes over
 // what an earlier process has left, and removes the other mode's bridge or gateway, once.
 func (n *Network) checkMode(ctx context.Context) error {
 	if n.modeChecked.Load() {
@@ -231,8 +232,11 @@ func (n *Network) checkMode(ctx context.Context) error {
 	if others > 0 {
 		return fmt.Errorf("%w: the change to mode %s waits for %s", ErrOtherMode, n.cfg.Mode, plural.Count(others, "endpoint"))
 	}
-	if err := errors.Join(n.filters.adoptNetworks(), n.filters.recallNodeAddrs(), n.ipv6.recall(ctx, links)); err != nil {
+	if err := n.ipv6.recall(ctx, links); err != nil {
 		return err
+	}
+	if err := n.shared(ctx, func(c *nlx.Conn) error { return n.takeOverRules(c, links) }); err != nil {
+		return fmt.Errorf("set up host network: %w", err)
 	}
 	if err := n.withConn(func(c *nlx.Conn) error { return n.node.removeOtherMode(c, links) }); err != nil {
 		return err

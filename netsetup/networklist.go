@@ -225,18 +225,6 @@ func (r *networkList) subnets(routedOnly bool) (out []netip.Prefix) {
 	return out
 }
 
-// core is the widest prefix around the default network's subnet that no named network touches.
-func (r *networkList) core() netip.Prefix {
-	subnet := r.all[0].Subnet
-	for bits := r.clusterRange().Bits(); bits < subnet.Bits(); bits++ {
-		p := netip.PrefixFrom(subnet.Addr(), bits).Masked()
-		if !slices.ContainsFunc(r.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(p) }) {
-			return p
-		}
-	}
-	return subnet
-}
-
 // outside returns the prefixes of the networks outside the cluster's range.
 func (r *networkList) outside() (out []netip.Prefix) {
 	for _, w := range r.all {

@@ -24,8 +24,8 @@ func TestNetworkWithSeveralPrefixes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	recalled, err := parseNetworkList(oneNetwork, told.elements())
-	if err != nil || !reflect.DeepEqual(recalled.elements(), told.elements()) || len(unconfined(told, recalled)) > 0 {
+	recalled, err := parseNetworkList(oneNetwork, elementsOf(told))
+	if err != nil || !reflect.DeepEqual(elementsOf(recalled), elementsOf(told)) || len(unconfined(told, recalled)) > 0 {
 		t.Errorf("recalled %+v, %v", recalled, err)
 	}
 

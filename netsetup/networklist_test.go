@@ -9,6 +9,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 var oneNetwork = Config{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22")}
@@ -48,22 +51,6 @@ func TestNewNetworkList(t *testing.T) {
 	}
 }
 
-// TestCore: no other network touches it, however near.
-func TestCore(t *testing.T) {
-	t.Parallel()
-	for other, want := range map[string]string{
-		"10.0.0.0/8": "172.16.0.0/12", "172.31.0.0/24": "172.16.0.0/13", "172.17.0.0/16": "172.16.0.0/16", "172.16.4.0/24": "172.16.0.0/22",
-	} {
-		r, err := newNetworkList(oneNetwork, []NetworkSpec{{Prefix: netip.MustParsePrefix(other)}}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := r.core(); got.String() != want {
-			t.Errorf("beside %s: %s, not %s", other, got, want)
-		}
-	}
-}
-
 // TestParseNetworkList: whatever is told, the elements say all of it but the names, and no two
 // ranges of a set overlap.
 func TestParseNetworkList(t *testing.T) {
@@ -90,11 +77,11 @@ func TestParseNetworkList(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		elements := told.elements()
+		elements := elementsOf(told)
 		for set, keys := range elements {
 			for a := range keys {
 				for b := range keys {
-					if a != b && overlap(splitSpans(a), splitSpans(b)) {
+					if a != b && overlap(a, b) {
 						t.Fatalf("%s: %x and %x overlap", set, a, b)
 					}
 				}
@@ -107,9 +94,22 @@ func TestParseNetworkList(t *testing.T) {
 	}
 }
 
-func overlap(a, b []span) bool {
-	for i := range a {
-		if string(a[i][1]) < string(b[i][0]) || string(b[i][1]) < string(a[i][0]) {
+// elementsOf returns the elements of the ruleset for these networks.
+func elementsOf(r *networkList) rules.Elements {
+	_, elements := noderules.Build(noderules.Node{Host: noderules.Host{Range: oneNetwork.Network, Subnet: oneNetwork.Subnet}, Networks: r.describe()})
+	return elements
+}
+
+func parseNetworkList(c Config, elements rules.Elements) (*networkList, error) {
+	return networkListOf(c, noderules.ParseNetworks(c.Network, elements))
+}
+
+// overlap compares two keys of a set of ranges, whose fields have four bytes each.
+func overlap(a, b string) bool {
+	firstA, lastA := rules.SplitRange(a)
+	firstB, lastB := rules.SplitRange(b)
+	for i := 0; i < len(firstA); i += 4 {
+		if lastA[i:i+4] < firstB[i:i+4] || lastB[i:i+4] < firstA[i:i+4] {
 			return false
 		}
 	}

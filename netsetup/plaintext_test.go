@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -56,7 +57,7 @@ func TestBlockPlainFrom(t *testing.T) {
 			t.Fatal(err)
 		}
 		saved := filepath.Join(t.TempDir(), "saved.nft")
-		text := "delete table ip " + sourcesName + "\n" + b.host.Run(t, "nft", "list", "table", "ip", sourcesName) + "\n"
+		text := "delete table ip stellar\n" + b.host.Run(t, "nft", "list", "table", "ip", layout.Table) + "\n"
 		if err := os.WriteFile(saved, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -71,8 +72,8 @@ func TestBlockPlainFrom(t *testing.T) {
 			t.Fatal(err)
 		}
 		want("unblocked", b.lan.Outside, listed, true)
-		if out := b.host.Run(t, "nft", "list", "tables"); strings.Contains(out, sourcesName) {
-			t.Errorf("the empty table stays:\n%s", out)
+		if out := b.host.Run(t, "nft", "list", "ruleset"); strings.Contains(out, "tunnel-only") {
+			t.Errorf("the empty set stays:\n%s", out)
 		}
 	})
 }

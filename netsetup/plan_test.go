@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 )
 
@@ -51,7 +52,7 @@ func TestPlanPort(t *testing.T) {
 
 func TestPlanForward(t *testing.T) {
 	t.Parallel()
-	accepting := (&iptables{env: &env{}, forwarding: &forwarding{}}).accept([]side{{link: "stellar0"}}, netip.Prefix{}, nil)
+	accepting := exception(noderules.Iptables{UplinksUnknown: true}.Exception(noderules.Node{Host: noderules.Host{Bridge: "stellar0"}}))
 	const chain = "-N STELLAR\n-A STELLAR -i stellar0 -j ACCEPT\n-A STELLAR -o stellar0 -j ACCEPT\n"
 	const makeChain = ":STELLAR - [0:0]|-A STELLAR -i stellar0 -j ACCEPT|-A STELLAR -o stellar0 -j ACCEPT|"
 	tests := []struct {
@@ -173,7 +174,7 @@ var jump = jumpTo(forwardChain)
 // TestPlanDefaultDeny: the exceptions stand behind the user's rules, and before what denies or logs the rest.
 func TestPlanDefaultDeny(t *testing.T) {
 	t.Parallel()
-	e := exception{forward: []string{"-j F"}, dns: []string{"-j D"}}
+	e := exception{Forward: []string{"-j F"}, DNS: []string{"-j D"}}
 	const chains = "-N STELLAR\n-A STELLAR -j F\n-N STELLAR-DNS\n-A STELLAR-DNS -j D\n"
 	for _, tt := range []struct {
 		name, rules string // CHAIN is FORWARD, then INPUT

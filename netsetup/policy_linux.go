@@ -2,7 +2,6 @@ package netsetup
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -10,53 +9,10 @@ import (
 
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
-
-const (
-	labelPriority  = -110 // after the host's mangle chains, before destination NAT
-	markPriority   = -90  // after destination NAT
-	unmarkPriority = -400 // before all other forward chains
-)
-
-// replyTable says what the table `ip stellar-replies` is. It exists where the host routes by
-// source address (uplinks.SourceRoute).
-//
-//	chain label { type filter hook prerouting priority -110;
-//	    ct state new iifname "eth1" ip daddr 192.168.7.1 ct label set 103 }
-//	chain mark-route { type filter hook prerouting priority -90;
-//	    ct label 103 ct status dnat meta mark 0 ip daddr @subnets meta mark set 0x9a000000
-//	    ct label 103 ct status dnat meta mark 0 ip saddr @subnets meta mark set 0x9a000000 }
-//	chain unmark { type filter hook forward priority -400;
-//	    ct label 103 meta mark 0x9a000000 meta mark set 0 }
-//
-// Only packets from and to this node's subnets are marked, and only for the route lookup. The
-// host's own packet marks win, and its connection marks are not touched. Requests are marked,
-// too, for the reverse path filter.
-func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.Table, rules.Elements) {
-	label := rules.Chain{Name: "label", Type: rules.Filter, Hook: rules.Prerouting, Priority: labelPriority}
-	mark := rules.Chain{Name: "mark-route", Type: rules.Filter, Hook: rules.Prerouting, Priority: markPriority}
-	unmark := rules.Chain{Name: "unmark", Type: rules.Filter, Hook: rules.Forward, Priority: unmarkPriority}
-	for _, s := range routes {
-		family := rules.Only(rules.FamilyOf(s.Arrivals[0].Addr)) // each has routing rules of its own
-		for _, a := range s.Arrivals {
-			label.Rules = append(label.Rules, rules.NewRule("called at "+a.Addr.String(), family, rules.ConnState.Has(rules.StateNew),
-				rules.InName.Is(rules.Name(a.Link.Name)...), rules.Destination.Is(a.Addr.AsSlice()...), rules.SetLabel(s.Label)))
-		}
-		unmarked := slices.Concat(family, rules.HasLabel(s.Label), rules.ConnStatus.Has(rules.StatusTranslated), rules.MarkIs(0))
-		mark.Rules = append(mark.Rules,
-			rules.NewRule(fmt.Sprint("requests with label ", s.Label), unmarked, rules.In(subnetSet, rules.Destination), rules.SetMark(s.Mark)),
-			rules.NewRule(fmt.Sprint("replies with label ", s.Label), unmarked, rules.In(subnetSet, rules.Source), rules.SetMark(s.Mark)))
-		unmark.Rules = append(unmark.Rules,
-			rules.NewRule(fmt.Sprint("routed with label ", s.Label), family, rules.HasLabel(s.Label), rules.MarkIs(s.Mark), rules.SetMark(0)))
-	}
-	return []rules.Table{{
-		Family: rules.IPv4, Chains: []rules.Chain{label, mark, unmark},
-		Sets: []rules.Set{{Name: subnetSet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true}},
-	}}, rules.Elements{subnetSet: rangeKeys(spansOf(subnets...))}
-}
 
 // syncPolicy makes our routing rules and the table for replies what they must be. A kernel
 // without policy routing or conntrack labels still runs containers, so a failure is logged, once,
@@ -71,9 +27,7 @@ func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, r
 // planPolicy returns the source routes and our routing rules for one address family. subnets are this
 // node's, that of the default network first. remotes are the destinations of its forwarded ports on other nodes.
 func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets, remotes []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
-	isTunnel := func(l nlx.Link) bool { return l.Name == fw.cfg.Tunnel }
-	foreign := slices.DeleteFunc(slices.Clone(h.uplinks), isTunnel)
-	opened = slices.DeleteFunc(slices.Clone(opened), isTunnel)
+	foreign, opened := fw.withoutTunnel(h.uplinks), fw.withoutTunnel(opened)
 	routes := h.SourceRoutes(foreign)
 	want := uplinks.SourceRules(routes, slices.Concat(subnets, remotes))
 	// Routing rules slow down every lookup, so a host with a single card goes without.
@@ -81,6 +35,10 @@ func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets, remot
 		want = slices.Concat(want, uplinks.TransitExceptions(remotes), uplinks.TransitRules(uplinks.Names(opened), subnets[0]))
 	}
 	return routes, want
+}
+
+func (fw *forwarding) withoutTunnel(links []nlx.Link) []nlx.Link {
+	return slices.DeleteFunc(slices.Clone(links), func(l nlx.Link) bool { return l.Name == fw.cfg.Tunnel })
 }
 
 // warnPolicy logs a failure of policy routing, unless it is the last one that was logged.
@@ -96,16 +54,8 @@ func (fw *forwarding) warnPolicy(last *string, err error) {
 func isBridge(l nlx.Link) bool { return l.Kind == "bridge" }
 
 func (fw *forwarding) syncReplies() error {
-	if routes := slices.Concat(fw.state.sourceRoutes, fw.state.sourceRoutes6); len(routes) > 0 {
-		fw.state.noReplies = false
-		return fw.replies.Sync(replyTable(routes, slices.Concat(fw.filters.networks.Load().subnets(false), fw.ports.remotes())))
-	}
-	if fw.state.noReplies {
-		return nil
-	}
-	err := fw.replies.Remove()
-	fw.state.noReplies = err == nil
-	return err
+	routes := slices.Concat(fw.state.sourceRoutes, fw.state.sourceRoutes6)
+	return fw.filters.rules.Update(func(node *noderules.Node) { node.SourceRoutes = routes })
 }
 
 // syncPolicyRules makes our routing rules exactly want. It stops at the first failure, so that no

@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -26,10 +26,8 @@ import (
 type portForwards struct {
 	*env
 	filters *filters
-	section *rules.Section
 	wanted  atomic.Pointer[portforward.Spec]
 	applied atomic.Pointer[PortForwardState] // nil before the first sync
-	sweep   atomic.Bool                      // tracked connections may lead elsewhere than the table does
 }
 
 // PortForwardState is what the kernel has of forwarded ports.
@@ -37,15 +35,6 @@ type PortForwardState struct {
 	Spec portforward.Spec // empty if the table could not be written
 	Host portforward.Host
 	Err  error
-}
-
-func newPortForwards(fs *filters) *portForwards {
-	pf := &portForwards{env: fs.env, filters: fs}
-	pf.section = fs.keeper.Section(portforward.TableName, func() {
-		pf.sweep.Store(true)
-		fs.repaired("filter", "ip "+portforward.TableName)
-	}, rules.IPv4, rules.Bridge)
-	return pf
 }
 
 // SetPortForwards replaces what this node does for forwarded ports, and ends the connections that no longer belong.
@@ -113,7 +102,7 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 		now.Err = fmt.Errorf("forwarded ports: %w", err)
 	}
 	if !reflect.DeepEqual(loadOrZero(&pf.applied).Spec, now.Spec) {
-		defer pf.sweep.Store(true)
+		defer pf.filters.staleForwardedFlows.Store(true)
 	}
 	pf.applied.Store(now)
 	return replies
@@ -122,22 +111,22 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 // writeTable writes the table for a state. If the kernel refuses it, writeTable empties the state's Spec and leaves only
 // the guard of the tunnel, because the former table may have ports that were removed since.
 func (pf *portForwards) writeTable(s *PortForwardState) error {
-	if s.Spec.Empty() {
-		return pf.section.Remove()
+	write := func(spec portforward.Spec) error {
+		return pf.filters.rules.Update(func(node *noderules.Node) { node.Forwards = noderules.Forwards{Spec: spec, Host: s.Host} })
 	}
-	err := pf.section.Sync(portforward.Table(s.Spec, s.Host))
-	if err == nil {
-		return nil
+	err := write(s.Spec)
+	if err == nil || s.Spec.Empty() {
+		return err
 	}
 	s.Spec = portforward.Spec{}
-	return errors.Join(err, pf.section.Sync(portforward.Table(portforward.Spec{GuardTunnel: pf.cfg.Tunnel != ""}, s.Host)))
+	return errors.Join(err, write(portforward.Spec{GuardTunnel: pf.cfg.Tunnel != ""}))
 }
 
 // observe returns what the table depends on. routes are those of all tables.
 func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRoute, s portforward.Spec) portforward.Host {
 	networks := pf.filters.networks.Load()
 	out := portforward.Host{
-		Gateway: pf.cfg.Gateway, Group: group(linkGroup), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
+		Gateway: pf.cfg.Gateway, Group: noderules.EncodedLinkGroup(), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
 		NextHops: map[netip.Addr]portforward.NextHop{}, DockerBridges: dockerstate.BridgePrefix, RewriteRefused: pf.cfg.rewriteRefused,
 	}
 	if s.Empty() {
@@ -154,11 +143,11 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 		out.LAN = append(out.LAN, a.Prefix.Masked())
 	}
 	for _, r := range routes {
-		if r.Type == unix.RTN_UNICAST && r.Protocol != protocol && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(lastOf(r.Dst)) {
+		if r.Type == unix.RTN_UNICAST && r.Protocol != protocol && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(noderules.LastAddr(r.Dst)) {
 			out.LAN = append(out.LAN, r.Dst)
 		}
 	}
-	out.LAN = outermost(out.LAN)
+	out.LAN = noderules.Outermost(out.LAN)
 	for _, via := range viasOf(s) {
 		if hop, ok := pf.nextHop(c, h, via); ok {
 			out.NextHops[via] = hop
@@ -241,7 +230,7 @@ func (pf *portForwards) remotes() (prefixes []netip.Prefix) {
 
 // forgetStale deletes the tracked connections that the table no longer allows, if there may be any.
 func (pf *portForwards) forgetStale() error {
-	if !pf.sweep.Swap(false) {
+	if !pf.filters.staleForwardedFlows.Swap(false) {
 		return nil
 	}
 	state, addrs := loadOrZero(&pf.applied), []nlx.Addr(nil)
@@ -256,16 +245,16 @@ func (pf *portForwards) forgetStale() error {
 		err = errors.Join(err, deleteErr)
 	}
 	if err != nil {
-		pf.sweep.Store(true)
+		pf.filters.staleForwardedFlows.Store(true)
 	}
 	return err
 }
 
-// cleanup removes the table, the routes, the settings of syncLocalnet and the connections. syncMu is held.
+// cleanup removes the routes and the settings of syncLocalnet. The next forgetStale deletes the connections. syncMu is held.
 func (pf *portForwards) cleanup(c *nlx.Conn, h *hostState) error {
 	pf.wanted.Store(nil)
 	pf.applied.Store(nil)
 	pf.sync(c, h)
-	pf.sweep.Store(true)
-	return errors.Join(pf.applied.Swap(nil).Err, pf.forgetStale())
+	pf.filters.staleForwardedFlows.Store(true)
+	return pf.applied.Swap(nil).Err
 }

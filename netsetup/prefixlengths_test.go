@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx/nftsave"
 )
 
@@ -67,14 +68,14 @@ func TestLookRulesByLength(t *testing.T) {
 	if err := b.n.BlockPlainTo([]netip.Prefix{netip.MustParsePrefix("172.16.4.0/22")}); err != nil {
 		t.Fatal(err)
 	}
-	for i, rule := range [][2]string{{tablesName, "by the tunnel or not at all"}, {isolationName, "inside a /20"}} {
-		table, comment := rule[0], rule[1]
-		listed := b.host.Run(t, "nft", "-a", "list", "chain", "ip", table, chainGuard)
+	for i, rule := range [][2]string{{layout.Forward, "by the tunnel or not at all"}, {layout.Isolation, "inside a /20"}} {
+		chain, comment := rule[0], rule[1]
+		listed := b.host.Run(t, "nft", "-a", "list", "chain", "ip", layout.Table, chain)
 		handle := regexp.MustCompile(comment + `" # (handle \d+)`).FindStringSubmatch(listed)
 		if handle == nil {
 			t.Fatalf("no rule %q in\n%s", comment, listed)
 		}
-		b.host.Run(t, "nft", "delete", "rule", "ip", table, chainGuard, handle[1])
+		b.host.Run(t, "nft", "delete", "rule", "ip", layout.Table, chain, handle[1])
 		if missing := b.lookGuard().Missing; len(missing) != i+1 || !strings.Contains(strings.Join(missing, ""), comment) {
 			t.Errorf("without rule %q, missing are %q", comment, missing)
 		}

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )
@@ -140,7 +141,7 @@ func (pub *publishing) publisher() *ports.Publisher {
 		return p
 	}
 	c := ports.Config{
-		Keeper: pub.filters.keeper, Gateway: pub.cfg.Gateway, Group: group(linkGroup), InHost: pub.inHost, FD: int(pub.hostNS()),
+		Keeper: pub.filters.keeper, Gateway: pub.cfg.Gateway, Group: noderules.EncodedLinkGroup(), InHost: pub.inHost, FD: int(pub.hostNS()),
 		IsContainer: func(a netip.Addr) bool { return pub.filters.networks.Load().isLocal(unmapped(pub.v6.rulesPrefix(), a)) },
 		IPv6Rules:   pub.takenByIPv6Rules,
 		Repaired:    func() { pub.repaired("filter", "tables "+ports.TableName) },

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -44,9 +45,9 @@ func repairBridge(t testing.TB) (slowest time.Duration) {
 		{"bridge address", []string{"ip", "address", "flush", "dev", DefaultBridge}, "bridge", "172.16.0.1/22", []string{"ip", "address", "show", DefaultBridge}},
 		{"connected route", []string{"ip", "route", "flush", "dev", DefaultBridge}, "bridge", "172.16.0.0/22 dev stellar0 proto kernel scope link src 172.16.0.1", []string{"ip", "route"}},
 		{"bridge deleted", []string{"ip", "link", "delete", DefaultBridge}, "bridge", "master stellar0", []string{"ip", "link", "show", port}},
-		{"table deleted", []string{"nft", "delete", "table", "inet", "stellar"}, "filter", "masquerade", []string{"nft", "list", "ruleset"}},
-		{"ruleset flushed", []string{"nft", "flush", "ruleset"}, "filter", "masquerade", []string{"nft", "list", "ruleset"}},
-		{"chain flushed", []string{"nft", "flush", "chain", "inet", "stellar", "postrouting"}, "filter", "masquerade", []string{"nft", "list", "ruleset"}},
+		{"table deleted", []string{"nft", "delete", "table", "ip", "stellar"}, "filter", "the way out", []string{"nft", "list", "ruleset"}},
+		{"ruleset flushed", []string{"nft", "flush", "ruleset"}, "filter", "the way out", []string{"nft", "list", "ruleset"}},
+		{"chain flushed", []string{"nft", "flush", "chain", "ip", "stellar", "postrouting"}, "filter", "the way out", []string{"nft", "list", "ruleset"}},
 		{"guard deleted", []string{"nft", "delete", "table", "bridge", "stellar"}, "filter", port, []string{"nft", "list", "set", "bridge", "stellar", "endpoints"}},
 		{"guard asleep", []string{"nft", "add table bridge stellar { flags dormant; }"}, "filter", "type ifname", []string{"sh", "-c", "nft list table bridge stellar | grep -v dormant && ! nft list table bridge stellar | grep dormant"}},
 		{"guard without elements", []string{"nft", "flush", "set", "bridge", "stellar", "endpoints"}, "filter", port, []string{"nft", "list", "set", "bridge", "stellar", "endpoints"}},
@@ -54,7 +55,7 @@ func repairBridge(t testing.TB) (slowest time.Duration) {
 		{"rule before the guard's", []string{"nft", "insert", "rule", "bridge", "stellar", "endpoint", "accept"}, "filter", "everything else", []string{"sh", "-c", "! nft list chain bridge stellar endpoint | grep -w '^[[:space:]]*accept' && nft list chain bridge stellar endpoint"}},
 		{"guard of the host deleted", []string{"nft", "delete", "table", "ip", "stellar"}, "filter", "past the bridge", []string{"nft", "list", "table", "ip", "stellar"}},
 		{"guard against ARP deleted", []string{"nft", "delete", "table", "arp", "stellar"}, "filter", "past the bridge", []string{"nft", "list", "table", "arp", "stellar"}},
-		{"opened set emptied", []string{"nft", "flush", "set", "inet", "stellar", "opened"}, "filter", `elements = { "eth0" }`, []string{"nft", "list", "ruleset"}},
+		{"opened set emptied", []string{"nft", "flush", "set", "ip", "stellar", "opened"}, "filter", `elements = { "eth0" }`, []string{"nft", "list", "ruleset"}},
 		{"bridge forwarding", []string{"sysctl", "net.ipv4.conf.stellar0.forwarding=0"}, "bridge", "= 1", []string{"sysctl", "net.ipv4.conf.stellar0.forwarding"}},
 		{"uplink forwarding", []string{"sysctl", "net.ipv4.conf.eth0.forwarding=0"}, "forwarding", "= 2", []string{"sysctl", "net.ipv4.conf.eth0.forwarding"}},
 		{"IPv6 on the bridge", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6=0"}, "bridge", "= 1", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6"}},
@@ -241,7 +242,7 @@ func testUplinkMovesIn(t *testing.T, mode func(*Config)) {
 			return fmt.Errorf("forwarding %s", got)
 		}
 		for _, opened := range []string{`"eth0"`, `"eth1"`} {
-			if err := b.hostSays(opened, "nft", "list", "set", "inet", "stellar", "opened"); err != nil {
+			if err := b.hostSays(opened, "nft", "list", "set", "ip", "stellar", "opened"); err != nil {
 				return err
 			}
 		}
@@ -274,7 +275,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 	for range 2 {
 		b.host.Run(t, "sysctl", "net.ipv4.ip_forward=1")
 		wait.Until(t, "guard removed", func() error {
-			if err := b.hostSays("drop", "nft", "list", "table", "inet", "stellar"); err == nil {
+			if err := b.hostSays("drop", "nft", "list", "chain", "ip", "stellar", layout.OpenedUplinks); err == nil {
 				return fmt.Errorf("still guarded")
 			}
 			return nil
@@ -289,7 +290,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 			if got := b.sysctl("net.ipv4.conf.eth0.forwarding") + b.sysctl("net.ipv4.conf."+inner+".forwarding"); got != "21" {
 				return fmt.Errorf("forwarding %s", got)
 			}
-			return b.hostSays("drop", "nft", "list", "table", "inet", "stellar")
+			return b.hostSays("drop", "nft", "list", "chain", "ip", "stellar", layout.OpenedUplinks)
 		})
 		mustPing(t, c, "192.0.2.254")
 	}

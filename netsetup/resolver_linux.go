@@ -9,6 +9,8 @@ import (
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -22,9 +24,6 @@ import (
 // address, route_localnet stays off, and the kernel keeps others from the container's loopback. No socket
 // is involved, so the container can bind port 53.
 
-// resolverPriority is just before the container's own destination NAT.
-const resolverPriority = -101
-
 func (a *attachment) addDockerResolver() error {
 	if !a.spec.DockerResolver || !a.links.cfg.DNS {
 		return nil
@@ -36,15 +35,10 @@ func (a *attachment) addDockerResolver() error {
 	}); err != nil {
 		return fmt.Errorf("add route %s: %w", address, err)
 	}
-	chain := rules.Chain{Name: chainDNS, Type: rules.NAT, Hook: rules.Output, Priority: resolverPriority}
-	for _, number := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		chain.Rules = append(chain.Rules, rules.NewRule("Docker's DNS address", rules.Destination.Within(address),
-			rules.Protocol.Is(number), rules.DestPort.Is(port16(dnsPort)...), rules.SendToAddr(a.links.cfg.Gateway)))
-	}
-	tables := []rules.Table{{Family: rules.IPv4, Chains: []rules.Chain{chain}, IPv4Only: true}}
+	tables := noderules.ResolverTable(dockerstate.EmbeddedResolver, a.links.cfg.Gateway)
 	keeper := rules.New(int(a.spec.NS.file.Fd()))
 	defer keeper.Close()
-	section := keeper.Section(tablesName, func() {}, rules.IPv4)
+	section := keeper.Section(layout.Table, func() {}, rules.IPv4)
 	if a.t.Adopted { // replacing a table is slow
 		if missing, _, err := section.Missing(tables); err == nil && len(missing) == 0 {
 			return nil
@@ -57,5 +51,5 @@ func (a *attachment) addDockerResolver() error {
 func HasDockerResolver(ns netns.NsHandle) (bool, error) {
 	keeper := rules.New(int(ns))
 	defer keeper.Close()
-	return keeper.HasChain(rules.IPv4, tablesName, chainDNS)
+	return keeper.HasChain(rules.IPv4, layout.Table, layout.Resolver)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // TestDeletedMeanwhile: what somebody deletes in the moment in which it is written is
@@ -20,8 +22,11 @@ func TestDeletedMeanwhile(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.CloseLasting() })
-		guard := &nftables.Table{Name: tablesName, Family: setFamily(b.n.cfg.Mode)}
-		filter := &nftables.Table{Name: tablesName, Family: nftables.TableFamilyINet}
+		guard := &nftables.Table{Name: layout.Table, Family: nftables.TableFamilyBridge}
+		if b.n.cfg.routed() {
+			guard.Family = nftables.TableFamilyIPv4
+		}
+		filter := &nftables.Table{Name: layout.Table, Family: nftables.TableFamilyIPv4}
 		for _, tt := range []struct {
 			name      string
 			table     *nftables.Table
@@ -30,8 +35,10 @@ func TestDeletedMeanwhile(t *testing.T) {
 			right     func() error
 		}{
 			{"guard", guard, func() { c.DelTable(guard) }, b.n.filters.syncGuard, func() error { return b.onlyElement(one.ep) }},
-			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: chainMasquerade, Table: filter}) }, b.n.forwarding.sync,
-				func() error { return b.hostSays("masquerade", "nft", "list", "table", "inet", tablesName) }},
+			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: layout.Postrouting, Table: filter}) }, b.n.forwarding.sync,
+				func() error {
+					return b.hostSays("masquerade", "nft", "list", "chain", "ip", layout.Table, layout.Postrouting)
+				}},
 		} {
 			for round := range 15 {
 				c.DelTable(tt.table)

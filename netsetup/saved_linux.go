@@ -9,10 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/uplinks"
-	"stellar.io/stellar/netsetup/ports"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 // DiscardSavedTables deletes our nftables tables from a namespace (-1: the calling thread's) that
@@ -38,18 +35,23 @@ func discardSavedTables(namespace int) error {
 	if _, err := c.AddrMark(loIndex, RoutedGateway); !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return err // nil: routed mode is set up
 	}
-	k := rules.New(namespace)
-	defer k.Close()
-	// If somebody has deleted the bridge, this table may still restrict an interface that forwards.
-	filter := k.Section(tablesName, nil, rules.INet)
-	opened, err := stillOpened(filter, links)
-	if err == nil && len(opened) == 0 {
-		err = filter.Remove()
+	installed, err := noderules.ReadInstalled(namespace, noderules.Host{})
+	if err != nil {
+		return err
 	}
-	for _, name := range []string{tablesName, isolationName, ingressName, dockerName, dnsPortName, sourcesName, blockedName, ports.TableName, portforward.TableName, uplinks.ReplyTable} {
-		err = errors.Join(err, k.Section(name, nil, rules.IPv4, rules.IPv6, rules.ARP, rules.Bridge).Remove())
+	// If somebody has deleted the bridge, the rules may still restrict an interface that forwards. An interface
+	// that does not forward is listed only because the ruleset was saved, or because somebody has switched forwarding off.
+	var opened []nlx.Link
+	var opened6 ipv6Transit
+	for _, l := range links {
+		if slices.Contains(installed.Opened.IPv4, l.Name) && l.IPv4[nlx.ConfForwarding] != 0 {
+			opened = append(opened, l)
+		}
+		if slices.Contains(installed.Opened.IPv6, l.Name) {
+			opened6.opened = append(opened6.opened, l)
+		}
 	}
-	return err
+	return noderules.Discard(namespace, describeOpened(opened, opened6))
 }
 
 // discardSavedOnce calls DiscardSavedTables until it has succeeded.
@@ -62,17 +64,4 @@ func (fs *filters) discardSavedOnce() error {
 	err := DiscardSavedTables(int(fs.hostNS()))
 	fs.savedChecked = err == nil
 	return err
-}
-
-// stillOpened returns the interfaces in openedSet that forward, sorted. One that does not is listed
-// only because the set comes from a saved ruleset, or somebody has switched forwarding off.
-func stillOpened(filter *rules.Section, links []nlx.Link) (names []string, err error) {
-	have, err := filter.Elements()
-	for _, l := range links {
-		if _, listed := have[openedSet][string(rules.Name(l.Name))]; listed && l.IPv4[nlx.ConfForwarding] != 0 {
-			names = append(names, l.Name)
-		}
-	}
-	slices.Sort(names)
-	return names, err
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -18,7 +19,7 @@ func TestStrays(t *testing.T) {
 	c := b.attach("172.16.0.5")
 	// The host's own firewall tracks connections.
 	b.host.Run(t, "nft", "add table inet own; add chain inet own forward { type filter hook forward priority 0; }; add rule inet own forward ct state new accept")
-	b.host.Run(t, "nft", "delete", "table", "inet", tablesName)
+	b.host.Run(t, "nft", "delete", "table", "ip", layout.Table)
 	ping := exec.Command("nsenter", "--net=/proc/"+strconv.Itoa(c.pid)+"/ns/net", "--", "ping", "-n", "-i", "0.2", "192.0.2.254") // one connection
 	if err := ping.Start(); err != nil {
 		t.Fatal(err)

@@ -11,13 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
-
-// legacyRoutersSet is in the tables of releases that set forwarding to 1 and recorded that in
-// openedSet. It lists the interfaces that other programs had made forward.
-const legacyRoutersSet = "routers"
 
 // hostState is the host's interfaces at one moment. It is not changed once it is shared.
 type hostState struct {
@@ -62,24 +58,25 @@ type forwarding struct {
 	filters *filters
 
 	ports    *portForwards
-	replies  *rules.Section            // see replyTable
 	observed atomic.Pointer[hostState] // by the last sync; nil: none yet
 	state    forwardingState           // guarded by syncMu
 }
 
 func newForwarding(fs *filters) *forwarding {
-	return &forwarding{env: fs.env, table: fs.table, v6: fs.v6, filters: fs, ports: newPortForwards(fs), replies: fs.section("ip", uplinks.ReplyTable, rules.IPv4)}
+	return &forwarding{env: fs.env, table: fs.table, v6: fs.v6, filters: fs, ports: &portForwards{env: fs.env, filters: fs}}
 }
+
+// uplinkNames returns the names of the IPv4 uplinks that the last sync has found.
+func (fw *forwarding) uplinkNames() []string { return uplinks.Names(loadOrZero(&fw.observed).uplinks) }
 
 // forwardingState is what forwarding has changed on the uplinks.
 type forwardingState struct {
-	opened    []nlx.Link // the interfaces that we made forward
-	adopted   bool       // the record of an earlier release was taken over
-	router    bool       // ip_forward was on
-	noReplies bool       // the table for replies is known to be absent
-	warned    string     // the last failure of policy routing that was logged
-	warned6   string     // likewise for IPv6
-	ipv6      ipv6Transit
+	opened  []nlx.Link // the interfaces that we made forward
+	adopted bool       // the record of an earlier release was taken over
+	router  bool       // ip_forward was on
+	warned  string     // the last failure of policy routing that was logged
+	warned6 string     // likewise for IPv6
+	ipv6    ipv6Transit
 
 	sourceRoutes, sourceRoutes6 []uplinks.SourceRoute // of the table for replies
 }
@@ -88,7 +85,7 @@ type forwardingState struct {
 // must be. The guard is in place before an interface begins to forward.
 func (fw *forwarding) sync(ctx context.Context) error {
 	if err := fw.shared(ctx, fw.syncLocked); err != nil {
-		return fmt.Errorf("nftables table %s: %w", tablesName, err)
+		return fmt.Errorf("nftables table %s: %w", layout.Table, err)
 	}
 	return nil
 }
@@ -106,7 +103,6 @@ func (fw *forwarding) syncLocked(c *nlx.Conn) error {
 		return err
 	}
 	replies := fw.ports.sync(c, h)
-	fw.filters.forwardsPorts.Store(len(fw.ports.remotes()) > 0)
 	if err := fw.filters.syncTables(opened, fw.state.ipv6); err != nil {
 		return err
 	}
@@ -178,18 +174,18 @@ func (fw *forwarding) adoptOpened() error {
 	if fw.state.adopted {
 		return nil
 	}
-	have, err := fw.filters.inet.Elements()
+	have, err := fw.filters.installed()
 	if err != nil {
 		return err
 	}
-	if routers, legacy := have[legacyRoutersSet]; legacy && len(routers) == 0 {
+	if have.OpenedUnmarked {
 		err = fw.inHost(func() error {
 			if global, err := readSysctl(sysctlForward); err != nil || global != "0" {
 				return err
 			}
 			var errs []error
-			for key := range have[openedSet] {
-				_, err := swapConf(unix.ByteSliceToString([]byte(key)), "forwarding", 1, uplinks.Opened)
+			for _, name := range have.Opened.IPv4 {
+				_, err := swapConf(name, "forwarding", 1, uplinks.Opened)
 				errs = append(errs, err)
 			}
 			return errors.Join(errs...)
@@ -258,5 +254,5 @@ func (fw *forwarding) closeOpened(c *nlx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("switch off forwarding: %w", err)
 	}
-	return errors.Join(fw.ports.cleanup(c, h), fw.replies.Remove(), fw.syncValidMark(h, nil, nil), syncPolicyRules(c, h, nil))
+	return errors.Join(fw.ports.cleanup(c, h), fw.syncValidMark(h, nil, nil), syncPolicyRules(c, h, nil))
 }

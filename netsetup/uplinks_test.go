@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -51,7 +52,7 @@ func TestSecondInterface(t *testing.T) {
 		c := b.publishes("172.16.0.10", ":80", tcp(8080, 80), udp(8080, 80))
 		works := func(side *testx.NetNS, ifname string) {
 			t.Helper()
-			wait.Until(t, "guard for "+ifname, func() error { return b.hostSays(`"`+ifname+`"`, "nft", "list", "set", "inet", tablesName, openedSet) })
+			wait.Until(t, "guard for "+ifname, func() error { return b.hostSays(`"`+ifname+`"`, "nft", "list", "set", "ip", layout.Table, "opened") })
 			answers(t, side.Do, "", "192.168.7.1:8080")
 			mustPing(t, c, "192.168.7.2")
 			b.noTransit(side, ifname)
@@ -167,7 +168,7 @@ func TestSourceRouting(t *testing.T) {
 			answers(t, other.in, "", "192.168.7.1:8080")
 			mustPing(t, other, "192.168.7.2")
 
-			b.host.Run(t, "sh", "-ec", "for t in 'ip stellar-replies' 'inet stellar'; do { echo delete table $t; nft list table $t; } | nft -f -; done")
+			b.host.Run(t, "sh", "-ec", "{ echo delete table ip stellar; nft list table ip stellar; } | nft -f -")
 			answers(t, side.Do, "198.51.100.9", "192.168.7.1:8080")
 
 			b.host.Run(t, "ip", "rule", "del", "from", tt.from)

@@ -126,7 +126,7 @@ func TestUnprivilegedDNSAfterRepair(t *testing.T) {
 	if err := b.n.filters.forgetUntranslatedDNS(); err != nil { // Only the repair may cause the next sweep.
 		t.Fatal(err)
 	}
-	b.host.Run(t, "nft", "delete table ip "+dnsPortName)
+	b.host.Run(t, "nft", "flush chain ip stellar dns-nat; flush chain ip stellar dns-socket")
 	awaitServer("other")
 	b.run()
 	awaitServer("stellar")

@@ -331,10 +331,7 @@ func (w *watcher) checkTables(ctx context.Context) error {
 	if err != nil || now == w.tablesSeen {
 		return err
 	}
-	gone, err := w.n.filters.urgentTableGone()
-	if err == nil && !gone && forwards {
-		gone, err = w.n.forwarding.ports.section.Gone()
-	}
+	gone, err := w.n.filters.rules.Gone()
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // maxPart bounds what one program or file gives to the report.
@@ -51,7 +52,7 @@ func (c *bugreport) hostSources() []func(context.Context) []reportFile {
 // filterCommands read our table and the chains that decide on forwarding. The legacy
 // tables are asked only where they are: asking would make them.
 func filterCommands() []string {
-	lines := []string{"nft list table inet stellar", "nft list chain ip filter FORWARD", "nft list chain ip filter DOCKER-USER"}
+	lines := []string{"nft list table ip " + layout.Table, "nft list chain ip filter FORWARD", "nft list chain ip filter DOCKER-USER"}
 	if names, err := os.ReadFile("/proc/thread-self/net/ip_tables_names"); err == nil && slices.Contains(strings.Fields(string(names)), "filter") {
 		lines = append(lines, "iptables-legacy -S FORWARD", "iptables-legacy -S DOCKER-USER")
 	}
@@ -62,7 +63,7 @@ func filterCommands() []string {
 func ipv6Commands() []string {
 	lines := []string{
 		"ip -6 address show", "ip -6 rule show", "ip -6 route show table all", "ip -6 neigh show nud permanent",
-		"nft list table ip6 stellar", "nft list table ip6 stellar-blocked", "nft list chain ip6 filter FORWARD", "nft list chain ip6 filter DOCKER-USER",
+		"nft list table ip6 " + layout.Table, "nft list table ip6 " + layout.BlockedTable, "nft list chain ip6 filter FORWARD", "nft list chain ip6 filter DOCKER-USER",
 	}
 	if names, err := os.ReadFile("/proc/thread-self/net/ip6_tables_names"); err == nil && slices.Contains(strings.Fields(string(names)), "filter") {
 		lines = append(lines, "ip6tables-legacy -S FORWARD", "ip6tables-legacy -S DOCKER-USER")

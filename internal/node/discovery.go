@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/bridgepin"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/ipam"
 )
@@ -15,13 +16,24 @@ func (n *Node) newCatalog() *catalog.Keeper {
 	c := n.opts.Config
 	return catalog.New(catalog.Config{
 		Node: n.id.ID, Name: n.id.Name, Version: n.opts.Version.Version, RunDir: c.RunDir, DataDir: c.DataDir,
-		BootID: membership.BootID(), Listeners: n.opts.Listeners, Pinner: bridgepin.NewClients(-1), Logger: n.log,
+		BootID: membership.BootID(), Listeners: n.opts.Listeners, Pinner: bridgepin.NewClients(-1, n.applyDiscoveryPins), Logger: n.log,
 	})
+}
+
+// applyDiscoveryPins writes the catalog's pins into the ruleset. While the node starts, the previous agent's pins
+// stay in force. The catalog applies its pins again after connectCatalog.
+func (n *Node) applyDiscoveryPins(pins []noderules.DiscoveryPin) error {
+	if network := n.pinnedNetwork.Load(); network != nil {
+		return network.SetDiscoveryPins(pins)
+	}
+	return nil
 }
 
 // connectCatalog connects the discovery catalog to the cluster, so that it receives live container reports. Before this
 // call, the discovery sockets answer from the reports saved on disk.
 func (n *Node) connectCatalog(ctx context.Context, p *parts) error {
+	n.pinnedNetwork.Store(p.Net)
+	n.catalog.Changed()
 	n.catalog.Connect(ctx, catalog.Sources{
 		Cluster: p.Member, Follow: n.inventoryBackend.Follow,
 		Removed: func() bool { return p.Removed() != nil },

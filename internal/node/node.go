@@ -81,9 +81,11 @@ type Node struct {
 
 	refusal atomic.Pointer[kernelRefusal] // nil unless the kernel refuses the host's network
 
-	catalog   *catalog.Keeper
-	monitored atomic.Pointer[monitor.Snapshot] // see peers
-	joins     joinClock
+	catalog *catalog.Keeper
+	// pinnedNetwork receives the pins of the catalog. A closed Network ignores them.
+	pinnedNetwork atomic.Pointer[netsetup.Network]
+	monitored     atomic.Pointer[monitor.Snapshot] // see peers
+	joins         joinClock
 
 	mu    sync.Mutex // guards what follows
 	parts *parts     // nil before the node holds its subnet
@@ -99,7 +101,9 @@ type parts struct {
 	resolved *resolved.Registrar // nil: switched off
 	clients  *clients.Backend
 	catalog  *catalog.Keeper
-	joins    *joinClock
+	// pinnedNetwork receives the pins of the catalog. A closed Network ignores them.
+	pinnedNetwork atomic.Pointer[netsetup.Network]
+	joins         *joinClock
 
 	relays *feeder.RelayKeeper
 

@@ -98,7 +98,7 @@ func (p *Publisher) write() error {
 	if p.cfg.BridgeMAC == nil {
 		delete(all, publishersSet)
 	}
-	err := p.section.Sync(tables(p.cfg, p.cfg.Keeper.CanRewrite()), all)
+	err := p.section.Sync(p.cfg.tables(), all)
 	p.written = err == nil
 	return err
 }

@@ -3,7 +3,7 @@
 //
 // It promises: a port belongs to one address at a time; what is published stays so while
 // this process is dead, and the next one finds it in the kernel; clients keep their
-// addresses, but for the host's own 127.0.0.1 and for a container that calls itself. hideNeighbours
+// addresses, but for the host's own 127.0.0.1 and for a container that calls itself. Package noderules
 // describes one more exception, for hosts in a user namespace.
 package ports
 
@@ -14,18 +14,19 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
 // Maps of the table, by who reaches what they have.
 const (
-	anyoneMap  = "anyone"    // protocol, port
-	privateMap = "private"   // the same, for clients with private addresses
-	oneMap     = "addresses" // protocol, address, port
+	anyoneMap  = noderules.PublicPortMap  // protocol, port
+	privateMap = noderules.PrivatePortMap // the same, for clients with private addresses
+	oneMap     = noderules.AddressPortMap // protocol, address, port
 	// callersSet has each publisher twice, as the sender and receiver of its own calls.
-	callersSet = "callers"
+	callersSet = noderules.HairpinSet
 	// publishersSet has the addresses behind the ports, for the bridge.
-	publishersSet = "publishers"
+	publishersSet = noderules.PublisherSet
 )
 
 // table maps the published ports to the addresses of their containers.

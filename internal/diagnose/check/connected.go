@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // ConnectedContainer holds the facts about a container in a connected Docker network.
@@ -32,7 +32,7 @@ func (j *judgement) connected(in Inside) (ownCause bool) {
 	}
 	if c.LacksTranslation {
 		j.warn(cause.ContainerFilter, in.Who,
-			fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: its nftables table `ip %s` is missing", c.Name, c.Address, dockerstate.TranslationTable(in.Ifname)),
+			fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: its nftables table `ip %s` is missing", c.Name, c.Address, layout.LinkTable(in.Ifname)),
 			cause.FixEndpoint(in.Who))
 	}
 	if !c.FirewallBlocks && !in.routesPastInterface() {

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/rules"
 )
@@ -24,7 +24,7 @@ func (in *Inside) inspectConnected(ns netns.NsHandle) error {
 	}
 	keeper := rules.New(int(ns))
 	defer keeper.Close()
-	translates, err := keeper.HasChain(rules.IPv4, dockerstate.TranslationTable(in.Ifname), dockerstate.TranslationChain)
+	translates, err := keeper.HasChain(rules.IPv4, layout.LinkTable(in.Ifname), layout.LinkRequests)
 	if err != nil {
 		return err
 	}

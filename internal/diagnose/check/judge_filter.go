@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/tcfilter"
 	"stellar.io/stellar/routes"
 )
@@ -247,20 +248,22 @@ func (j *judgement) others() {
 		}
 	}
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {
-		j.error(cause.Masquerade, "inet stellar", "the masquerade rule is missing from nftables table inet stellar: containers reach nothing outside the cluster", f.repair(cause.FixRestart))
+		j.error(cause.Masquerade, ownTable, "the masquerade rule is missing from nftables table "+ownTable+": containers reach nothing outside the cluster", f.repair(cause.FixRestart))
 	}
 }
+
+// ownTable is the subject of the findings about masquerading.
+const ownTable = "ip " + layout.Table
 
 // exempt reports whether an earlier policy allows all that b blocks between containers.
 func (f Facts) exempt(b firewall.XfrmPolicy) bool {
 	return slices.ContainsFunc(f.Allows, func(a firewall.XfrmPolicy) bool { return a.Overrides(b, f.Network, f.Network) })
 }
 
-// masquerades reports whether our own rule for the way out is there. Where there are several
-// networks it stands in their table.
+// masquerades reports whether our own rule for the way out is there.
 func (f Facts) masquerades() bool {
 	return slices.ContainsFunc(f.Filters.Chains, func(c *firewall.Chain) bool {
-		return (c.Family == "inet" && c.Table == "stellar" || c.Family == "ip" && c.Table == "stellar-networks") && c.Name == "postrouting" &&
+		return c.Family != "ip6" && layout.IsOwn(c.Table) && c.Name == layout.Postrouting &&
 			slices.ContainsFunc(c.Rules, func(r firewall.Rule) bool { return strings.Contains(r.Text, "masquerade") })
 	})
 }

@@ -198,7 +198,7 @@ func (j *judgement) egress6(g guest6, uplink string) {
 			}
 		}
 	}
-	if packet.In = ""; len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError("inet stellar") {
-		j.error(cause.Masquerade, "inet stellar", "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart)
+	if packet.In = ""; len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError(ownTable) {
+		j.error(cause.Masquerade, ownTable, "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart)
 	}
 }

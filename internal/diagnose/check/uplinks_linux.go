@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -19,7 +20,7 @@ func (c *collector) sourceRouting() error {
 	f := c.f
 	h, links := f.uplinkHost()
 	routes := h.SourceRoutes(links)
-	marking := !f.FiltersRead || slices.ContainsFunc(f.Filters.Chains, func(c *firewall.Chain) bool { return c.Table == uplinks.ReplyTable })
+	marking := !f.FiltersRead || slices.ContainsFunc(f.Filters.Chains, func(c *firewall.Chain) bool { return c.Table == layout.Table && c.Name == layout.ReplyMarks })
 	for _, a := range h.Arrivals(links) {
 		table, routed := f.sourceTable(a)
 		i := slices.IndexFunc(f.Published, func(p Published) bool { return p.Reach() != publish.Host && (!p.Host.IsValid() || p.Host == a.Addr) })

@@ -58,7 +58,6 @@ var (
 	NAT          = module("nft_nat", Always, "address translation")
 	Masquerade   = module("nft_masq", Always, "outgoing traffic")
 	FibIPv4      = module("nft_fib_ipv4", Always, "published ports and named networks")
-	FibINet      = module("nft_fib_inet", Always, "named networks")
 	FibIPv6      = module("nft_fib_ipv6", OnDemand, "IPv6")
 	RejectIPv4   = module("nft_reject_ipv4", Always, "tunnels and connected Docker networks")
 	RejectIPv6   = module("nft_reject_ipv6", OnDemand, "IPv6")

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // remoteHost holds a sample non-local address for each family, from the benchmarking ranges (RFC 2544, RFC 5180).
@@ -70,7 +72,7 @@ func (r Ruleset) DNATTargets() map[netip.Addr]DNAT {
 	targets := map[netip.Addr]DNAT{}
 	for _, c := range r.Chains {
 		for _, rule := range c.Rules {
-			if rule.verdict.kind != "dnat" || OwnTable(c.Table) {
+			if rule.verdict.kind != "dnat" || layout.IsOwn(c.Table) {
 				continue
 			}
 			verdicts := []verdict{rule.verdict}
@@ -89,11 +91,6 @@ func (r Ruleset) DNATTargets() map[netip.Addr]DNAT {
 	return targets
 }
 
-// OwnTable reports whether Stellar writes the nftables table of this name.
-func OwnTable(name string) bool {
-	return slices.Contains([]string{"stellar", "stellar-ports", "stellar-networks", "stellar-docker", "stellar-dns", "stellar-forward"}, name)
-}
-
 func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
 	w := natWalk{walk: walk{rules: r, packet: p}, own: own}
 	return w.hook(hook)
@@ -102,7 +99,7 @@ func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
 // hook walks other programs' NAT chains at the named hook, and returns the matching DNAT rules.
 func (w *natWalk) hook(name string) []DNAT {
 	for _, c := range w.rules.at(Hook{Family: "ip", Name: name}, w.packet) {
-		if c.Type == "nat" && !OwnTable(c.Table) {
+		if c.Type == "nat" && !layout.IsOwn(c.Table) {
 			w.visit(c, natPath{certain: true})
 		}
 	}

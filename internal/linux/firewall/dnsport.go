@@ -1,11 +1,15 @@
 package firewall
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+)
 
 // translatedDNSPort returns the port to which a rule of Stellar translates the queries to the gateway, or 0 for any other
 // rule. Such rules exist only where the kernel refuses to rewrite packets.
 func (r *nftRule) translatedDNSPort() uint16 {
-	if r.Table != "stellar-dns" || r.Chain != "prerouting" {
+	if r.Table != layout.Table || r.Chain != layout.DNSNAT {
 		return 0
 	}
 	var statements []struct{ DNAT struct{ Port uint16 } }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // ParseNFT reads what `nft -j list ruleset` prints; text is what `nft -a list
@@ -28,7 +30,8 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 	}
 	given := skip
 	skip = func(family, table string) bool {
-		return isGuard(family, table) || given != nil && given(family, table)
+		filtersFrames := layout.IsOwn(table) && table != layout.PortsTable && (family == "bridge" || family == "arp")
+		return filtersFrames || given != nil && given(family, table)
 	}
 	var out Ruleset
 	shown, devices := ruleTexts(text)
@@ -51,7 +54,7 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 		}
 	}
 	for _, o := range doc.Nftables {
-		if c := o.Chain; c != nil && !skip(c.Family, c.Table) && !isWall(c) {
+		if c := o.Chain; c != nil && !skip(c.Family, c.Table) && !isHidden(c) {
 			out.Chains = append(out.Chains, &Chain{
 				Program: "nft", Family: c.Family, Table: c.Table, Name: c.Name, Type: c.Type, Hook: c.Hook, Prio: c.Prio, Policy: c.Policy,
 				Devices: c.devices(devices), sets: sets[c.Family+" "+c.Table], maps: maps[c.Family+" "+c.Table],
@@ -71,6 +74,9 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 			continue
 		}
 		rule := r.rule()
+		if layout.CallsSimulated(r.Table, r.Chain) && !layout.Simulated(r.Table, rule.verdict.target) {
+			continue
+		}
 		if rule.Text = shown[ruleKey{r.Family, r.Table, r.Chain, r.Handle}]; rule.Text == "" {
 			rule.Text = string(r.Expr)
 		}
@@ -79,22 +85,9 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 	return out, nil
 }
 
-// isGuard recognises the tables of netsetup's guard; `inet stellar` is another matter.
-func isGuard(family, table string) bool {
-	if strings.HasPrefix(table, "stellar-link-") { // This table in a container refuses only packets to closed ports.
-		return true
-	}
-	if table == "stellar-discovery" { // This table drops only packets for a container that has stopped.
-		return true
-	}
-	return table == "stellar" && family != "inet" || table == "stellar-sources" || table == "stellar-blocked" || table == "stellar-dns"
-}
-
-// isWall recognises what keeps networks apart and limits their sources: who asks about it knows the networks. The way
-// out of them is another matter. The drops of forwarded ports limit sources too, and concern no other connection.
-func isWall(c *nftChain) bool {
-	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress" || c.Table == "stellar-docker" ||
-		c.Table == "stellar-forward" && (c.Hook != "postrouting" || strings.HasPrefix(c.Name, "pin"))
+// isHidden reports whether a chain is one of Stellar's that the simulation leaves out.
+func isHidden(c *nftChain) bool {
+	return layout.IsOwn(c.Table) && !layout.Simulated(c.Table, c.Name) && !layout.CallsSimulated(c.Table, c.Name)
 }
 
 type nftChain struct {

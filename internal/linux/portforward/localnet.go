@@ -3,25 +3,7 @@ package portforward
 import (
 	"net/netip"
 	"slices"
-
-	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/tcfilter"
 )
-
-// localnetChains replace loopbackChains where the kernel refuses to rewrite packets. Ordinary NAT then serves the host's
-// programs at 127.0.0.1, which needs the sysctl route_localnet on the links of LoopbackLinks.
-//
-// That sysctl would let neighbours reach the host's loopback services. Two filters prevent that, so that one remains if
-// the other is deleted: the chain "loopback-guard", and tcfilter.DropUnmarkedLoopback.
-func (b *builder) localnetChains() {
-	external := rules.InName.Not(rules.Name("lo")...)
-	b.chain("loopback-guard", rules.Filter, rules.Prerouting, firstPriority,
-		rules.NewRule("to 127.0.0.1 from outside", rules.Destination.Within(loopback), external, rules.Count(), rules.Drop()),
-		rules.NewRule("from 127.0.0.1 from outside", rules.Source.Within(loopback), external, rules.Count(), rules.Drop()))
-	b.chain("loopback-replies", rules.Filter, rules.Prerouting, afterDNATPriority,
-		rules.NewRule("past the tc filter", rules.Destination.Within(loopback), rules.HasLabel(publish.ListenerLabel), reply(), rules.SetMarkBit(tcfilter.ReplyMark, true)))
-}
 
 // servesLoopback reports whether the host's programs reach a container through this listener at a loopback address.
 func (l Listener) servesLoopback() bool {

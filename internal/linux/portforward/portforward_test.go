@@ -44,7 +44,7 @@ func TestReplyRoutes(t *testing.T) {
 		t.Fatalf("%d listeners have %d routes", len(s.Targets), len(routes))
 	}
 	for i, r := range routes {
-		if r.Table != firstTable+uint32(i) || r.label >= publish.TargetLabel {
+		if r.Table != firstTable+uint32(i) || r.Label >= publish.TargetLabel {
 			t.Errorf("route %d is %+v", i, r)
 		}
 	}
@@ -55,7 +55,7 @@ func TestReplyRoutes(t *testing.T) {
 		t.Error("a listener on a link is admitted without its MAC address")
 	}
 	h.NextHops[via] = NextHop{Link: "eth0", Index: 2, Ethernet: true, MAC: []byte{2, 0, 0, 0, 0, 1}}
-	if before, after := replyRoutes(s, h)[s.Targets[0].From[0]], ReplyRoutes(moved, h)[0]; before.label != after.label {
-		t.Errorf("another path changes the label of open connections from %d to %d", before.label, after.label)
+	if before, after := ReplyRoutesByListener(s, h)[s.Targets[0].From[0]], ReplyRoutes(moved, h)[0]; before.Label != after.Label {
+		t.Errorf("another path changes the label of open connections from %d to %d", before.Label, after.Label)
 	}
 }

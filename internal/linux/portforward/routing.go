@@ -31,7 +31,7 @@ type ReplyRoute struct {
 	Via         netip.Addr // zero: the tunnel
 	MTU         int
 	Mark, Table uint32
-	label       int // of the listener's connections
+	Label       int // of the listener's connections
 }
 
 // IsReplyTable reports whether a routing table may be that of a ReplyRoute.
@@ -39,12 +39,12 @@ func IsReplyTable(table uint32) bool { return table >= firstTable && table < fir
 
 // ReplyRoutes returns the routes for the listeners that the host reaches, by table.
 func ReplyRoutes(s Spec, h Host) []ReplyRoute {
-	return slices.SortedFunc(maps.Values(replyRoutes(s, h)), func(a, b ReplyRoute) int { return cmp.Compare(a.Table, b.Table) })
+	return slices.SortedFunc(maps.Values(ReplyRoutesByListener(s, h)), func(a, b ReplyRoute) int { return cmp.Compare(a.Table, b.Table) })
 }
 
-// replyRoutes returns them by the listener's transit address. A slot follows from that address unless two collide, so
+// ReplyRoutesByListener returns them by the listener's transit address. A slot follows from that address unless two collide, so
 // open connections keep their route when other listeners come and go, and when the path changes.
-func replyRoutes(s Spec, h Host) map[netip.Addr]ReplyRoute {
+func ReplyRoutesByListener(s Spec, h Host) map[netip.Addr]ReplyRoute {
 	routes, seen := map[netip.Addr]ReplyRoute{}, map[netip.Addr]bool{}
 	var used [MaxListeners]bool
 	for _, t := range s.Targets {

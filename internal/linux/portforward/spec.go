@@ -1,5 +1,6 @@
 // Package portforward plans how the kernel leads a port of one node, the listener, to a container on any node. It is
-// pure: netsetup applies its table, routes and routing rules.
+// pure: the agent applies its routes and routing rules in package netsetup, and package noderules has
+// its nftables rules. Read spec.go first.
 //
 // Each node has a transit address, the last one of its subnet, which is on no interface. The listener translates
 // only the destination, to the transit address of the container's node and the forward's transit port. That node
@@ -131,13 +132,13 @@ func (h Host) hop(t Target) (hop NextHop, ok bool) {
 
 // Reaches reports whether the host knows the way to a target's listener. Otherwise the target is closed.
 func (h Host) Reaches(s Spec, t Target) bool {
-	_, ok := replyRoutes(s, h)[t.From[0]]
+	_, ok := ReplyRoutesByListener(s, h)[t.From[0]]
 	return ok
 }
 
 // RouteError returns why the kernel lacks the route for a target's replies, or nil.
 func (h Host) RouteError(s Spec, t Target) error {
-	return h.RouteErrors[replyRoutes(s, h)[t.From[0]].Table]
+	return h.RouteErrors[ReplyRoutesByListener(s, h)[t.From[0]].Table]
 }
 
 // Admits reports whether the container's node accepts a client's address for a target.

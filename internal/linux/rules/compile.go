@@ -121,6 +121,9 @@ func compileTable(t Table, family Family, prefix ula.Prefix) (Table, error) {
 	out, own := Table{Family: family}, family == t.Family
 	used := map[string]bool{}
 	for _, ch := range t.Chains {
+		if ch.Only != 0 && ch.Only != family {
+			continue
+		}
 		source := ch.Rules
 		ch.Rules = nil
 		for _, r := range source {

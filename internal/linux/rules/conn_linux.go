@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -116,6 +117,30 @@ type setChange struct {
 	add    map[string]string
 }
 
+// changeBetween returns the change that turns the elements of a set from have into want.
+func changeBetween(family Family, set string, have, want map[string]string) setChange {
+	return setChange{family, set, slices.Collect(maps.Keys(lacking(want, have))), lacking(have, want)}
+}
+
+func (change setChange) queue(c *nftables.Conn, table string) error {
+	set := &nftables.Set{Table: &nftables.Table{Name: table, Family: change.family}, Name: change.set}
+	var keys []nftables.SetElement
+	for _, key := range change.remove {
+		keys = append(keys, nftables.SetElement{Key: []byte(key)})
+	}
+	for part := range slices.Chunk(keys, elementsPerMessage) {
+		if err := c.SetDeleteElements(set, part); err != nil {
+			return err
+		}
+	}
+	for part := range slices.Chunk(setElements(change.add), elementsPerMessage) {
+		if err := c.SetAddElements(set, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // commit applies changes in one transaction.
 func (s *Section) commit(changes []setChange) error {
 	if !slices.ContainsFunc(changes, func(c setChange) bool { return len(c.remove)+len(c.add) > 0 }) {
@@ -123,20 +148,8 @@ func (s *Section) commit(changes []setChange) error {
 	}
 	err := s.keeper.exchange(func(c *lastingConn) error {
 		for _, change := range changes {
-			set := &nftables.Set{Table: &nftables.Table{Name: s.name, Family: change.family}, Name: change.set}
-			var keys []nftables.SetElement
-			for _, key := range change.remove {
-				keys = append(keys, nftables.SetElement{Key: []byte(key)})
-			}
-			for part := range slices.Chunk(keys, elementsPerMessage) {
-				if err := c.SetDeleteElements(set, part); err != nil {
-					return err
-				}
-			}
-			for part := range slices.Chunk(setElements(change.add), elementsPerMessage) {
-				if err := c.SetAddElements(set, part); err != nil {
-					return err
-				}
+			if err := change.queue(c.Conn, s.name); err != nil {
+				return err
 			}
 		}
 		return distinct(c.Flush())

@@ -30,6 +30,9 @@ func Only(f Family) Expr {
 	return Expr{func(b *builder) { b.omit = b.omit || f != pick(b, IPv4, IPv6) }}
 }
 
+// ForIPv4 adds e to a rule, but not to the rule's IPv6 counterpart.
+func ForIPv4(e Expr) Expr { return byFamily(e, nil) }
+
 // FamilyOf returns IPv4 or IPv6.
 func FamilyOf(a netip.Addr) Family {
 	if a.Is6() {
@@ -51,6 +54,8 @@ func WithIPv6(e Expr) Expr {
 func Accept() Expr           { return fixed(&expr.Verdict{Kind: expr.VerdictAccept}) }
 func Drop() Expr             { return fixed(&expr.Verdict{Kind: expr.VerdictDrop}) }
 func Goto(chain string) Expr { return fixed(&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}) }
+func Jump(chain string) Expr { return fixed(&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}) }
+func Return() Expr           { return fixed(&expr.Verdict{Kind: expr.VerdictReturn}) }
 func Count() Expr            { return fixed(&expr.Counter{}) }
 func Masquerade() Expr       { return fixed(&expr.Masq{}) }
 

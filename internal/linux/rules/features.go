@@ -27,7 +27,7 @@ func featureOf(family Family, instruction expr.Any) (f feature.Feature, known bo
 	case *expr.Rt:
 		return feature.ClampMSS, true
 	case *expr.Fib:
-		f, known = map[Family]feature.Feature{IPv4: feature.FibIPv4, IPv6: feature.FibIPv6, INet: feature.FibINet}[family]
+		f, known = map[Family]feature.Feature{IPv4: feature.FibIPv4, IPv6: feature.FibIPv6}[family]
 		return f, known
 	case *expr.Reject:
 		f, known = map[Family]feature.Feature{IPv4: feature.RejectIPv4, IPv6: feature.RejectIPv6}[family]
@@ -110,9 +110,8 @@ func trials() []trial {
 		{feature.NATChain, base(INet, NAT, Postrouting)},
 		{feature.NAT, trialTable(IPv4, SendToAddr(address), SendAs(address))},
 		{feature.Masquerade, trialTable(IPv4, Masquerade())},
-		{feature.FibIPv4, trialTable(IPv4, NotToHost(), NoRoute(), NoReversePath())},
+		{feature.FibIPv4, trialTable(IPv4, FromHost(), NotToHost(), NoRoute(), NoReversePath())},
 		{feature.FibIPv6, trialTable(IPv6, NotToHost(), NoRoute())},
-		{feature.FibINet, trialTable(INet, FromHost())},
 		{feature.RejectIPv4, trialTable(IPv4, Reset(), Refuse())},
 		{feature.RejectIPv6, trialTable(IPv6, Reset(), Refuse())},
 		{feature.Socket, trialTable(IPv4, HasSocket(), HasWildcardSocket())},

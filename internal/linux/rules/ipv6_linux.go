@@ -21,11 +21,12 @@ type draft struct {
 	section        *Section
 	source, tables []Table // as given, and compiled
 	elements       Elements
+	baseline       *baseline // set while the draft is written in place
 }
 
 func (s *Section) draft(source []Table, elements Elements, prefix ula.Prefix) (draft, error) {
 	tables, err := compile(source, prefix)
-	return draft{s, source, tables, withCounterparts(elements, source, tables, prefix)}, err
+	return draft{section: s, source: source, tables: tables, elements: withCounterparts(elements, source, tables, prefix)}, err
 }
 
 // changes returns what a change of one set is for the kernel, and whether the section knows the set.

@@ -19,6 +19,12 @@ import (
 type state struct {
 	parts    []found // in the kernel's order
 	elements Elements
+	sets     map[setID]string     // the result of definitionOf for each set
+	former   map[TableID]Elements // see Section.UpdateInPlace
+}
+
+func newState() *state {
+	return &state{elements: Elements{}, sets: map[setID]string{}, former: map[TableID]Elements{}}
 }
 
 // found is a part with what tells it from others that look alike. The kernel never gives
@@ -50,7 +56,7 @@ func (k *Keeper) HasChain(family Family, table, chain string) (has bool, err err
 // program deletes a table in between: then it starts again. The keeper's lock is held.
 func (s *Section) read() (*state, error) {
 	for range writeTries {
-		st := &state{elements: make(Elements)}
+		st := newState()
 		before, err := s.keeper.generation()
 		if lacksNFTables(err) {
 			return st, nil
@@ -73,6 +79,16 @@ func (st *state) readSection(c *nftables.Conn, s *Section) error {
 	tables, err := c.ListTables()
 	if err != nil {
 		return fmt.Errorf("list tables: %w", err)
+	}
+	for _, t := range tables {
+		if id := (TableID{t.Family, t.Name}); slices.Contains(s.former, id) {
+			former := newState()
+			if err := former.readSets(c, t); err != nil {
+				return err
+			}
+			st.former[id] = former.elements
+			st.parts = append(st.parts, found{Part: Part{Family: t.Family, table: t.Name}})
+		}
 	}
 	for _, family := range s.families {
 		for _, t := range tables {
@@ -105,6 +121,9 @@ func (st *state) readTable(c *nftables.Conn, t *nftables.Table) error {
 		if ch.Hooknum != nil && ch.Priority != nil {
 			p.hook = hookOf(ch.Type, *ch.Hooknum, *ch.Priority)
 		}
+		if ch.Policy != nil && *ch.Policy == nftables.ChainPolicyDrop { // Stellar's chains accept by default.
+			p.hook += " drop"
+		}
 		note(p, 0, nil)
 		list, err := c.GetRules(t, ch)
 		if err != nil {
@@ -120,11 +139,16 @@ func (st *state) readTable(c *nftables.Conn, t *nftables.Table) error {
 			note(Part{chain: ch.Name, rule: comment}, r.Handle, r.Exprs)
 		}
 	}
+	return st.readSets(c, t)
+}
+
+func (st *state) readSets(c *nftables.Conn, t *nftables.Table) error {
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return fmt.Errorf("list sets: %w", err)
 	}
 	for _, set := range sets {
+		st.sets[setID{t.Family, set.Name}] = definitionOf(set)
 		list, err := c.GetSetElements(set)
 		if err != nil {
 			return fmt.Errorf("list set: %w", err)
@@ -160,10 +184,7 @@ func (st *state) missing(name string, tables []Table) (out []Part) {
 			continue
 		}
 		for _, ch := range t.Chains {
-			p := Part{Family: t.Family, table: name, chain: ch.Name}
-			if ch.Type != "" {
-				p.hook = hookOf(ch.Type, ch.Hook, ch.Priority)
-			}
+			p := Part{Family: t.Family, table: name, chain: ch.Name, hook: ch.hook()}
 			if lacks(p) && !chains[Part{Family: t.Family, chain: ch.Name}] {
 				continue
 			}
@@ -179,6 +200,13 @@ func (st *state) missing(name string, tables []Table) (out []Part) {
 // The keeper's lock is held.
 func (k *Keeper) replace(drafts ...draft) error {
 	err := k.exchange(func(c *lastingConn) error { return k.replaceOn(c, drafts) })
+	inPlace := slices.ContainsFunc(drafts, func(d draft) bool { return d.baseline != nil })
+	if errors.Is(err, ErrRefused) && inPlace { // Another program may have added objects that only go with their table.
+		for i := range drafts {
+			drafts[i].baseline = nil
+		}
+		return k.replace(drafts...)
+	}
 	if errors.Is(err, ErrRefused) {
 		return k.explainRefusal(err, drafts)
 	}
@@ -190,7 +218,12 @@ func (k *Keeper) replaceOn(c *lastingConn, drafts []draft) error {
 	if err != nil {
 		return fmt.Errorf("list tables: %w", err)
 	}
-	batch, err := record(func(recorder *nftables.Conn) error { return queueReplacement(recorder, drafts, there) })
+	return k.transact(c, drafts, func(recorder *nftables.Conn) error { return queueReplacement(recorder, drafts, there) })
+}
+
+// transact commits the messages that queue adds, in one transaction. The drafts name the tables in an error.
+func (k *Keeper) transact(c *lastingConn, drafts []draft, queue func(*nftables.Conn) error) error {
+	batch, err := record(queue)
 	if err != nil {
 		return err
 	}
@@ -218,12 +251,23 @@ func queueReplacement(c *nftables.Conn, drafts []draft, there []*nftables.Table)
 			if i < 0 && !slices.ContainsFunc(there, func(have *nftables.Table) bool { return have.Name == t.Name && have.Family == family }) {
 				continue
 			}
+			if i >= 0 && d.baseline != nil && d.baseline.hasActiveTable(t) {
+				if err := d.baseline.queueUpdate(c, t, d.tables[i], d.elements); err != nil {
+					return err
+				}
+				continue
+			}
 			c.AddTable(t) // for the delete needs a table to be there
 			c.DelTable(t)
 			if i >= 0 {
 				if err := add(c, c.AddTable(t), d.tables[i], d.elements); err != nil {
 					return err
 				}
+			}
+		}
+		for _, t := range there {
+			if slices.Contains(d.section.former, TableID{t.Family, t.Name}) {
+				c.DelTable(t)
 			}
 		}
 	}
@@ -241,20 +285,35 @@ func sectionNames(drafts []draft) string {
 }
 
 func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) error {
-	for i, w := range want.Sets {
+	if err := addSets(c, t, want.Sets, elements); err != nil {
+		return err
+	}
+	addChains(c, t, want.Chains)
+	addRules(c, t, want.Chains) // a rule may lead to any chain
+	return nil
+}
+
+// forKernel returns the set as the library describes it, without a table.
+func (s Set) forKernel() *nftables.Set {
+	set := &nftables.Set{Name: s.Name, KeyType: joined(s.Key), Interval: s.Ranges}
+	// As in nft(8), which otherwise cannot load a listing of the set while the set exists.
+	set.Concatenation = s.Ranges && len(s.Key) > 1
+	if set.KeyType == Ifname {
+		set.KeyByteOrder = binaryutil.NativeEndian
+	}
+	if s.Value != nil {
+		set.IsMap, set.DataType = true, joined(s.Value)
+	}
+	set.Timeout, set.HasTimeout, set.Dynamic = s.Timeout, s.Timeout > 0, s.Timeout > 0
+	return set
+}
+
+func addSets(c *nftables.Conn, t *nftables.Table, sets []Set, elements Elements) error {
+	for i, w := range sets {
 		// The number is given by us, for the library counts them in a variable that
 		// transactions at the same time would share.
-		set := &nftables.Set{Table: t, Name: w.Name, ID: uint32(i + 1), KeyType: joined(w.Key)}
-		// As in nft(8), which otherwise cannot load a listing of the set while the set exists.
-		set.Concatenation = w.Ranges && len(w.Key) > 1
-		if set.KeyType == Ifname {
-			set.KeyByteOrder = binaryutil.NativeEndian
-		}
-		if w.Value != nil {
-			set.IsMap, set.DataType = true, joined(w.Value)
-		}
-		set.Interval = w.Ranges
-		set.Timeout, set.HasTimeout, set.Dynamic = w.Timeout, w.Timeout > 0, w.Timeout > 0
+		set := w.forKernel()
+		set.Table, set.ID = t, uint32(i+1)
 		if err := c.AddSet(set, nil); err != nil {
 			return fmt.Errorf("write set %s: %w", w.Name, err)
 		}
@@ -268,14 +327,21 @@ func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) err
 			}
 		}
 	}
-	for _, w := range want.Chains {
+	return nil
+}
+
+func addChains(c *nftables.Conn, t *nftables.Table, chains []Chain) {
+	for _, w := range chains {
 		ch := &nftables.Chain{Name: w.Name, Table: t, Type: w.Type}
 		if w.Type != "" {
 			ch.Hooknum, ch.Priority = &w.Hook, &w.Priority
 		}
 		c.AddChain(ch)
 	}
-	for _, w := range want.Chains { // a rule may lead to any chain
+}
+
+func addRules(c *nftables.Conn, t *nftables.Table, chains []Chain) {
+	for _, w := range chains {
 		for _, r := range w.Rules {
 			c.AddRule(&nftables.Rule{
 				Table: t, Chain: &nftables.Chain{Name: w.Name, Table: t}, Exprs: r.code,
@@ -283,7 +349,6 @@ func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) err
 			})
 		}
 	}
-	return nil
 }
 
 func joined(types []Type) Type {

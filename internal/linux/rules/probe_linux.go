@@ -15,6 +15,12 @@ import (
 // feature.Missing instead.
 var ErrRefused = errors.New("the kernel refuses the nftables table")
 
+// IsRefusal reports whether the kernel has refused a transaction, which has then changed nothing.
+func IsRefusal(err error) bool {
+	_, missing := errors.AsType[feature.Missing](err)
+	return missing || errors.Is(err, ErrRefused)
+}
+
 // Probe tries the wanted features of nftables, and returns those that the kernel lacks or refuses. It leaves out
 // a feature that fails because another one is missing. The kernel loads modules, but the ruleset does not change.
 func (k *Keeper) Probe(wanted func(feature.Feature) bool) ([]feature.Missing, error) {

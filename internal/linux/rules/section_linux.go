@@ -6,7 +6,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"sync"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
@@ -23,74 +22,14 @@ var (
 	ErrNotWritten = errors.New("the tables are not written yet")
 )
 
-// Keeper writes and watches the sections of one network namespace. Its methods and
-// those of its sections may be called concurrently.
-type Keeper struct {
-	nsfd int
-
-	mu       sync.Mutex // guards everything below, all of the sections, and one exchange with the kernel
-	sections []*Section
-	conn     *lastingConn // nil until the first exchange, and after an error
-	// own counts our transactions. Each raises the kernel's generation by one, and so
-	// does each of anybody else: the difference changes only when others change rules.
-	own  uint32
-	ipv6 ipv6State
-	// canRewrite is the answer of CanRewrite, or nil before the kernel has given one.
-	canRewrite *bool
-}
-
-// New returns the keeper of the namespace with the open descriptor nsfd; -1 is the
-// calling thread's. It changes nothing. The caller closes it.
-func New(nsfd int) *Keeper { return &Keeper{nsfd: nsfd} }
-
-// Close leaves the tables as they are. It may be called again.
-func (k *Keeper) Close() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.disconnect()
-}
-
-// Others returns a number that changes whenever somebody else changes an nftables rule,
-// ours or not. It costs a few microseconds.
-func (k *Keeper) Others() (uint32, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.others()
-}
-
-func (k *Keeper) others() (uint32, error) {
-	generation, err := k.generation()
-	return generation - k.own, err
-}
-
-// Restore puts right what others have changed in any section since it was written, and deletes
-// the tables of a removed section that others have loaded again. It reads nothing while nobody
-// has changed rules. It goes on past a failure.
-func (k *Keeper) Restore() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	var errs []error
-	for _, s := range k.sections {
-		var err error
-		switch {
-		case s.left != nil:
-			err = s.put(s.source, s.left.elements)
-		case s.removed:
-			err = s.keepRemoved()
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("restore nftables tables %s: %w", s.name, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // Section is one set of tables, all of one name, which nobody else writes.
 type Section struct {
 	keeper   *Keeper
 	name     string
 	families []Family
 	repaired func()
+	inPlace  bool      // see UpdateInPlace
+	former   []TableID // likewise
 
 	source []Table // as given last
 	tables []Table // compiled from source
@@ -259,6 +198,24 @@ func (s *Section) Missing(tables []Table) ([]Part, Elements, error) {
 	return have.missing(s.name, d.tables), have.elements, nil
 }
 
+// Restore repairs this section, as Keeper.Restore repairs all sections. It does nothing before the first Sync.
+func (s *Section) Restore() error {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
+	if s.left == nil {
+		return nil
+	}
+	return s.restore()
+}
+
+func (s *Section) restore() error {
+	now, err := s.keeper.others()
+	if untouched := now == s.seen && !s.doubt; err != nil || untouched {
+		return err
+	}
+	return s.put(s.source, s.left.elements)
+}
+
 // put is Sync; the keeper's lock is held.
 func (s *Section) put(tables []Table, elements Elements) error {
 	// What others change from now on makes it another number: compared again then.
@@ -282,7 +239,7 @@ func (s *Section) put(tables []Table, elements Elements) error {
 	same := reflect.DeepEqual(d.tables, s.tables) && s.sameRanges(have.elements, elements)
 	if intact && same {
 		err = s.commit(s.difference(have.elements, elements))
-		s.source, s.left, s.seen, s.doubt = tables, &state{have.parts, make(Elements)}, now, err != nil
+		s.source, s.left, s.seen, s.doubt = tables, &state{parts: have.parts, sets: have.sets, elements: make(Elements)}, now, err != nil
 		maps.Copy(s.left.elements, elements)
 		damaged = damaged || err != nil // in this very moment
 	}
@@ -312,13 +269,17 @@ func (s *Section) write(tables []Table, elements Elements) error {
 // damage is found later. If somebody else changed rules before they were read,
 // both are done again: what that one left must not be taken for what was written.
 func (k *Keeper) write(ipv6 ipv6State, drafts ...draft) error {
-	for _, d := range drafts {
-		d.section.doubt, d.section.removed = true, false
-	}
 	for range writeTries {
 		before, err := k.others()
 		if err != nil {
 			return err
+		}
+		for i, d := range drafts {
+			drafts[i].baseline, err = k.baselineFor(d, before)
+			d.section.doubt, d.section.removed = true, false
+			if err != nil {
+				return err
+			}
 		}
 		if err := k.replace(drafts...); err != nil {
 			return err
@@ -349,10 +310,8 @@ func (k *Keeper) write(ipv6 ipv6State, drafts ...draft) error {
 func (s *Section) difference(have, want Elements) (changes []setChange) {
 	for _, t := range s.tables {
 		for _, set := range t.Sets {
-			has, wanted := have[set.Name], want[set.Name]
-			remove, add := slices.Collect(maps.Keys(lacking(wanted, has))), lacking(has, wanted)
-			if len(remove)+len(add) > 0 {
-				changes = append(changes, setChange{t.Family, set.Name, remove, add})
+			if c := changeBetween(t.Family, set.Name, have[set.Name], want[set.Name]); len(c.remove)+len(c.add) > 0 {
+				changes = append(changes, c)
 			}
 		}
 	}

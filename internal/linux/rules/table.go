@@ -48,7 +48,7 @@ type Set struct {
 	Key   []Type // each fills whole registers of 4 bytes
 	Value []Type // of a map; nil: a set
 	// Ranges: the keys are ranges (RangeKey) that do not overlap. They change only together
-	// with the whole section.
+	// with the whole set, by Sync.
 	Ranges bool
 	// PerFamily: the elements of the IPv6 counterpart are not derived from this set's. The caller
 	// gives them under the name IPv6Set(Name), and again after each SetIPv6.
@@ -81,6 +81,16 @@ type Chain struct {
 	Hook     Hook
 	Priority Priority
 	Rules    []Rule
+	// Only, if set, restricts the chain to an IPv4 table or to its IPv6 counterpart.
+	Only Family
+}
+
+// hook describes where the kernel calls the chain. It is empty unless the chain is a base chain.
+func (c Chain) hook() string {
+	if c.Type == "" {
+		return ""
+	}
+	return hookOf(c.Type, c.Hook, c.Priority)
 }
 
 // ChainType says what a base chain may do, and Hook and Priority where it is called.
@@ -129,6 +139,9 @@ type Part struct {
 	hook   string // of a base chain, with type and priority
 	rule   string // its comment; "": no rule, or none of ours
 }
+
+// Chain returns the name of the part's chain, or "" if the part is a whole table.
+func (p Part) Chain() string { return p.chain }
 
 // String is what nft(8) would call it.
 func (p Part) String() string {

@@ -20,8 +20,6 @@ const (
 	Opened = 2
 	// Protocol marks Stellar's routing rules.
 	Protocol = 147
-	// ReplyTable is the nftables table that labels and marks the connections of a SourceRoute.
-	ReplyTable = "stellar-replies"
 
 	linkGroup = 147 // the link group of the interfaces that lead to containers
 	loIndex   = 1

@@ -151,9 +151,6 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 		k.cfg.Logger.Warn("cannot save the reports of discovery", "err", k.file.err)
 	}
 	k.sockets.stop()
-	if k.cfg.Pinner != nil {
-		k.cfg.Pinner.Close()
-	}
 	close(k.published.Swap(&outcome{}).replaced)
 	return nil
 }

@@ -14,7 +14,6 @@ type Pinner interface {
 	Observe() ([]bridgepin.Pin, error)
 	Set(pins []bridgepin.Pin, now time.Time) (holding bool, err error)
 	Add(pid int, now time.Time) error
-	Close()
 }
 
 // pinAddresses pins the Docker addresses in this node's reports. It returns false if it must be called again soon.

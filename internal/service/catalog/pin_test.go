@@ -14,7 +14,6 @@ type fakePinner struct{ onHost, set []bridgepin.Pin }
 
 func (p *fakePinner) Observe() ([]bridgepin.Pin, error) { return slices.Clone(p.onHost), nil }
 func (p *fakePinner) Add(int, time.Time) error          { return nil }
-func (p *fakePinner) Close()                            {}
 
 func (p *fakePinner) Set(pins []bridgepin.Pin, _ time.Time) (bool, error) {
 	p.set = pins

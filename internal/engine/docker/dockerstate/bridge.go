@@ -42,10 +42,3 @@ func Halves(subnet netip.Prefix) (leases, docker netip.Prefix) {
 	upper[bits/8] |= 0x80 >> (bits % 8)
 	return netip.PrefixFrom(subnet.Addr(), bits+1), netip.PrefixFrom(netip.AddrFrom4(upper), bits+1)
 }
-
-// TranslationTable returns the name of an nftables table inside a container of a connected network. The table
-// translates between Docker's address and the address of the named Stellar interface.
-func TranslationTable(ifname string) string { return "stellar-link-" + ifname }
-
-// TranslationChain is the chain in TranslationTable that translates incoming requests.
-const TranslationChain = "requests"

@@ -1,0 +1,110 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// This file keeps containers away from the agents' ports, on this node and on the others.
+
+const (
+	agentSet     = "nodes"          // The IPv4 entries of Node.Agents.
+	agentPortSet = "node-ports"     // The ports that Node.Agents lists for unknown addresses.
+	nodeAddrSet  = "node-addresses" // Node.NodeAddrs.
+
+	chainAgent = "agent"
+
+	// containerDSCP marks the TCP packets that a container sends to a port number of any agent. The receiving node
+	// recognises a container by this mark, even after masquerading. RFC 2474 reserves the value for local use.
+	containerDSCP = 0b101011
+)
+
+func (b *builder) nodeAddrs() string { return b.ip.addressSet(nodeAddrSet, b.NodeAddrs) }
+
+func (b *builder) notNode(addr rules.Value) rules.Expr { return rules.NotIn(b.nodeAddrs(), addr) }
+
+func (b *builder) agentChain() string { return b.ip.chain(chainAgent, dropAgentPorts(b.AgentPorts)...) }
+
+// protectHost keeps the cluster's containers from this node's agent, and senders outside the cluster from its DNS server.
+func (b *builder) protectHost() []rules.Rule {
+	list := []rules.Rule{
+		rule("from this node's containers", fromContainers(), rules.Goto(b.agentChain())),
+		rule("from other nodes' containers", rules.Source.Within(b.Range), notIn("lo"), b.notNode(rules.Source), rules.Goto(b.agentChain())),
+	}
+	if len(b.AgentPorts) > 0 {
+		list = append(list, fromMasqueradedContainers())
+	}
+	for _, port := range b.dnsInputPorts() {
+		list = append(list, dropForeignQueries(b.Gateway, port)...)
+	}
+	return list
+}
+
+// protectHostFromNetworks extends protectHost to named networks, which have their own gateway and may lie outside the cluster's range.
+func (b *builder) protectHostFromNetworks() (list []rules.Rule) {
+	if !b.isolated {
+		return nil
+	}
+	if !b.routed() {
+		list = dropForeignQueries(b.NamedGateway, dnsPort)
+	}
+	return append(list, rule("from containers of any network", notIn("lo"), b.inCluster(rules.Source), b.notNode(rules.Source), rules.Jump(b.agentChain())))
+}
+
+func fromMasqueradedContainers() rules.Rule {
+	return rule("from other nodes' containers, masqueraded", rules.HasDSCP(containerDSCP), notIn("lo"), rules.Goto(chainAgent))
+}
+
+// dropAgentPorts drops TCP to the addresses. An unspecified address stands for all addresses of both families.
+func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
+	for _, p := range agents {
+		var at rules.Expr
+		if addr := p.Addr().Unmap(); !addr.IsUnspecified() {
+			at = rules.Destination.Within(single(addr))
+		}
+		list = append(list, rule("the agent's port", toPort(unix.IPPROTO_TCP, p.Port()), at, deny()))
+	}
+	return list
+}
+
+// protectOtherAgents checks the packets that leave this node's containers for other machines.
+func (b *builder) protectOtherAgents() []rules.Rule {
+	return []rules.Rule{
+		rule("from containers", fromContainers(), rules.Jump(b.otherAgentsChain())),
+		rule("from Docker's bridges", rules.Only(rules.IPv4), fromManagedBridge(), notToManagedBridge(), rules.Jump(b.otherAgentsChain())),
+	}
+}
+
+// otherAgentsChain is needed because a masqueraded container looks like its node to other machines. The chain drops
+// packets to the agents' known addresses, and sets containerDSCP in case an agent has further addresses.
+func (b *builder) otherAgentsChain() string {
+	agents := b.ip.set(rules.Set{Name: agentSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}})
+	ports := b.ip.set(rules.Set{Name: agentPortSet, Key: []rules.Type{rules.Port}})
+	for _, p := range slices.DeleteFunc(slices.Clone(b.Agents), isIPv6) {
+		agents[rules.Key(p.Addr().Unmap().AsSlice(), bigEndian(p.Port()))] = ""
+		if p.Addr().IsUnspecified() {
+			ports[string(bigEndian(p.Port()))] = ""
+		}
+	}
+	list := []rules.Rule{
+		rule("to containers", toContainers(), rules.Return()),
+		rule("other agents' ports", rules.IsTCP(), rules.In(agentSet, rules.Destination, rules.DestPort), deny()),
+	}
+	if !b.RewriteRefused {
+		list = append(list, rule("ports that some agent has", rules.IsTCP(), rules.In(agentPortSet, rules.DestPort), rules.SetDSCP(containerDSCP)))
+	}
+	if b.ClusterIPv6 { // agentSet cannot hold these addresses, because its IPv6 counterpart is derived from its IPv4 elements.
+		list = append(list, dropAgentPorts(ipv6Among(b.Agents))...)
+	}
+	return b.ip.chain("other-agents", list...)
+}
+
+func isIPv6(p netip.AddrPort) bool { return p.Addr().Unmap().Is6() }
+
+func ipv6Among(all []netip.AddrPort) []netip.AddrPort {
+	return slices.DeleteFunc(slices.Clone(all), func(p netip.AddrPort) bool { return !isIPv6(p) })
+}

@@ -1,0 +1,169 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// With Node.RedirectDNS, the DNS server listens at dnsrelay.Port, so that other programs can bind port 53 of all addresses.
+// The rules rewrite a query's port after all filters, and an answer's port before connection tracking. The host's firewall
+// therefore sees only port 53. Where the kernel refuses to rewrite packets, the rules use destination NAT instead.
+
+const (
+	dnsPort, dnsOverTLSPort = 53, 853
+
+	// DNSLabel is the conntrack label of the queries that destination NAT has sent to the server's port.
+	DNSLabel = 75
+)
+
+// dnsInputPorts returns the destination ports that queries to the gateway can have in the host's input hook.
+func (h Host) dnsInputPorts() []uint16 {
+	if h.RewriteRefused {
+		return []uint16{dnsPort, dnsrelay.Port}
+	}
+	return []uint16{dnsPort}
+}
+
+// dropForeignQueries drops queries to a gateway that come neither from this node's containers nor from the host.
+func dropForeignQueries(gateway netip.Addr, port uint16) (list []rules.Rule) {
+	for _, protocol := range udpAndTCP {
+		list = append(list, rule("names are for this node's containers", toAddr(gateway), notFromContainers(), notIn("lo"), toPort(protocol, port), deny()))
+	}
+	return list
+}
+
+// translateDNS takes the NAT decision for queries to the gateway, so that they never reach a container that Docker
+// publishes at port 53.
+func (b *builder) translateDNS() []rules.Rule {
+	if !b.RedirectDNS {
+		return nil
+	}
+	var list []rules.Rule
+	for _, protocol := range udpAndTCP {
+		query := toPort(protocol, dnsPort)
+		if b.RewriteRefused {
+			list = append(list,
+				rule("label queries", query, rules.SetLabel(DNSLabel)),
+				rule("queries", query, rules.SendToAddrPort(netip.AddrPortFrom(b.Gateway, dnsrelay.Port))))
+		} else {
+			list = append(list, rule("not to published ports", query, rules.SendToAddr(b.Gateway)))
+		}
+	}
+	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4(layout.DNSNAT, list...))
+}
+
+// protectDNSSocket drops packets that are sent directly to the server's port, because they would bypass the filters for port 53.
+func (b *builder) protectDNSSocket() []rules.Rule {
+	if !b.RedirectDNS {
+		return nil
+	}
+	var list []rules.Rule
+	for _, protocol := range udpAndTCP {
+		toSocket := toPort(protocol, dnsrelay.Port)
+		if b.RewriteRefused {
+			list = append(list,
+				rule("translated queries", toSocket, rules.HasLabel(DNSLabel), rules.Return()),
+				rule("other programs", toPort(protocol, dnsPort), rules.Drop()))
+		}
+		list = append(list, rule("past the filters for port 53", toSocket, rules.Drop()))
+	}
+	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4("dns-socket", list...))
+}
+
+// redirectDNSQueries rewrites a query's port if a socket listens at the server's port. Otherwise the query keeps
+// port 53, at which the server of an earlier release may still listen.
+func (b *builder) redirectDNSQueries() []rules.Rule {
+	if !b.RedirectDNS || b.RewriteRefused {
+		return nil
+	}
+	var list []rules.Rule
+	for _, protocol := range udpAndTCP {
+		query, toSocket := toPort(protocol, dnsPort), toPort(protocol, dnsrelay.Port)
+		list = append(list,
+			rule("queries", query, rules.SetDestPort(protocol, dnsrelay.Port)),
+			rule("the server's socket", toSocket, rules.HasSocket(), rules.Return()),
+			rule("no socket", toSocket, rules.SetDestPort(protocol, dnsPort)),
+			rule("other programs", query, rules.HasWildcardSocket(), rules.Drop()))
+	}
+	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4("dns-queries", list...))
+}
+
+func (b *builder) restoreDNSAnswers() (list []rules.Rule) {
+	if !b.RedirectDNS || b.RewriteRefused {
+		return nil
+	}
+	for _, protocol := range udpAndTCP {
+		fromSocket := slices.Concat(fromAddr(b.Gateway), rules.Protocol.Is(protocol), rules.SourcePort.Is(bigEndian(dnsrelay.Port)...))
+		list = append(list, rule("DNS answers", fromSocket, rules.SetSourcePort(protocol, dnsPort)))
+	}
+	return ipv4Only(list...)
+}
+
+func (n Node) hasInternalNetwork() bool {
+	return slices.ContainsFunc(n.Networks.Named, func(w Network) bool { return w.Internal })
+}
+
+// limitInternalDNS keeps internal networks from DNS servers that listen on a node or at a published port, because those
+// would forward queries to the outside. The grants decide about servers at containers' own addresses.
+func (b *builder) limitInternalDNS() (list []rules.Rule) {
+	if !b.hasInternalNetwork() {
+		return nil
+	}
+	chain := b.ip.chain("internal-queries",
+		rule("to containers", b.inCluster(rules.Destination), rules.NotToHost(), rules.Return()),
+		rule("to hosts", rules.Goto(b.ownDNSOnlyChain())))
+	for _, port := range []uint16{dnsPort, dnsOverTLSPort} {
+		list = append(list, rule("DNS from internal networks", rules.DestPort.Is(bigEndian(port)...), fromInternal(), notIn("lo"), rules.Jump(chain)))
+	}
+	return list
+}
+
+// limitInternalDNSToHost covers the queries that reach the host without having one of its addresses, such as broadcasts.
+func (b *builder) limitInternalDNSToHost() []rules.Rule {
+	if !b.hasInternalNetwork() {
+		return nil
+	}
+	return oneRule("from internal networks", fromInternal(), notIn("lo"), rules.Jump(b.ownDNSOnlyChain()))
+}
+
+// ownDNSOnlyChain drops all DNS queries except those to Stellar's server.
+func (b *builder) ownDNSOnlyChain() string {
+	redirected := translated()
+	if b.RewriteRefused { // The translation to Stellar's own server does not count.
+		redirected = slices.Concat(redirected, rules.LacksLabel(DNSLabel))
+	}
+	list := oneRule("replies", reply(), rules.Return())
+	for _, protocol := range udpAndTCP {
+		query := toPort(protocol, dnsPort)
+		list = append(list,
+			rule("DNS that was redirected", query, redirected, deny()),
+			rule("Stellar's DNS", query, b.toOwnDNS(), rules.Return()),
+			rule("other DNS servers", query, deny()),
+			rule("DNS over TLS or QUIC", toPort(protocol, dnsOverTLSPort), deny()))
+	}
+	return b.ip.chain("own-dns-only", list...)
+}
+
+// keepInternalDNS keeps other programs' NAT from redirecting the queries of internal networks to Stellar's server.
+func (b *builder) keepInternalDNS() (list []rules.Rule) {
+	if !b.hasInternalNetwork() {
+		return nil
+	}
+	for _, protocol := range udpAndTCP {
+		list = append(list, rule("nobody redirects Stellar's DNS", toPort(protocol, dnsPort), b.toOwnDNS(), fromInternal(), rules.SendToAddr(b.Gateway)))
+	}
+	return list
+}
+
+// toOwnDNS matches packets to the gateway while Node.OwnDNS is true. The server has no IPv6 address.
+func (b *builder) toOwnDNS() rules.Expr {
+	var servers []netip.Addr
+	if b.OwnDNS {
+		servers = append(servers, b.Gateway)
+	}
+	return slices.Concat(rules.Only(rules.IPv4), rules.In(b.ip.addressSet("own-dns", servers), rules.Destination))
+}

@@ -1,0 +1,44 @@
+// Package noderules decides which firewall rules a node has. The agent runs it: package netsetup describes the node
+// in a [Node], the pure function [Build] turns that into nftables tables, and a [Writer] keeps them in the kernel.
+// Read build.go first. The folder testdata shows the result for four typical nodes.
+//
+// # A packet's path
+//
+// A packet from a container to another machine, or in the other direction, passes these checks:
+//
+//  1. On a bridge, and again in the IP chain "prerouting", the source filter drops a container's packet unless it has
+//     that container's MAC and IP address (source.go). Packets from a peer that must use the tunnel are dropped unless
+//     they came through the tunnel (tunnel.go). Both checks precede connection tracking.
+//  2. Before destination NAT, internal networks are kept from foreign DNS servers (dns.go), and the container's node
+//     admits the clients of forwarded ports (forwardtarget.go).
+//  3. Destination NAT translates a lease to the address that Docker has assigned (dockernat.go), and a forwarded or
+//     published port to its container (forwardlistener.go, published.go).
+//  4. After destination NAT, a reply gets a mark if it must leave by a certain interface (replies.go, forwardtarget.go).
+//  5. The chain "forward" first keeps the uplinks that Stellar has opened from forwarding other traffic (transit.go).
+//     It then accepts a packet that has nothing to do with Stellar, drops a packet that would bypass the tunnel, and
+//     accepts a packet inside one network (shortcut.go).
+//  6. Every other packet passes the remaining checks of that chain: WireGuard clients stay in the cluster (transit.go),
+//     Docker's bridges use their own addresses (docker.go), outside sources need --allow-from (ingress.go), traffic
+//     between networks needs a grant (isolation.go), and no container reaches another node's agent (agent.go).
+//  7. The host's own rules follow, because an accept ends only Stellar's chain. If iptables drops by default, it gets
+//     an exception after the user's rules (iptables.go).
+//  8. Source NAT translates Docker's address to the lease, or masquerades a packet that leaves the cluster (egress.go).
+//  9. On Docker's bridges, a pin drops the packet if Docker has given its destination to another container (pin.go).
+//
+// A packet for the host itself passes the chain "input" in place of steps 5 to 9. That chain protects the agent's
+// ports and the DNS server.
+//
+// No check accepts a packet merely because its connection is established. Revoking access therefore ends open connections.
+//
+// # Adding a check
+//
+// Entering a base chain costs more than several rules, so a hook gets a further base chain only if a rule must run on
+// the other side of connection tracking, NAT or iptables. Checks share their base chain. A check must therefore drop
+// or return, and never accept. Only the shortcuts accept, and a new check in "forward" must either precede them or
+// add its condition to them.
+//
+// # Other tables
+//
+// [PublishedTables] and [BlockedTable] return the two host tables that are written separately; package layout says why.
+// container.go has the tables that netsetup writes inside containers.
+package noderules

@@ -1,0 +1,167 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// Docker's own rules drop the packets that the host routes to or between its bridges. For managed bridges, the rules of this
+// file mark those packets, and iptables accepts the mark. Without Stellar's table, a bridge is therefore as closed
+// as Docker has made it, even if somebody restores a saved copy of iptables' rules.
+
+const (
+	// DockerDefaultBridge is the name of Docker's default bridge.
+	DockerDefaultBridge = "docker0"
+	// DockerBridgePrefix begins the names of Docker's other bridges.
+	DockerBridgePrefix = "br-"
+	// ManagedBridgePrefix begins the names of the Docker bridges that Stellar has created for its networks.
+	ManagedBridgePrefix = "br-st"
+
+	bridgeSet  = "bridges"   // The names of Docker.Bridges.
+	passageSet = "passages"  // The names of Docker.Bridges and Docker.Uplinks.
+	noGuestSet = "no-guests" // Docker.NoGuests.
+
+	// approvedMark is the bit of the packet mark that iptables accepts. It is removed right after iptables' forward chain.
+	approvedMark = 1 << 26
+	// leaseLabel is the conntrack label of the connections to a lease. Its number is just below the range of package uplinks.
+	leaseLabel = 127 - uplinks.MaxSourceRoutes
+)
+
+// Docker describes the Docker bridges of a host. A bridge with ManagedBridgePrefix that is not in Bridges
+// is orphaned: its network is gone, and it is cut off from the cluster.
+type Docker struct {
+	Bridges []DockerBridge
+	Leases  []Lease
+	Uplinks []string // The interfaces through which other machines may reach the bridges.
+	// NoGuests lists the networks to which the containers on Docker's other bridges may not connect.
+	NoGuests []netip.Prefix
+}
+
+// DockerBridge is a Docker bridge that belongs to a named network.
+type DockerBridge struct {
+	Name string
+	// Pool is the range from which Docker assigns addresses. Its first address is the bridge's gateway.
+	Pool netip.Prefix
+	// Prefixes lists the network's prefixes, beginning with the prefix that contains Pool.
+	Prefixes []netip.Prefix
+}
+
+// Lease is the Stellar address of a container on a DockerBridge.
+type Lease struct {
+	Addr       netip.Addr
+	DockerAddr netip.Addr // The address that Docker has assigned to the container.
+	Port       string     // The container's host-side interface.
+	// NoDefaultRoute is true if the container's default route does not lead to this bridge.
+	NoDefaultRoute bool
+}
+
+func fromManagedBridge() rules.Expr    { return rules.InName.HasPrefix(ManagedBridgePrefix) }
+func toManagedBridge() rules.Expr      { return rules.OutName.HasPrefix(ManagedBridgePrefix) }
+func notFromManagedBridge() rules.Expr { return rules.InName.LacksPrefix(ManagedBridgePrefix) }
+func notToManagedBridge() rules.Expr   { return rules.OutName.LacksPrefix(ManagedBridgePrefix) }
+
+func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
+
+// translatedToPort matches the connections with destination NAT, except the connections to a lease.
+func translatedToPort() rules.Expr { return slices.Concat(translated(), rules.LacksLabel(leaseLabel)) }
+
+// toPublishedPort is like translatedToPort, but also works on a kernel without conntrack labels. It must follow
+// checkDockerBridges, which lets a connection to a lease pass only with approvedMark.
+func toPublishedPort() rules.Expr {
+	return slices.Concat(translated(), rules.LacksMarkBit(approvedMark))
+}
+
+func (b *builder) bridgeNames() (names []string) {
+	for _, bridge := range b.bridges {
+		names = append(names, bridge.Name)
+	}
+	return names
+}
+
+func (b *builder) pools() (pools []netip.Prefix) {
+	for _, bridge := range b.bridges {
+		pools = append(pools, bridge.Pool)
+	}
+	return pools
+}
+
+// onPassage matches if an interface is a managed bridge or an uplink.
+func (b *builder) onPassage(ifname rules.Value) rules.Expr { return rules.In(passageSet, ifname) }
+
+// checkDockerBridges sets approvedMark on the packets between a managed bridge and the rest of the cluster. It also drops
+// spoofed packets from such a bridge, and implements Docker.NoGuests.
+func (b *builder) checkDockerBridges() []rules.Rule {
+	if b.Docker == nil {
+		return nil
+	}
+	b.ip.interfaceSet(bridgeSet, b.bridgeNames())
+	b.ip.interfaceSet(passageSet, slices.Concat(b.bridgeNames(), b.Docker.Uplinks))
+	closed := b.ip.rangeSet(noGuestSet, mergedSpans(b.Docker.NoGuests...))
+	guestRequest := slices.Concat(rules.NotIn(passageSet, rules.InName), request(), rules.In(closed, rules.Destination))
+	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker",
+		rule("from a bridge", fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
+		rule("published ports", translatedToPort(), rules.Return()),
+		rule("from containers to a bridge", toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
+		rule("from uplinks to a bridge", toManagedBridge(), b.onPassage(rules.InName), rules.Goto(b.approveChain())),
+		rule("from other interfaces to a lease", rules.HasLabel(leaseLabel), request(), deny()),
+		rule("from Docker's default bridge", in(DockerDefaultBridge), guestRequest, deny()),
+		rule("from Docker's other networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny())))
+}
+
+// fromBridgeChain checks the packets from managed and orphaned bridges. With br_netfilter it also sees the frames that
+// stay inside a bridge, and leaves those to Docker.
+func (b *builder) fromBridgeChain() string {
+	var routed, bridged []rules.Rule
+	for _, bridge := range b.bridges {
+		routed = append(routed, rule("own addresses of "+bridge.Name, rules.Source.Within(bridge.Pool), in(bridge.Name), notOut(bridge.Name), rules.Goto(b.leavingBridgeChain())))
+		bridged = append(bridged, rule("inside "+bridge.Name, in(bridge.Name), out(bridge.Name), rules.Return()))
+	}
+	return b.ip.ipv4Chain("from-bridge", append(slices.Concat(routed, bridged),
+		rule("other sources", rules.In(bridgeSet, rules.InName), deny()),
+		rule("inside a bridge of no network", toManagedBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Return()),
+		rule("published ports", translatedToPort(), rules.Return()),
+		rule("from a bridge of no network", b.inCluster(rules.Destination), deny()))...)
+}
+
+// leavingBridgeChain approves packets into the cluster, and replies. Docker's rules decide about connections to the outside.
+func (b *builder) leavingBridgeChain() string {
+	return b.ip.ipv4Chain("leaving-bridge",
+		rule("published ports", translatedToPort(), rules.Return()),
+		rule("to the cluster", b.inCluster(rules.Destination), rules.Goto(b.approveChain())),
+		rule("replies", reply(), rules.Goto(b.approveChain())))
+}
+
+func (b *builder) approveChain() string {
+	return b.ip.ipv4Chain("approve",
+		rule("to bridges and uplinks", b.onPassage(rules.OutName), approve(), rules.Return()),
+		rule("to containers", toContainers(), approve()))
+}
+
+// unmarkApproved removes approvedMark. It leaves the bit alone on other interfaces, where another program may use it.
+func (b *builder) unmarkApproved() []rules.Rule {
+	if len(b.bridges) == 0 {
+		return nil
+	}
+	unmark := rules.SetMarkBit(approvedMark, false)
+	return ipv4Only(
+		rule("not approved", rules.LacksMarkBit(approvedMark), rules.Return()),
+		rule("approved from a bridge", fromManagedBridge(), unmark, rules.Return()),
+		rule("approved to a bridge", toManagedBridge(), unmark))
+}
+
+// protectDockerGateways keeps other machines from connecting to the host's address on a managed bridge. The check runs
+// in the input hook, and also before destination NAT can send the connection to a published port.
+func (b *builder) protectDockerGateways() []rules.Rule {
+	if len(b.bridges) == 0 {
+		return nil
+	}
+	var gateways []netip.Addr
+	for _, pool := range b.pools() {
+		gateways = append(gateways, pool.Addr())
+	}
+	toGateway := slices.Concat(nearby(rules.Destination, b.pools()...), rules.In(b.ip.addressSet("gateways", gateways), rules.Destination))
+	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, notFromManagedBridge(), b.onPassage(rules.InName), request(), deny()))
+}

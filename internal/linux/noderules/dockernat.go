@@ -1,0 +1,106 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+const (
+	toDockerMap = "to-docker" // Maps each lease to Docker's address.
+	toLeaseMap  = "to-lease"  // Maps Docker's address to the lease.
+
+	// These sets repeat the keys of the two maps, because old kernels cannot test whether a map has a key.
+	leaseSet, dockerAddrSet = "leases", "translated"
+
+	// fromLeaseLabel is the conntrack label of the connections whose source is translated to a lease. Its number is
+	// just below the range of package portforward.
+	fromLeaseLabel = 76
+)
+
+// leases returns the leases on the managed bridges whose networks the ruleset isolates.
+func (b *builder) leases() []Lease {
+	return slices.DeleteFunc(slices.Clone(b.Docker.Leases), func(l Lease) bool {
+		return !slices.ContainsFunc(b.bridges, func(bridge DockerBridge) bool { return bridge.Prefixes[0].Contains(l.Addr) })
+	})
+}
+
+// bridgeNetworks returns the prefix of each managed bridge, which contains both its leases and Docker's addresses.
+func (b *builder) bridgeNetworks() (prefixes []netip.Prefix) {
+	for _, bridge := range b.bridges {
+		prefixes = append(prefixes, bridge.Prefixes[0])
+	}
+	return prefixes
+}
+
+// addressMap declares a map from address to address, and a set with the map's keys. It returns a function that adds an entry to both.
+func (t *table) addressMap(name, keySet string) (add func(from, to netip.Addr)) {
+	addr := []rules.Type{rules.IPv4Addr}
+	entries, keys := t.set(rules.Set{Name: name, Key: addr, Value: addr}), t.set(rules.Set{Name: keySet, Key: addr})
+	return func(from, to netip.Addr) {
+		key := string(from.AsSlice())
+		entries[key], keys[key] = string(to.AsSlice()), ""
+	}
+}
+
+// translateLeases sends the connections for a lease to the address that Docker has assigned.
+func (b *builder) translateLeases() []rules.Rule {
+	if len(b.bridges) == 0 {
+		return nil
+	}
+	add := b.ip.addressMap(toDockerMap, leaseSet)
+	for _, l := range b.leases() {
+		add(l.Addr, l.DockerAddr)
+	}
+	return oneRule("to a lease", nearby(rules.Destination, b.bridgeNetworks()...), rules.In(leaseSet, rules.Destination), b.ip.jumpIPv4("lease-nat",
+		rule("label of leases", rules.SetLabel(leaseLabel)),
+		rule("leases", rules.SendToMapped(toDockerMap, rules.Destination))))
+}
+
+// translateDockerSources gives a container's connections into the cluster the lease as their source. Other connections
+// inside the cluster keep their source, because Docker would masquerade every source in the network's prefix.
+func (b *builder) translateDockerSources() []rules.Rule {
+	if len(b.bridges) == 0 {
+		return nil
+	}
+	add := b.ip.addressMap(toLeaseMap, dockerAddrSet)
+	for _, l := range b.leases() {
+		add(l.DockerAddr, l.Addr)
+	}
+	ownsLease := slices.Concat(rules.In(dockerAddrSet, rules.Source), rules.LacksMarkBit(reassignedMark))
+	list := []rules.Rule{
+		rule("unrelated", rules.Source.Outside(supernet(b.bridgeNetworks()...)), rules.Destination.Outside(supernet(b.bridgeNetworks()...)), notToManagedBridge(), rules.Return()),
+		rule("published ports", translatedToPort(), rules.Return()),
+		b.masqueradeWithoutRouteBack(),
+		rule("to Docker's addresses", rules.ConnStatus.Lacks(rules.StatusTranslated), rules.In(bridgeSet, rules.OutName), rules.KeepSource()),
+		rule("out of the cluster", rules.Destination.Outside(b.Range), b.notInCluster(rules.Destination), rules.Return()),
+		rule("from a lease's owner", ownsLease, b.ip.jumpIPv4("lease-source",
+			rule("label of leases", rules.SetLabel(fromLeaseLabel)),
+			rule("leases", rules.SendAsMapped(toLeaseMap, rules.Source)))),
+	}
+	for _, bridge := range b.bridges {
+		list = append(list, rule("other addresses of "+bridge.Name, rules.Source.Within(bridge.Prefixes[0]), rules.KeepSource()))
+	}
+	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker-sources", list...))
+}
+
+// masqueradeWithoutRouteBack serves the containers with Lease.NoDefaultRoute. They can answer only sources in their
+// own network, so every other source becomes the bridge's gateway.
+func (b *builder) masqueradeWithoutRouteBack() rules.Rule {
+	var containers []netip.Addr
+	for _, l := range b.leases() {
+		if l.NoDefaultRoute {
+			containers = append(containers, l.DockerAddr)
+		}
+	}
+	var list []rules.Rule
+	for _, bridge := range b.bridges {
+		var otherSource rules.Expr
+		for _, p := range bridge.Prefixes {
+			otherSource = append(otherSource, rules.Source.Outside(p)...)
+		}
+		list = append(list, rule("from other networks to "+bridge.Name, otherSource, out(bridge.Name), rules.Masquerade()))
+	}
+	return rule("without a route back", rules.In(b.ip.addressSet("side", containers), rules.Destination), b.ip.jumpIPv4("no-route-back", list...))
+}

@@ -1,0 +1,147 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/tcfilter"
+)
+
+// This file has the rules of the listener, the node at whose port the clients of a forwarded port arrive.
+
+func (b *builder) listenerUplinks() string {
+	return b.ip.interfaceSet("uplinks", b.Forwards.Host.Uplinks)
+}
+
+// passLocalResolvers exempts the host's DNS servers from a port 53 that is published or forwarded on all addresses.
+func passLocalResolvers(ownDNS netip.Addr, verdict rules.Expr) (list []rules.Rule) {
+	for _, at := range publish.LocalResolvers(ownDNS) {
+		for _, protocol := range udpAndTCP {
+			list = append(list, rule("a local resolver", toAddr(at.Addr()), toPort(protocol, at.Port()), verdict))
+		}
+	}
+	return ipv4Only(list...)
+}
+
+func (b *builder) passOtherDestinations() []rules.Rule {
+	return append(oneRule("to other hosts", rules.NotToHost(), rules.Return()), passLocalResolvers(b.Forwards.Host.DNS, rules.Return())...)
+}
+
+// translateListener labels and translates the connections of some clients to the listener with this index.
+func (b *builder) translateListener(index int, clients rules.Expr) []rules.Rule {
+	l := b.Forwards.Spec.Listeners[index]
+	return []rules.Rule{
+		rule(l.Ports.String(), clients, toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)),
+		rule(l.Ports.String(), clients, toPorts(l.Ports), b.sendToDestination("listener", index, l.Destination)),
+	}
+}
+
+// translateListenerPorts translates the connections that arrive from other machines and from containers.
+func (b *builder) translateListenerPorts() []rules.Rule {
+	if !b.Forwards.listens() {
+		return nil
+	}
+	spoofed := slices.Concat(rules.In(b.listenerUplinks(), rules.InName), notIn(b.Tunnel), b.inCluster(rules.Source), b.notInCluster(rules.Destination))
+	list := append(b.passOtherDestinations(), rule("127.0.0.1 is for the host alone", rules.Destination.Within(loopback), rules.Return()))
+	for i, l := range b.Forwards.Spec.Listeners {
+		if !l.Addr.IsValid() {
+			continue
+		}
+		var clients rules.Expr
+		if l.Ports.Private {
+			clients = rules.In(b.ip.rangeSet("private", spansOf(publish.PrivateRanges(publish.IPv4)...)), rules.Source)
+		}
+		list = append(list, rule("sources in the cluster, from outside", toPorts(l.Ports), spoofed, deny()))
+		list = append(list, b.translateListener(i, clients)...)
+	}
+	return oneRule("forwarded ports", b.ip.jumpIPv4("listen", list...))
+}
+
+// translateOwnListenerPorts translates the connections of the host's own programs.
+func (b *builder) translateOwnListenerPorts() []rules.Rule {
+	if !b.Forwards.listens() {
+		return nil
+	}
+	list := b.passOtherDestinations()
+	for i, l := range b.Forwards.Spec.Listeners {
+		if l.Addr.IsValid() {
+			list = append(list, b.translateListener(i, nil)...)
+		}
+	}
+	return oneRule("forwarded ports", b.ip.jumpIPv4("listen-host", list...))
+}
+
+// checkListenerPackets drops requests with a spoofed source. The container's node trusts the sources on a link that
+// it shares with this node, so those requests must have come from that link. The check also makes replies to 127.0.0.1 routable.
+func (b *builder) checkListenerPackets() []rules.Rule {
+	if !b.Forwards.listens() {
+		return nil
+	}
+	list := oneRule("forged sources in the cluster", request(), b.inCluster(rules.Source), rules.NoReversePath(), deny())
+	for _, l := range b.Forwards.Spec.Listeners {
+		if shared := b.Forwards.Host.NextHops[l.Via].Prefix; shared.IsValid() {
+			list = append(list, rule("forged sources in "+shared.String(), request(), rules.Source.Within(shared), rules.NoReversePath(), deny()))
+		}
+	}
+	if b.RewriteRefused {
+		list = append(list, rule("past the tc filter", rules.Destination.Within(loopback), reply(), rules.SetMarkBit(tcfilter.ReplyMark, true)))
+	} else {
+		list = append(list, rule("routable destination", toAddr(localhost), reply(), rules.SetDestination(b.Gateway)))
+	}
+	return oneRule("forwarded ports", ofListener(), b.ip.jumpIPv4("listener-packets", list...))
+}
+
+// hideClusterSources replaces the source of clients inside the cluster, because the container's node refuses such sources.
+func (b *builder) hideClusterSources() []rules.Rule {
+	if !b.Forwards.listens() {
+		return nil
+	}
+	toOtherNode := rules.In(b.transitAddrs(), rules.Destination)
+	hide := rules.Goto(b.ip.ipv4Chain("hide-source",
+		rule("to other nodes", toOtherNode, rules.SendAs(b.Forwards.Host.Transit)),
+		rule("to containers", toContainers(), rules.SendAs(b.Gateway)),
+		rule("to Docker's containers", rules.Masquerade())))
+	return []rules.Rule{
+		rule("from the host and its guests", ofListener(), rules.NotIn(b.listenerUplinks(), rules.InName), hide),
+		rule("from the cluster", ofListener(), b.inCluster(rules.Source), hide),
+		rule("from other nodes", ofListener(), rules.In(b.memberAddrs(), rules.Source), toOtherNode, hide),
+	}
+}
+
+// routeLoopbackRequests serves the host's programs at 127.0.0.1. The kernel routes that address only with route_localnet,
+// which would let the uplink's neighbours reach the host's loopback services. So the packets have the gateway's
+// address while they are routed. Connection tracking does not see that change.
+func (b *builder) routeLoopbackRequests() []rules.Rule {
+	if !b.Forwards.listens() || b.RewriteRefused {
+		return nil
+	}
+	list := passLocalResolvers(b.Forwards.Host.DNS, rules.Return())
+	for _, l := range b.Forwards.Spec.Listeners {
+		if l.Addr.IsValid() {
+			list = append(list, rule(l.Ports.String(), rules.ConnState.Has(rules.StateNew), toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)))
+		}
+	}
+	list = append(list, rule("routable source", ofListener(), request(), rules.SetSource(b.Gateway)))
+	return oneRule("forwarded ports", fromAddr(localhost), rules.Destination.Within(loopback), b.ip.jumpIPv4("loopback-requests", list...))
+}
+
+// restoreLoopbackReplies gives the replies for routeLoopbackRequests their destination 127.0.0.1 back, after routing.
+func (b *builder) restoreLoopbackReplies() []rules.Rule {
+	if !b.Forwards.listens() || b.RewriteRefused {
+		return nil
+	}
+	return oneRule("forwarded ports", rules.Source.Within(loopback), ofListener(), reply(), rules.SetDestination(localhost))
+}
+
+// protectLoopback is needed where the kernel refuses to rewrite packets, because the listener then uses route_localnet
+// after all. tcfilter.DropUnmarkedLoopback does the same job, so that one filter remains if the other is deleted.
+func (b *builder) protectLoopback() []rules.Rule {
+	if !b.Forwards.listens() || !b.RewriteRefused {
+		return nil
+	}
+	return ipv4Only(
+		rule("to 127.0.0.1 from outside", rules.Destination.Within(loopback), notIn("lo"), deny()),
+		rule("from 127.0.0.1 from outside", rules.Source.Within(loopback), notIn("lo"), deny()))
+}

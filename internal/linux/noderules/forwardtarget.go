@@ -1,0 +1,112 @@
+package noderules
+
+import (
+	"fmt"
+	"slices"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// This file has the rules of the container's node, which receives the clients of other nodes' ports at its transit address.
+
+// limitTunnelSources is needed while WireGuard admits sources outside the cluster. They may reach only the transit address.
+func (b *builder) limitTunnelSources() []rules.Rule {
+	spec := b.Forwards.Spec
+	if admitsOutside := spec.GuardTunnel || spec.TunnelListener().IsValid(); !admitsOutside || b.Tunnel == "" {
+		return nil
+	}
+	return ipv4Only(rule("outside sources are for forwarded ports only",
+		in(b.Tunnel), b.notInCluster(rules.Source), rules.Destination.Not(b.Forwards.Host.Transit.AsSlice()...), deny()))
+}
+
+// admitForwardedClients checks every packet to the transit address, so a removed port admits nothing more.
+func (b *builder) admitForwardedClients() []rules.Rule {
+	if !b.Forwards.hasTargets() {
+		return nil
+	}
+	list := []rules.Rule{
+		rule("replies to this node's own clients", reply(), rules.Return()),
+		rule("ICMP errors", ofTarget(), rules.ConnState.Has(rules.StateRelated), rules.Return()),
+		rule("broadcasts on the bridge", fromContainers(), rules.LacksLabel(publish.TargetLabel), rules.Return()),
+	}
+	routes := portforward.ReplyRoutesByListener(b.Forwards.Spec, b.Forwards.Host)
+	for _, t := range b.Forwards.Spec.Targets {
+		if route, reachable := routes[t.From[0]]; reachable {
+			list = append(list, b.admitClientsOf(t, route)...)
+		}
+	}
+	return oneRule("forwarded ports", toAddr(b.Forwards.Host.Transit), b.ip.jumpIPv4("admit", append(list, rule("everything else", deny()))...))
+}
+
+// admitClientsOf implements portforward.Host.Admits. The tunnel authenticates the listener. On a shared link,
+// only the listener's MAC address identifies it.
+func (b *builder) admitClientsOf(t portforward.Target, route portforward.ReplyRoute) (list []rules.Rule) {
+	fromListener := in(route.Link)
+	if route.Ethernet {
+		fromListener = slices.Concat(fromListener, rules.FromEthernet(), etherSource.Is(route.MAC...))
+	}
+	admit := func(clients string, source ...rules.Expr) {
+		list = append(list, rule(t.Ports.String()+" from "+clients, fromListener, toPorts(t.Ports), slices.Concat(source...),
+			rules.SetLabel(publish.TargetLabel), rules.SetLabel(route.Label), rules.Return()))
+	}
+	if !t.HostOnly {
+		outside := slices.Concat(b.notInCluster(rules.Source), rules.NotIn(b.memberAddrs(), rules.Source))
+		admit("outside", outside, rules.NotIn(b.ip.rangeSet("lan", spansOf(b.Forwards.Host.LAN...)), rules.Source))
+		if route.Prefix.IsValid() {
+			admit("the shared link", outside, rules.Source.Within(route.Prefix))
+		}
+	}
+	for _, a := range t.From {
+		admit(a.String(), fromAddr(a))
+	}
+	return list
+}
+
+// translateTransitPorts sends the admitted connections to their containers.
+func (b *builder) translateTransitPorts() []rules.Rule {
+	if !b.Forwards.hasTargets() {
+		return nil
+	}
+	var list []rules.Rule
+	routes := portforward.ReplyRoutesByListener(b.Forwards.Spec, b.Forwards.Host)
+	for i, t := range b.Forwards.Spec.Targets {
+		if _, reachable := routes[t.From[0]]; reachable {
+			list = append(list, rule(t.Ports.String(), toPorts(t.Ports), b.sendToDestination("transit", i, t.Destination)))
+		}
+	}
+	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-nat", list...))
+}
+
+// markForwardedReplies selects the routing table that leads back to the connection's listener.
+func (b *builder) markForwardedReplies() []rules.Rule {
+	if !b.Forwards.hasTargets() {
+		return nil
+	}
+	var list []rules.Rule
+	for _, r := range portforward.ReplyRoutes(b.Forwards.Spec, b.Forwards.Host) {
+		list = append(list, rule(fmt.Sprint("route by table ", r.Table), rules.HasLabel(r.Label), rules.SetMark(r.Mark), rules.Return()))
+	}
+	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-mark", append(list, rule("of removed ports", deny()))...))
+}
+
+// unmarkForwardedReplies drops the replies that were not routed towards their listener, and removes the mark.
+func (b *builder) unmarkForwardedReplies() []rules.Rule {
+	if !b.Forwards.hasTargets() {
+		return nil
+	}
+	var list []rules.Rule
+	for _, r := range portforward.ReplyRoutes(b.Forwards.Spec, b.Forwards.Host) {
+		list = append(list, rule("replies by "+r.Link+" or not at all", rules.MarkIs(r.Mark), reply(), notOut(r.Link), deny()))
+	}
+	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-unmark", append(list, rule("the mark is used up", rules.SetMark(0)))...))
+}
+
+// dropForwardedErrors drops the host's ICMP errors to the clients, because they would leave by this node's own uplink.
+func (b *builder) dropForwardedErrors() []rules.Rule {
+	if !b.Forwards.hasTargets() {
+		return nil
+	}
+	return ipv4Only(rule("ICMP errors of forwarded ports", ofTarget(), reply(), rules.Drop()))
+}

@@ -1,0 +1,99 @@
+package noderules
+
+import (
+	"net/netip"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// These sets hold the fields of Ingress.
+const (
+	memberSet        = "members"
+	remoteSet        = "remote"
+	openSet          = "open"
+	allowedSet       = "allowed"
+	ingressNamedSet  = "named"
+	defaultSourceSet = "default-sources"
+)
+
+// Ingress lists the sources that may open connections to the addresses of containers and WireGuard clients.
+// A node has none if every network accepts any source.
+type Ingress struct {
+	Members []netip.Prefix // The addresses and subnets of the other nodes and routers.
+	Remote  []netip.Prefix // The subnets among Members.
+	Open    []netip.Prefix // The networks that accept any source.
+	Allowed []Allowance    // The sources that the other networks accept.
+	Named   []netip.Prefix // All named networks.
+	// DefaultSources lists the sources that the default network accepts, for its subnets on other nodes.
+	DefaultSources []netip.Prefix
+}
+
+// Allowance lets all its sources connect to all its networks. Networks with the same sources should share an
+// Allowance, because the kernel's time to insert an element grows with the size of the set.
+type Allowance struct{ Sources, Networks []netip.Prefix }
+
+// checkAllowFrom implements Ingress for IPv4. For IPv6, dropPlainIPv6 admits no outside source at all.
+//
+// Packets for other nodes are checked too. Another program, such as Docker, may masquerade them, and
+// the receiver would then take them for this node's own packets.
+func (b *builder) checkAllowFrom() []rules.Rule {
+	ingress := b.Ingress
+	if ingress == nil {
+		return nil
+	}
+	set := func(name string, prefixes []netip.Prefix) string {
+		return b.ip.rangeSet(name, mergedSpans(prefixes...))
+	}
+	allowed := b.ip.rangesOf(allowedSet, rules.IPv4Addr, rules.IPv4Addr)
+	for _, a := range ingress.Allowed {
+		sources := mergedSpans(a.Sources...)
+		for _, network := range mergedSpans(a.Networks...) {
+			for _, source := range sources {
+				allowed[joinSpans(source, network)] = ""
+			}
+		}
+	}
+	list := []rules.Rule{
+		rule("from this node's containers", fromContainers(), rules.Return()),
+		rule("from Docker's bridges in networks", fromManagedBridge(), rules.Return()),
+		rule("from members", rules.In(set(memberSet, ingress.Members), rules.Source), rules.Return()),
+		rule("not to containers or clients", notToContainers(), notToManagedBridge(), rules.Destination.Outside(b.Subnet),
+			rules.NotIn(set(remoteSet, ingress.Remote), rules.Destination), rules.Return()),
+		rule("replies", reply(), rules.Return()),
+		rule("published ports", toPublishedPort(), rules.Return()),
+	}
+	if b.Tunnel != "" {
+		list = append(list, rule("from the tunnel", in(b.Tunnel), rules.Return()))
+	}
+	list = append(list,
+		rule("ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Return()),
+		rule("allow-from any", rules.In(set(openSet, ingress.Open), rules.Destination), rules.Return()),
+		rule("allow-from", rules.In(allowedSet, rules.Source, rules.Destination), rules.Return()),
+		rule("allow-from of the default network", notToContainers(), rules.NotIn(set(ingressNamedSet, ingress.Named), rules.Destination),
+			rules.In(set(defaultSourceSet, ingress.DefaultSources), rules.Source), rules.Return()),
+		rule("not in allow-from", deny()))
+	return oneRule("allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
+}
+
+// fromMember matches sources in the cluster that checkAllowFrom lets pass. Without that check it matches all packets.
+func (b *builder) fromMember() rules.Expr {
+	if b.Ingress == nil {
+		return nil
+	}
+	return rules.ForIPv4(rules.In(memberSet, rules.Source))
+}
+
+func parseIngress(have rules.Elements) *Ingress {
+	if _, exists := have[allowedSet]; !exists {
+		return nil
+	}
+	ingress := &Ingress{
+		Members: prefixesIn(have[memberSet]), Remote: prefixesIn(have[remoteSet]), Open: prefixesIn(have[openSet]),
+		Named: prefixesIn(have[ingressNamedSet]), DefaultSources: prefixesIn(have[defaultSourceSet]),
+	}
+	for _, pair := range rangesIn(have[allowedSet], 2) {
+		ingress.Allowed = append(ingress.Allowed, Allowance{Sources: pair[0].prefixes(), Networks: pair[1].prefixes()})
+	}
+	return ingress
+}

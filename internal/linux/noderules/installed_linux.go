@@ -1,0 +1,176 @@
+package noderules
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// formerINet is the table in which earlier releases restricted the opened uplinks.
+var formerINet = rules.TableID{Family: rules.INet, Name: layout.Table}
+
+func formerTables() []rules.TableID {
+	tables := []rules.TableID{formerINet}
+	for _, name := range layout.FormerTables() {
+		for _, family := range []rules.Family{rules.IPv4, rules.IPv6, rules.Bridge} {
+			tables = append(tables, rules.TableID{Family: family, Name: name})
+		}
+	}
+	return tables
+}
+
+// Installed is what the kernel's sets tell about the ruleset of the running or the previous agent, of any release.
+// A starting agent keeps these settings until it has learned the current ones.
+type Installed struct {
+	// Node lacks the fields that a starting agent can observe on the host. Its Docker field has only NoGuests.
+	Node
+	DockerBridges []string                  // The names of the managed bridges.
+	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
+	// OpenedUnmarked is true for early releases, which set forwarding to 1 instead of uplinks.Opened,
+	// provided that no other program depends on that forwarding.
+	OpenedUnmarked bool
+}
+
+// Installed reads the kernel, and changes nothing.
+func (w *Writer) Installed(h Host) (Installed, error) {
+	own, former, err := w.section.AllElements()
+	if err != nil {
+		return Installed{}, err
+	}
+	setsOf := func(family rules.Family, formerName string) rules.Elements {
+		if elements, exists := former[rules.TableID{Family: family, Name: formerName}]; exists {
+			return elements
+		}
+		return own
+	}
+	opened, docker := setsOf(formerINet.Family, formerINet.Name), setsOf(rules.IPv4, layout.FormerDocker)
+	installed := Installed{DockerBridges: interfacesIn(docker[bridgeSet]), DockerAddrs: addressPairsIn(docker[toDockerMap]), Node: Node{
+		Host:          h,
+		Endpoints:     parseEndpoints(own, h),
+		Agents:        parseAgents(own[agentSet]),
+		NodeAddrs:     slices.SortedFunc(maps.Keys(addressPairsIn(own[nodeAddrSet])), netip.Addr.Compare),
+		TunnelTo:      parseTunnelTo(own[tunnelToSet], h.Subnet.Bits()),
+		TunnelFrom:    prefixesIn(setsOf(rules.IPv4, layout.FormerSources)[tunnelFromSet]),
+		Networks:      ParseNetworks(h.Range, setsOf(rules.IPv4, layout.FormerNetworks)),
+		Ingress:       parseIngress(setsOf(rules.IPv4, layout.FormerIngress)),
+		Opened:        Opened{IPv4: interfacesIn(opened[openedSet]), IPv6: interfacesIn(opened[rules.IPv6Set(openedSet)])},
+		DiscoveryPins: parseDiscoveryPins(own[discoveryPinSet]),
+	}}
+	if closed, exists := docker[noGuestSet]; exists {
+		installed.Docker = &Docker{NoGuests: prefixesIn(closed)}
+	}
+	otherRouters, isEarly := opened["routers"]
+	installed.OpenedUnmarked = isEarly && len(otherRouters) == 0
+	if _, installed.RedirectDNS = former[rules.TableID{Family: rules.IPv4, Name: layout.FormerDNS}]; !installed.RedirectDNS {
+		installed.RedirectDNS, err = w.keeper.HasChain(rules.IPv4, layout.Table, layout.DNSNAT)
+	}
+	return installed, err
+}
+
+// ReadInstalled is like Writer.Installed for callers without a Writer. The namespace -1 is the calling thread's.
+func ReadInstalled(namespace int, h Host) (Installed, error) {
+	keeper := rules.New(namespace)
+	defer keeper.Close()
+	return NewWriter(keeper, nil).Installed(h)
+}
+
+// Discard deletes all of Stellar's tables from a host, except the rules that restrict the opened interfaces.
+func Discard(namespace int, opened Opened) error {
+	keeper := rules.New(namespace)
+	defer keeper.Close()
+	err := errors.Join(keeper.Section(layout.PortsTable, nil, rules.IPv4, rules.Bridge).Remove(), keeper.Section(layout.BlockedTable, nil, rules.IPv6).Remove())
+	if len(opened.IPv4) == 0 {
+		return errors.Join(err, newSection(keeper, nil, formerTables()).Remove())
+	}
+	b := newBuilder(Node{Opened: opened})
+	b.ip.filter(layout.Forward, rules.Forward, beforeIptables, b.restrictOpenedUplinks())
+	tables := []rules.Table{b.ip.finish()}
+	if opened.hasIPv6() {
+		tables = append(tables, b.tableWithoutIPv6())
+	}
+	// The starting agent still needs formerINet for Installed.OpenedUnmarked.
+	former := slices.DeleteFunc(formerTables(), func(id rules.TableID) bool { return id == formerINet })
+	return errors.Join(err, newSection(keeper, nil, former).Sync(tables, b.elements))
+}
+
+// keysOfSize returns the sorted keys that have this many bytes.
+func keysOfSize(elements map[string]string, size int) (keys [][]byte) {
+	for _, key := range slices.Sorted(maps.Keys(elements)) {
+		if len(key) == size {
+			keys = append(keys, []byte(key))
+		}
+	}
+	return keys
+}
+
+func addrAt(key []byte, offset int) netip.Addr { return netip.AddrFrom4([4]byte(key[offset:])) }
+
+func nameAt(key []byte, offset int) string {
+	return unix.ByteSliceToString(key[offset : offset+unix.IFNAMSIZ])
+}
+
+func interfacesIn(elements map[string]string) (names []string) {
+	for _, key := range keysOfSize(elements, unix.IFNAMSIZ) {
+		names = append(names, nameAt(key, 0))
+	}
+	return names
+}
+
+// addressPairsIn decodes a map from address to address. For a set of addresses, the values are zero.
+func addressPairsIn(elements map[string]string) map[netip.Addr]netip.Addr {
+	pairs := map[netip.Addr]netip.Addr{}
+	for _, key := range keysOfSize(elements, net.IPv4len) {
+		pairs[addrAt(key, 0)], _ = netip.AddrFromSlice([]byte(elements[string(key)]))
+	}
+	return pairs
+}
+
+func parseEndpoints(have rules.Elements, h Host) map[string]Endpoint {
+	const macOffset, macSize, addrOffset = unix.IFNAMSIZ, 6, unix.IFNAMSIZ + 8
+	endpoints := map[string]Endpoint{}
+	for _, set := range []string{endpointSet, routedSet} {
+		for _, key := range keysOfSize(have[set], addrOffset+net.IPv4len) {
+			endpoints[nameAt(key, 0)] = Endpoint{MAC: key[macOffset:][:macSize], Addr: addrAt(key, addrOffset), Routed: set == h.endpointSetFor(true)}
+		}
+	}
+	return endpoints
+}
+
+func parseAgents(elements map[string]string) (agents []netip.AddrPort) {
+	for _, key := range keysOfSize(elements, 8) {
+		agents = append(agents, netip.AddrPortFrom(addrAt(key, 0), binary.BigEndian.Uint16(key[4:])))
+	}
+	return agents
+}
+
+// parseTunnelTo decodes prefixKey. Earlier releases stored an address and a mask instead, or only the
+// address of a subnet with subnetBits.
+func parseTunnelTo(elements map[string]string, subnetBits int) (subnets []netip.Prefix) {
+	for _, key := range keysOfSize(elements, 4) {
+		subnets = append(subnets, netip.PrefixFrom(addrAt(key, 0), subnetBits))
+	}
+	for _, key := range keysOfSize(elements, 8) {
+		if ones, size := net.IPMask(key[4:]).Size(); size != 0 {
+			subnets = append(subnets, netip.PrefixFrom(addrAt(key, 0), ones))
+		} else {
+			subnets = append(subnets, span{key[:4], key[4:]}.prefix())
+		}
+	}
+	return slices.DeleteFunc(subnets, func(p netip.Prefix) bool { return !p.IsValid() })
+}
+
+func parseDiscoveryPins(elements map[string]string) (pins []DiscoveryPin) {
+	const addrOffset, portOffset = unix.IFNAMSIZ, unix.IFNAMSIZ + net.IPv4len
+	for _, key := range keysOfSize(elements, portOffset+unix.IFNAMSIZ) {
+		pins = append(pins, DiscoveryPin{Client: nameAt(key, 0), Addr: addrAt(key, addrOffset), Port: nameAt(key, portOffset)})
+	}
+	return pins
+}

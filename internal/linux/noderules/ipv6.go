@@ -1,0 +1,86 @@
+package noderules
+
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// Package rules generates an IPv6 counterpart for each rule. This file has the additional rules that only IPv6 needs.
+
+func (b *builder) dropPlainIPv6In() []rules.Rule {
+	return dropPlainIPv6(slices.Concat(notFromContainers(), notIn("lo"), notIn(b.Tunnel)))
+}
+
+func (b *builder) dropPlainIPv6Out() []rules.Rule { return dropPlainIPv6(b.toUplink()) }
+
+func (b *builder) toUplink() rules.Expr {
+	return slices.Concat(notToContainers(), notOut("lo"), notOut(b.Tunnel))
+}
+
+// dropPlainIPv6 drops packets from or to the cluster's IPv6 prefix on an uplink. Nodes reach each other through the tunnel,
+// and everybody else sees the host's own addresses. So only replies and requests to published ports come in.
+func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
+	v6, prefix := rules.Only(rules.IPv6), anyAddress // Package rules maps 0.0.0.0/0 to the cluster's IPv6 prefix.
+	return []rules.Rule{
+		rule("from the cluster's prefix", v6, rules.Source.Within(prefix), uplink, deny()),
+		rule("to the cluster's prefix", v6, rules.Destination.Within(prefix), uplink, deny()),
+	}
+}
+
+// dropIPv6Fragments runs after connection tracking has reassembled fragments. A packet that still has a fragment
+// header was crafted to hide its ports from the rules.
+func dropIPv6Fragments() []rules.Rule {
+	return oneRule("fragments that were not reassembled", fromContainers(), rules.HasFragmentHeader(), deny())
+}
+
+func (b *builder) refuseUnroutableIPv6() []rules.Rule {
+	return refuseIPv6("without a route", slices.Concat(rules.NotToHost(), rules.NoRoute()))
+}
+
+// refuseIPv6WithoutMasquerade refuses connections out of the cluster, because containers have no routable IPv6 address.
+func (b *builder) refuseIPv6WithoutMasquerade() []rules.Rule {
+	if b.Masquerade {
+		return nil
+	}
+	return refuseIPv6("without masquerading", b.toUplink())
+}
+
+// refuseIPv6 makes containers' new TCP and UDP connections fail at once. After the kernel's own "no route" error,
+// TCP would retry for a second, and UDP would report nothing.
+func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
+	opening := slices.Concat(rules.Only(rules.IPv6), rules.ConnState.Has(rules.StateNew), fromContainers(), match)
+	return []rules.Rule{
+		rule("TCP "+reason, rules.IsTCP(), opening, rules.Count(), rules.Reset()),
+		rule("UDP "+reason, rules.Protocol.Is(unix.IPPROTO_UDP), opening, rules.Count(), rules.Refuse()),
+	}
+}
+
+// tableWithoutIPv6 returns the ip6 table for a node that has IPv6 switched off. While IPv6 is on, package rules
+// replaces this table by the counterpart of the ip table.
+func (b *builder) tableWithoutIPv6() rules.Table {
+	t := newTable(rules.IPv6, b.elements)
+	t.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule("containers have no IPv6", fromContainers(), rules.Drop()))
+	// Other nodes' containers have IPv6 even if this node has failed or declined to switch it on.
+	if ports := ipv6Among(b.AgentPorts); b.ClusterIPv6 && len(ports) > 0 {
+		t.chain(chainAgent, dropAgentPorts(ports)...)
+		t.filter(layout.Input, rules.Input, beforeConntrack, []rules.Rule{fromMasqueradedContainers()})
+	}
+	// Interfaces still forward IPv6 for a moment after the kernel has refused an IPv6 rule.
+	if b.Opened.hasIPv6() {
+		opened := b.Opened.matchIPv6(t.interfaceSet(rules.IPv6Set(openedSet), b.Opened.IPv6))
+		t.chain(layout.OpenedUplinks, append(b.Opened.passBridged(), rule("forward only to containers", opened, rules.Drop()))...)
+		t.filter(layout.Forward, rules.Forward, beforeIptables, []rules.Rule{jumpToOpenedUplinks(rules.IPv6)})
+	}
+	return t.finish()
+}
+
+// BlockedTable returns layout.BlockedTable. It drops IPv6 to containers until they have lost their IPv6 addresses.
+func BlockedTable() rules.Table {
+	t := newTable(rules.IPv6, nil)
+	t.filter(layout.Forward, rules.Forward, withIptables, oneRule("to containers", toContainers(), deny()))
+	return t.finish()
+}

@@ -1,0 +1,98 @@
+package noderules
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// isolateNetworks drops packets between two networks unless a grant allows them, and packets that leave an internal network.
+//
+// A node's address in its subnet is exempt, like the node's other addresses. Published ports are open to all networks.
+// A relay may see only one direction of a connection, so it leaves the decision to the nodes at both ends.
+func (b *builder) isolateNetworks() []rules.Rule {
+	if !b.isolated {
+		return nil
+	}
+	b.declareNetworks()
+	list := oneRule("far from other networks", inside(b.defaultOnlyPrefix()), rules.Return())
+	for _, m := range b.networkMatches() {
+		list = append(list, rule(m.comment, m.comparison, m.search, rules.Return()))
+	}
+	list = append(list, rule("not of other networks", notNamedNetwork(rules.Source), notNamedNetwork(rules.Destination), rules.Return()))
+	if b.Tunnel != "" {
+		list = append(list, b.passRelayed())
+	}
+	betweenContainers := slices.Concat(b.inCluster(rules.Source), b.inCluster(rules.Destination), b.notNode(rules.Source), b.notNode(rules.Destination))
+	list = append(list,
+		rule("translated to a published port", toPublishedPort(), rules.Return()),
+		rule("multicast inside Docker's bridges", rules.Only(rules.IPv4), fromManagedBridge(), toManagedBridge(), b.notInCluster(rules.Destination), rules.Return()),
+		rule("between networks", betweenContainers, rules.Goto(b.grantChain())),
+		rule("answers of internal networks", fromInternal(), reply(), rules.Return()),
+		rule("no way out of internal networks", fromInternal(), deny()))
+	return oneRule("isolation", rules.Jump(b.ip.chain(layout.Isolation, list...)))
+}
+
+func notNamedNetwork(addr rules.Value) rules.Expr { return rules.NotIn(namedSet, addr) }
+func fromInternal() rules.Expr                    { return rules.In(internalSet, rules.Source) }
+
+// networkMatch matches packets between two addresses of one named network. It is split into a cheap
+// comparison and a search in a set, so that a rule can put further conditions between the two.
+type networkMatch struct {
+	comment            string
+	comparison, search rules.Expr
+}
+
+// networkMatches covers all named networks, with one search in a hash set for each prefix length. The lengths with
+// the most local subnets come first. Only a network with several prefixes needs withinSet, which is three times slower.
+func (b *builder) networkMatches() (matches []networkMatch) {
+	byLength, local := map[int][]netip.Prefix{}, map[int]int{}
+	for _, w := range b.Networks.Named {
+		bits := w.Prefix.Bits()
+		byLength[bits] = append(byLength[bits], w.Prefix)
+		if w.Subnet.IsValid() {
+			local[bits]++
+		}
+	}
+	for _, bits := range slices.SortedFunc(maps.Keys(byLength), func(x, y int) int { return cmp.Or(local[y]-local[x], x-y) }) {
+		matches = append(matches, networkMatch{
+			comment:    fmt.Sprintf("inside a /%d", bits),
+			comparison: inside(supernet(byLength[bits]...)),
+			search:     rules.In(prefixSet, rules.Source.First(bits), rules.Destination.Last(bits)),
+		})
+	}
+	if slices.ContainsFunc(b.Networks.Named, func(w Network) bool { return len(w.Prefixes) > 1 }) {
+		matches = append(matches, networkMatch{comment: "inside a network", search: rules.In(withinSet, rules.Source, rules.Destination)})
+	}
+	return matches
+}
+
+// grantChain checks every packet between two networks against the grant for the side that has opened the connection.
+// A revoked grant therefore ends an open connection with its next packet, in both directions.
+//
+// If the kernel has forgotten a connection, it takes the next packet for a new connection, possibly in the opposite
+// direction, which may be granted. So a new TCP connection must begin with SYN.
+func (b *builder) grantChain() string {
+	b.declareGrants()
+	const fin, syn, rst, ack = 1, 2, 4, 16
+	list := oneRule("TCP that does not begin", rules.IsTCP(), rules.ConnState.Has(rules.StateNew), rules.TCPFlags.And([]byte{fin | syn | rst | ack}, nil).Not(syn), deny())
+	passGranted := func(comment string, direction rules.Expr, client, server, port rules.Value) {
+		list = append(list,
+			rule(comment, direction, rules.In(grantSet, client, server, rules.RangeProtocol, port), rules.Return()),
+			rule(comment+", client in default", direction, notNamedNetwork(client), rules.In(fromDefaultSet, server, rules.RangeProtocol, port), rules.Return()),
+			rule(comment+", server in default", direction, notNamedNetwork(server), rules.In(toDefaultSet, client, rules.RangeProtocol, port), rules.Return()))
+	}
+	passGranted("granted requests", request(), rules.Source, rules.Destination, rules.DestPort)
+	passGranted("granted replies", reply(), rules.Destination, rules.Source, rules.SourcePort)
+	icmpError := slices.Concat(rules.IsICMP(), rules.ConnState.Has(rules.StateRelated))
+	return b.ip.chain("between", append(list,
+		rule("ICMP errors", icmpError, rules.In(joinedSet, rules.Source, rules.Destination), rules.Return()),
+		rule("ICMP errors from default", icmpError, notNamedNetwork(rules.Source), rules.In(joinedDefaultSet, rules.Destination), rules.Return()),
+		rule("ICMP errors to default", icmpError, notNamedNetwork(rules.Destination), rules.In(joinedDefaultSet, rules.Source), rules.Return()),
+		rule("not granted", deny()))...)
+}

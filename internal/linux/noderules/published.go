@@ -1,0 +1,120 @@
+package noderules
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// These are the sets of layout.PortsTable. Package netsetup/ports fills them, separately for IPv4 and IPv6.
+const (
+	PublicPortMap  = "anyone"     // Maps a protocol and a port to a container's address and port.
+	PrivatePortMap = "private"    // The same, for the ports that only clients with private addresses reach.
+	AddressPortMap = "addresses"  // The same, for the ports of one host address. That address precedes the port in the key.
+	HairpinSet     = "callers"    // Has each container with a published port, as both source and destination.
+	PublisherSet   = "publishers" // Has each container with a published port, in the bridge table.
+)
+
+// Published describes a host for the tables of its published ports.
+type Published struct {
+	Gateway        netip.Addr       // An address of the host that all containers can answer.
+	DNS            netip.Addr       // The address of Stellar's DNS server, if the node has one.
+	Group          []byte           // The containers' interface group, as EncodedLinkGroup returns it.
+	BridgeMAC      net.HardwareAddr // It is nil in mode routed.
+	BridgeSubnet   netip.Prefix     // It is zero if it is not known.
+	RewriteRefused bool
+}
+
+// PublishedTables returns the tables named layout.PortsTable. It is pure. Only a node on which Stellar itself
+// publishes a port has them; Docker publishes the ports of its own containers.
+//
+// The kernel forwards nothing from ::1 or from a link-local address. Such connections are
+// not translated, so that they are refused instead of hanging.
+func PublishedTables(p Published) []rules.Table {
+	t := newTable(rules.IPv4, rules.Elements{})
+	container := []rules.Type{rules.IPv4Addr, rules.Port}
+	t.sets = []rules.Set{
+		{Name: PublicPortMap, Key: []rules.Type{rules.Protocols, rules.Port}, Value: container, PerFamily: true},
+		{Name: PrivatePortMap, Key: []rules.Type{rules.Protocols, rules.Port}, Value: container, PerFamily: true},
+		{Name: AddressPortMap, Key: []rules.Type{rules.Protocols, rules.IPv4Addr, rules.Port}, Value: container, PerFamily: true},
+		{Name: HairpinSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}, PerFamily: true},
+	}
+	toOtherHosts, toContainer := oneRule("to other hosts", rules.NotToHost(), rules.Accept()), rules.OutGroup.Is(p.Group...)
+	t.nat(layout.Prerouting, rules.Prerouting, usualDNAT,
+		oneRule("127.0.0.1 is for the host alone", literal(rules.Destination, loopback), rules.Accept()),
+		toOtherHosts,
+		p.translatePublicPorts(),
+		translatePrivatePorts())
+	t.nat(layout.Output, rules.Output, usualDNAT,
+		toOtherHosts,
+		oneRule("::1 is not translated", toAddr(netip.IPv6Loopback()), rules.Accept()),
+		p.translatePublicPorts(),
+		oneRule("private ports", rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
+	t.nat(layout.Postrouting, rules.Postrouting, usualSNAT,
+		oneRule("from 127.0.0.1 to containers", toContainer, literal(rules.Source, loopback), rules.SendAs(p.Gateway)),
+		oneRule("from a container to itself", rules.In(HairpinSet, rules.Source, rules.Destination), rules.SendAs(p.Gateway)),
+		p.hideNeighbours())
+	if p.BridgeMAC == nil {
+		return []rules.Table{t.finish()}
+	}
+	// The bridge table makes the host route between two containers of one link, which would cause ICMP redirects.
+	t.filter("redirects", rules.Output, withIptables, oneRule("a redirect to containers", toContainer, rules.IsRedirect(), rules.Drop()))
+	return []rules.Table{t.finish(), p.bridgeTable()}
+}
+
+// literal matches a prefix only in its own IP version. Usually, an IPv4 prefix also stands for its image in the cluster's IPv6 prefix.
+func literal(v rules.Value, p netip.Prefix) rules.Expr {
+	return slices.Concat(rules.Only(rules.FamilyOf(p.Addr())), v.Within(p))
+}
+
+func (p Published) translatePublicPorts() []rules.Rule {
+	return slices.Concat(
+		oneRule("link-local clients", rules.Source.Within(ipv6LinkLocal), rules.Accept()),
+		oneRule("ports of one address", rules.SendTo(AddressPortMap, rules.Protocol, rules.Destination, rules.DestPort)),
+		passLocalResolvers(p.DNS, rules.Accept()),
+		oneRule("ports of all addresses", rules.SendTo(PublicPortMap, rules.Protocol, rules.DestPort)))
+}
+
+func translatePrivatePorts() (list []rules.Rule) {
+	for _, p := range publish.PrivateRanges(publish.Both) {
+		list = append(list, rule("private ports, from "+p.String(), literal(rules.Source, p), rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
+	}
+	return list
+}
+
+// bridgeTable makes the host route the IPv4 packets from and to containers with published ports. Otherwise a reply to
+// another container on the bridge would bypass the host, and would not be translated back. IPv6 is always routed.
+func (p Published) bridgeTable() rules.Table {
+	const afterSourceFilter = -300
+	ipv4, fromContainer := rules.CarriesIP(), rules.InGroup.Is(p.Group...)
+	list := oneRule("127.0.0.1 is for the host alone", ipv4, rules.Destination.Within(loopback), rules.Drop())
+	if !p.RewriteRefused {
+		list = append(list,
+			rule("routed anyway", ipv4, rules.Destination.Outside(cmp.Or(p.BridgeSubnet, anyAddress)), rules.Accept()),
+			rule("from publishers", fromContainer, ipv4, rules.In(PublisherSet, rules.Source), rules.TakeIn(p.BridgeMAC)),
+			rule("to publishers", fromContainer, ipv4, rules.In(PublisherSet, rules.Destination), rules.TakeIn(p.BridgeMAC)))
+	}
+	return rules.Table{
+		Family: rules.Bridge, IPv4Only: true,
+		Sets:   []rules.Set{{Name: PublisherSet, Key: []rules.Type{rules.IPv4Addr}}},
+		Chains: []rules.Chain{{Name: layout.Prerouting, Type: rules.Filter, Hook: rules.Prerouting, Priority: afterSourceFilter, Rules: list}},
+	}
+}
+
+// hideNeighbours does the job of bridgeTable where the kernel refuses to rewrite frames. When a container connects to a
+// published port of another container on the bridge, its source becomes the gateway's address, as under Docker.
+func (p Published) hideNeighbours() []rules.Rule {
+	if p.BridgeMAC == nil || !p.RewriteRefused {
+		return nil
+	}
+	fromBridge := rules.InGroup.Is(p.Group...)
+	if p.BridgeSubnet.IsValid() {
+		fromBridge = inside(p.BridgeSubnet)
+	}
+	return ipv4Only(rule("from the bridge to its publishers", fromBridge, translated(), rules.OutGroup.Is(p.Group...), rules.SendAs(p.Gateway)))
+}

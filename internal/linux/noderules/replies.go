@@ -1,0 +1,54 @@
+package noderules
+
+import (
+	"fmt"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// On a host that routes by source address, the reply from a published port must leave by the interface on which the request
+// has arrived. But the reply still has the container's address when it is routed. So its connection gets a label,
+// and its packets get a mark during the route lookup. The host's own packet marks win, and connection marks are not touched.
+
+func familyOf(route uplinks.SourceRoute) rules.Expr {
+	return rules.Only(rules.FamilyOf(route.Arrivals[0].Addr))
+}
+
+func (b *builder) labelSourceRouted() (list []rules.Rule) {
+	for _, route := range b.SourceRoutes {
+		for _, a := range route.Arrivals {
+			list = append(list, rule("called at "+a.Addr.String(), familyOf(route), toAddr(a.Addr), rules.ConnState.Has(rules.StateNew), in(a.Link.Name), rules.SetLabel(route.Label)))
+		}
+	}
+	return list
+}
+
+// markSourceRouted marks requests too, because the reverse path filter looks up the route of their replies.
+func (b *builder) markSourceRouted() []rules.Rule {
+	if len(b.SourceRoutes) == 0 {
+		return nil
+	}
+	servers := b.subnets()
+	for _, transit := range b.Forwards.Spec.Remotes() {
+		servers = append(servers, single(transit))
+	}
+	set := b.ip.rangeSet("reply-subnets", spansOf(servers...))
+	var list []rules.Rule
+	for _, route := range b.SourceRoutes {
+		unmarked := slices.Concat(familyOf(route), rules.HasLabel(route.Label), rules.MarkIs(0))
+		list = append(list,
+			rule(fmt.Sprint("requests with label ", route.Label), unmarked, rules.In(set, rules.Destination), rules.SetMark(route.Mark)),
+			rule(fmt.Sprint("replies with label ", route.Label), unmarked, rules.In(set, rules.Source), rules.SetMark(route.Mark)))
+	}
+	return oneRule("source routes", translated(), rules.Jump(b.ip.chain(layout.ReplyMarks, list...)))
+}
+
+func (b *builder) unmarkSourceRouted() (list []rules.Rule) {
+	for _, route := range b.SourceRoutes {
+		list = append(list, rule(fmt.Sprint("routed with label ", route.Label), familyOf(route), rules.MarkIs(route.Mark), rules.HasLabel(route.Label), rules.SetMark(0)))
+	}
+	return list
+}

@@ -1,0 +1,94 @@
+package noderules
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// A shortcut accepts a common kind of packet early in the chain "forward". It must match only packets that all later
+// checks would let pass, so that a ruleset without shortcuts allows exactly the same connections.
+
+const (
+	// shortcutPrefix begins the comment of each shortcut in the chain "forward".
+	shortcutPrefix = "shortcut: "
+	// maxComparisons is the number of prefixes up to which comparing each prefix is faster than one search in a set.
+	maxComparisons = 8
+)
+
+// acceptUnrelated accepts packets that have neither an address nor an interface of Stellar. With br_netfilter,
+// these include all traffic inside Docker's other networks.
+func (b *builder) acceptUnrelated() []rules.Rule {
+	related := slices.Concat(b.clusterPrefixes(), b.TunnelTo)
+	if b.Ingress != nil {
+		related = append(related, b.Ingress.Remote...)
+	}
+	if b.Docker != nil {
+		related = append(related, b.Docker.NoGuests...)
+	}
+	if related = Outermost(related); !b.shortcuts || len(related) > maxComparisons {
+		return nil
+	}
+	var otherAddresses rules.Expr
+	for _, p := range related {
+		otherAddresses = slices.Concat(otherAddresses, rules.Source.Outside(p), rules.Destination.Outside(p))
+	}
+	return oneRule(shortcutPrefix+"unrelated to Stellar", otherAddresses, notFromContainers(), notToContainers(),
+		rules.ForIPv4(slices.Concat(notFromManagedBridge(), notToManagedBridge())), rules.Accept())
+}
+
+// acceptInsideNetworks accepts packets between two containers of one network.
+func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
+	if !b.shortcuts {
+		return nil
+	}
+	for _, bridge := range b.bridges {
+		list = append(list, b.acceptOnBridge(bridge))
+	}
+	sent, received := fromContainers(), slices.Concat(toContainers(), b.fromMember())
+	if len(b.bridges) > 0 {
+		sent = slices.Concat(sent, rules.ForIPv4(notToManagedBridge()))
+	}
+	if b.Docker != nil {
+		received = slices.Concat(received, rules.ForIPv4(slices.Concat(rules.InName.LacksPrefix(DockerBridgePrefix), notIn(DockerDefaultBridge))))
+	}
+	// Only the default network contains addresses of other nodes' agents.
+	list = append(list,
+		rule(shortcutPrefix+"sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
+		rule(shortcutPrefix+"received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
+	for _, m := range b.localNetworkMatches() {
+		list = append(list,
+			rule(shortcutPrefix+"sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
+			rule(shortcutPrefix+"received "+m.comment, m.comparison, received, m.search, rules.Accept()))
+	}
+	return list
+}
+
+// localNetworkMatches matches packets inside the named networks in which this node can have containers.
+func (b *builder) localNetworkMatches() (matches []networkMatch) {
+	var local []netip.Prefix
+	for _, w := range b.Networks.Named {
+		if w.Subnet.IsValid() {
+			local = append(local, w.Prefix)
+		}
+	}
+	if len(local) > maxComparisons {
+		return b.networkMatches()
+	}
+	for _, p := range local {
+		matches = append(matches, networkMatch{comment: "inside " + p.String(), comparison: inside(p)})
+	}
+	return matches
+}
+
+// acceptOnBridge accepts the packets of a managed bridge that stay inside the bridge's network. Like
+// checkDockerBridges, it sets approvedMark on the packets that the host routes.
+func (b *builder) acceptOnBridge(bridge DockerBridge) rules.Rule {
+	fromBridge := slices.Concat(rules.Source.Within(bridge.Pool), in(bridge.Name))
+	toBridge := slices.Concat(rules.Destination.Within(bridge.Pool), out(bridge.Name))
+	return rule(shortcutPrefix+"inside the network of "+bridge.Name, inside(bridge.Prefixes[0]), b.ip.jumpIPv4("inside-"+bridge.Name,
+		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.onPassage(rules.OutName), approve(), rules.Accept()),
+		rule("received", rules.Source.Outside(bridge.Pool), toBridge, notFromManagedBridge(), b.onPassage(rules.InName), b.fromMember(), approve(), rules.Accept()),
+		rule("bridged", fromBridge, toBridge, rules.Accept())))
+}

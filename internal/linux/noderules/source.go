@@ -1,0 +1,153 @@
+package noderules
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// This file has the source filter, which keeps containers from spoofing addresses. Each endpoint is one element
+// of a set, so an attach costs one small transaction. A link without an element passes nothing.
+
+const (
+	// endpointSet holds each endpoint's interface, MAC address and IP address.
+	endpointSet = "endpoints"
+	// routedSet replaces endpointSet in mode bridge, for the endpoints that are not ports of the bridge.
+	routedSet = "apart"
+
+	dhcpServerPort, dhcpClientPort = 67, 68
+	// icmpv6FirstControl is the first ICMPv6 type after errors and echo. Multicast and neighbour discovery follow it.
+	icmpv6FirstControl = 130
+)
+
+var (
+	etherGroup    = rules.EthernetHeader(0, 5) // The destination address without its last byte.
+	etherSource   = rules.EthernetHeader(6, 6)
+	etherType     = rules.EthernetHeader(12, 2) // In a frame with a VLAN tag, this is the tag's type.
+	arpFormat     = rules.NetworkHeader(0, 6)
+	arpSenderMAC  = rules.NetworkHeader(8, 6)
+	arpSenderAddr = rules.NetworkHeader(14, 4)
+	fragmentField = rules.NetworkHeader(6, 2)
+	protocolField = rules.NetworkHeader(9, 1)
+
+	ipv6Multicast = netip.MustParsePrefix("ff00::/8")
+	ipv6LinkLocal = netip.MustParsePrefix("fe80::/10")
+)
+
+// Endpoint holds the source addresses that one container interface may use.
+type Endpoint struct {
+	MAC    net.HardwareAddr
+	Addr   netip.Addr
+	Routed bool // The interface is not a port of the bridge.
+}
+
+func (e Endpoint) key(ifname string) string {
+	return rules.Key(rules.Name(ifname), e.MAC, e.Addr.AsSlice())
+}
+
+// endpointSetFor returns the name of the set for routed endpoints, or for the bridge's ports.
+func (h Host) endpointSetFor(routed bool) string {
+	if routed && !h.routed() {
+		return routedSet
+	}
+	return endpointSet
+}
+
+func (b *builder) declareEndpoints(t *table, set string) string {
+	keys := t.set(rules.Set{Name: set, Key: []rules.Type{rules.Ifname, rules.EtherAddr, rules.IPv4Addr}})
+	for ifname, e := range b.Endpoints {
+		if b.endpointSetFor(e.Routed) == set {
+			keys[e.key(ifname)] = ""
+		}
+	}
+	return set
+}
+
+// filterRoutedSources checks the packets that a container's link hands directly to the host. A bridge port does that
+// too, for frames to a link-local group. Such packets have no element in the set, and are dropped.
+func (b *builder) filterRoutedSources() []rules.Rule {
+	set := b.declareEndpoints(b.ip, b.endpointSetFor(true))
+	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("everything else", deny()))...)
+	comment := "past the bridge"
+	if b.routed() {
+		comment = "from containers"
+	}
+	return []rules.Rule{rule(comment, fromContainers(), notIn(b.Bridge), rules.Goto(chain)), dropLeavingLinks()}
+}
+
+// filterBridgeSources checks each frame that a container sends to Stellar's bridge. The regular chain exists even
+// while the bridge is unused, so that a kernel without the bridge family is noticed when the agent starts.
+func (b *builder) filterBridgeSources() []rules.Rule {
+	if b.routed() {
+		return nil
+	}
+	set := b.declareEndpoints(b.bridge, endpointSet)
+	ethernetAndIPv4 := arpFormat.Is(0, 1, 8, 0, 6, 4)
+	chain := b.bridge.chain(layout.SourceFilter, append(acceptOwnSource(rules.Bridge, set),
+		rule("ARP that speaks for itself", rules.Only(rules.IPv4), etherType.Is(bigEndian(unix.ETH_P_ARP)...), ethernetAndIPv4,
+			rules.In(set, rules.InName, etherSource, arpSenderAddr), rules.In(set, rules.InName, arpSenderMAC, arpSenderAddr), rules.Accept()),
+		rule("everything else", deny()))...)
+	if !b.BridgeInUse {
+		return nil
+	}
+	return []rules.Rule{rule("from containers", fromContainers(), rules.Goto(chain)), dropLeavingLinks()}
+}
+
+// dropLinkLocalFrames drops frames that are addressed to the bridge itself, such as STP. They skip the prerouting hook.
+func (b *builder) dropLinkLocalFrames() []rules.Rule {
+	if b.routed() || !b.BridgeInUse {
+		return nil
+	}
+	return oneRule("link-local groups", fromContainers(), etherGroup.Is(0x01, 0x80, 0xc2, 0, 0), deny())
+}
+
+// acceptOwnSource accepts IP packets that have the endpoint's MAC and IP address, except those from a DHCP server to a
+// client. A server can still answer a relay at a published port. UDP without readable ports passes only as a later fragment.
+//
+// For IPv6, containers have no neighbour discovery, multicast or link-local address, which also rules out DHCPv6.
+//
+// The first rule drops frames with a VLAN tag. It is a separate rule because nft(8) omits `ether type ip` before
+// an IP field when it saves a rule, and the rule would then ignore the tag after it is loaded again.
+func acceptOwnSource(family rules.Family, set string) []rules.Rule {
+	var ethernet, ip rules.Expr
+	if family == rules.Bridge {
+		ip = rules.CarriesIP()
+	} else {
+		ethernet = rules.FromEthernet()
+	}
+	ownSource := slices.Concat(ethernet, rules.In(set, rules.InName, etherSource, rules.Source))
+	v4, v6 := slices.Concat(rules.Only(rules.IPv4), ip), slices.Concat(rules.Only(rules.IPv6), ip)
+	udp := rules.Protocol.Is(unix.IPPROTO_UDP)
+	otherType := slices.Concat(etherType.Not(bigEndian(unix.ETH_P_IP)...), etherType.Not(bigEndian(unix.ETH_P_ARP)...),
+		rules.WithIPv6(etherType.Not(bigEndian(unix.ETH_P_IPV6)...)))
+	return []rules.Rule{
+		rule("neither IPv4 nor ARP", ethernet, otherType, deny()),
+		rule("IPv4 that speaks for itself", v4, protocolField.Not(unix.IPPROTO_UDP), ownSource, rules.Accept()),
+		rule("UDP, but no DHCP server", v4, udp, rules.SourcePort.Not(bigEndian(dhcpServerPort)...), ownSource, rules.Accept()),
+		rule("UDP, but to no DHCP client", v4, udp, rules.DestPort.Not(bigEndian(dhcpClientPort)...), ownSource, rules.Accept()),
+		rule("later fragments of UDP", v4, protocolField.Is(unix.IPPROTO_UDP), fragmentField.And([]byte{0x1f, 0xff}, nil).Not(0, 0), ownSource, rules.Accept()),
+		rule("not through the host", v6, rules.NotForHost(), deny()),
+		rule("multicast", v6, rules.Destination.Within(ipv6Multicast), deny()),
+		rule("to link-local addresses", v6, rules.Destination.Within(ipv6LinkLocal), deny()),
+		// The address condition makes nft(8) load this rule exactly as it was written.
+		rule("ICMPv6 other than errors and echo", v6, rules.IsICMP(), rules.Source.Within(anyAddress), rules.ICMPType.AtLeast(icmpv6FirstControl), deny()),
+		rule("the endpoint's own source", v6, ownSource, rules.Accept()),
+	}
+}
+
+// arpTable drops ARP from routed links. Both ends of such a link have permanent neighbour entries and need no ARP.
+func (b *builder) arpTable() rules.Table {
+	return rules.Table{Family: rules.ARP, IPv4Only: true, Chains: []rules.Chain{{
+		Name: layout.Input, Type: rules.Filter, Hook: rules.ARPInput,
+		Rules: []rules.Rule{rule("past the bridge", fromContainers(), notIn(b.Bridge), deny()), dropLeavingLinks()},
+	}}}
+}
+
+func dropLeavingLinks() rules.Rule {
+	return rule("links that are being deleted", rules.InGroup.Has(LeavingGroup), rules.Drop())
+}

@@ -1,0 +1,113 @@
+package noderules
+
+import (
+	"slices"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// This file limits the traffic that passes through the host without touching one of its containers.
+
+const (
+	openedSet  = "opened"  // Opened.IPv4. The set's IPv6 counterpart holds Opened.IPv6.
+	outsideSet = "outside" // The named networks outside the cluster's range.
+)
+
+// Opened lists the interfaces on which Stellar has switched forwarding on. They may forward only to containers,
+// so that the host does not become a router.
+type Opened struct {
+	IPv4, IPv6 []string
+	// AllIPv6 is true if Stellar has switched on IPv6 forwarding for all interfaces, including future ones.
+	AllIPv6 bool
+	// Bridges lists the bridges among these interfaces.
+	Bridges []string
+}
+
+func (o Opened) hasIPv6() bool { return o.AllIPv6 || len(o.IPv6) > 0 }
+
+// restrictOpenedUplinks implements Opened. A Docker host usually forwards already, and needs no such rules.
+func (b *builder) restrictOpenedUplinks() (jumps []rules.Rule) {
+	var drops []rules.Rule
+	restrict := func(family rules.Family, from rules.Expr) {
+		jumps = append(jumps, jumpToOpenedUplinks(family))
+		drops = append(drops, rule("forward only to containers", rules.Only(family), from, rules.Drop()))
+	}
+	if len(b.Opened.IPv4) > 0 {
+		restrict(rules.IPv4, rules.In(openedSet, rules.InName))
+	}
+	if b.Opened.hasIPv6() {
+		restrict(rules.IPv6, b.Opened.matchIPv6(openedSet))
+	}
+	if len(jumps) == 0 {
+		return nil
+	}
+	b.ip.interfaceSet(openedSet, b.Opened.IPv4)
+	b.ip.chain(layout.OpenedUplinks, slices.Concat(b.passForwardedPorts(), b.passTunnelTraffic(), b.Opened.passBridged(), drops)...)
+	return jumps
+}
+
+func jumpToOpenedUplinks(family rules.Family) rules.Rule {
+	return rule("neither from nor to containers", rules.Only(family), notFromContainers(), notToContainers(), rules.Jump(layout.OpenedUplinks))
+}
+
+func (o Opened) matchIPv6(set string) rules.Expr {
+	if o.AllIPv6 {
+		return nil
+	}
+	return rules.In(set, rules.InName)
+}
+
+// passBridged exempts the frames that cross a bridge. With br_netfilter, they pass the forward hook without being routed.
+func (o Opened) passBridged() (list []rules.Rule) {
+	for _, name := range o.Bridges {
+		list = append(list, rule("across a bridge", in(name), out(name), rules.Return()))
+	}
+	return list
+}
+
+// passForwardedPorts exempts the connections that this node forwards from an opened uplink to other nodes.
+func (b *builder) passForwardedPorts() []rules.Rule {
+	if len(b.Opened.IPv4) == 0 || len(b.Forwards.Spec.Remotes()) == 0 {
+		return nil
+	}
+	return ipv4Only(rule("forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Return()))
+}
+
+// passTunnelTraffic exempts the packets that this node relays for its peers, and the packets of its WireGuard clients.
+// An address of this node's subnet belongs to a client if it is behind the tunnel.
+func (b *builder) passTunnelTraffic() []rules.Rule {
+	if b.Tunnel == "" {
+		return nil
+	}
+	toClients := slices.Concat(rules.Destination.Within(b.Subnet), out(b.Tunnel))
+	list := []rules.Rule{
+		b.passRelayed(),
+		rule("from clients", rules.Source.Within(b.Subnet), in(b.Tunnel), rules.Return()),
+		rule("to clients", toClients, rules.Source.Within(b.Range), rules.Return()),
+	}
+	if outside := b.outsideRange(); len(outside) > 0 {
+		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
+		list = append(list, rule("from networks outside the range to clients", toClients, rules.In(set, rules.Source), rules.Return()))
+	}
+	return list
+}
+
+func (b *builder) passRelayed() rules.Rule {
+	return rule("from peer to peer", in(b.Tunnel), out(b.Tunnel), rules.Return())
+}
+
+// confineClients keeps WireGuard clients from destinations outside the cluster, such as the host's LAN.
+func (b *builder) confineClients() []rules.Rule {
+	if b.Tunnel == "" {
+		return nil
+	}
+	list := b.passForwardedPorts()
+	if outside := b.outsideRange(); len(outside) > 0 {
+		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
+		list = append(list, rule("to networks outside the range", rules.In(set, rules.Destination), rules.Return()))
+	}
+	chain := b.ip.chain(layout.Clients, append(list, rule("clients reach the cluster alone", deny()))...)
+	return oneRule("from clients", rules.Source.Within(b.Subnet), rules.Destination.Outside(b.Range), in(b.Tunnel), rules.Jump(chain))
+}

@@ -1,0 +1,182 @@
+package noderules
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"sync"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+)
+
+// Writer keeps the ruleset of one node in the kernel. Its methods are safe for concurrent use.
+//
+// It remembers the last Node that the kernel has accepted, and applies each change to that Node in one transaction.
+// A change that the kernel refuses therefore fails alone: it removes no protection, and blocks no later change.
+type Writer struct {
+	keeper           *rules.Keeper
+	section, blocked *rules.Section
+
+	mu   sync.Mutex // guards node, and orders the writes
+	node *Node      // It is nil before Start and after Stop.
+}
+
+// NewWriter changes nothing. repaired is called after the keeper has undone another program's change of the ruleset.
+// It must neither block nor call the Writer.
+func NewWriter(keeper *rules.Keeper, repaired func()) *Writer {
+	w := &Writer{keeper: keeper, section: newSection(keeper, repaired, formerTables()), blocked: keeper.Section(layout.BlockedTable, repaired, rules.IPv6)}
+	keeper.OnIPv6Failure(w.blocked, BlockedTable())
+	return w
+}
+
+func newSection(keeper *rules.Keeper, repaired func(), former []rules.TableID) *rules.Section {
+	section := keeper.Section(layout.Table, repaired, rules.IPv4, rules.ARP, rules.Bridge)
+	section.UpdateInPlace(former...)
+	return section
+}
+
+// Start replaces the rules of the previous agent, of whichever release, in one transaction.
+//
+// If the kernel refuses the ruleset, Start leaves out the features that need optional kernel modules. Their
+// traffic stays blocked, and the Update that adds such a feature again reports the error.
+func (w *Writer) Start(n Node) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := w.write(n)
+	for _, leaveOut := range []func(){
+		func() {
+			n.Forwards.Spec.Listeners, n.Forwards.Spec.Targets, n.Forwards.Spec.GuardTunnel = nil, nil, !n.Forwards.Spec.Empty()
+		},
+		func() { n.SourceRoutes, n.DiscoveryPins = nil, nil },
+		func() { n.Docker = n.Docker.withoutBridges() },
+	} {
+		if !rules.IsRefusal(err) {
+			break
+		}
+		before := n
+		if leaveOut(); !reflect.DeepEqual(n, before) {
+			err = w.write(n)
+		}
+	}
+	return err
+}
+
+func (d *Docker) withoutBridges() *Docker {
+	if d == nil {
+		return nil
+	}
+	return &Docker{Uplinks: d.Uplinks, NoGuests: d.NoGuests}
+}
+
+// Started reports whether Start has succeeded and Stop has not been called since.
+func (w *Writer) Started() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.node != nil
+}
+
+// Stop makes the Writer ignore updates until the next Start. The kernel keeps the rules.
+func (w *Writer) Stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.node = nil
+}
+
+// Remove stops the Writer and deletes its tables, including those of earlier releases.
+func (w *Writer) Remove() error {
+	w.Stop()
+	return errors.Join(w.section.Remove(), w.blocked.Remove())
+}
+
+// Update applies a change, and repairs the ruleset if another program has changed it. It is cheap if neither is
+// necessary, and it does nothing before Start.
+//
+// change must replace slices and maps instead of modifying them, and the Writer keeps the new ones.
+func (w *Writer) Update(change func(*Node)) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.node == nil {
+		return nil
+	}
+	next := *w.node
+	if change(&next); reflect.DeepEqual(next, *w.node) {
+		return w.section.Restore()
+	}
+	return w.write(next)
+}
+
+// write stores n if the kernel accepts its ruleset. w.mu is held.
+func (w *Writer) write(n Node) error {
+	if n.Endpoints == nil {
+		n.Endpoints = map[string]Endpoint{}
+	}
+	for _, e := range n.Endpoints {
+		n.BridgeInUse = n.BridgeInUse || !e.Routed
+	}
+	if err := w.section.Sync(Build(n)); err != nil {
+		return err
+	}
+	w.node = &n
+	return nil
+}
+
+// Admit lets an interface send with the endpoint's addresses, in place of any earlier ones. It is much
+// faster than Update, because it changes only one element.
+func (w *Writer) Admit(ifname string, e Endpoint) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.node == nil {
+		return rules.ErrNotWritten
+	}
+	old, replaces := w.node.Endpoints[ifname]
+	if reflect.DeepEqual(old, e) {
+		return nil
+	}
+	if firstOnBridge := !e.Routed && !w.node.BridgeInUse; firstOnBridge || replaces {
+		next := *w.node
+		next.Endpoints = maps.Clone(next.Endpoints)
+		next.Endpoints[ifname] = e
+		return w.write(next)
+	}
+	w.node.Endpoints[ifname] = e // After an error, the section retries the change at its next repair.
+	return w.section.Change(w.node.endpointSetFor(e.Routed), nil, map[string]string{e.key(ifname): ""})
+}
+
+// Revoke is the inverse of Admit. It ignores unknown interfaces.
+func (w *Writer) Revoke(ifnames ...string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.node == nil {
+		return nil
+	}
+	bySet := map[string][]string{}
+	for _, ifname := range ifnames {
+		if e, admitted := w.node.Endpoints[ifname]; admitted {
+			set := w.node.endpointSetFor(e.Routed)
+			bySet[set] = append(bySet[set], e.key(ifname))
+			delete(w.node.Endpoints, ifname)
+		}
+	}
+	var errs []error
+	for set, keys := range bySet {
+		if err := w.section.Change(set, keys, nil); err != nil {
+			errs = append(errs, fmt.Errorf("remove %d endpoints from the anti-spoofing rules: %w", len(keys), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// DiscoveryPins returns the pins that are in force. The caller must not modify them.
+func (w *Writer) DiscoveryPins() []DiscoveryPin {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.node == nil {
+		return nil
+	}
+	return w.node.DiscoveryPins
+}
+
+// Gone reports whether another program has deleted one of the ruleset's tables, for example by `nft flush ruleset`.
+func (w *Writer) Gone() (bool, error) { return w.section.Gone() }

@@ -1,0 +1,176 @@
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/google/nftables"
+)
+
+// TableID identifies a table in the kernel.
+type TableID struct {
+	Family Family
+	Name   string
+}
+
+// UpdateInPlace makes each write of the section keep the sets and chains that need no change, instead of replacing
+// whole tables. That is faster for large sets. It also loses no packet, whereas a new set of ranges is empty for
+// a moment after its transaction has taken effect.
+//
+// former lists the tables of earlier releases that the section replaces. The transaction that writes or removes the
+// section deletes them too. Call UpdateInPlace before any other method.
+func (s *Section) UpdateInPlace(former ...TableID) { s.inPlace, s.former = true, former }
+
+// AllElements is like Elements, but also returns the elements of each former table that the kernel still has.
+func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err error) {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
+	have, err := s.read()
+	if err != nil {
+		return nil, nil, err
+	}
+	return have.elements, have.former, nil
+}
+
+// baseline is the kernel's state that an update in place starts from.
+type baseline struct {
+	*state
+	// tables holds the compiled rules of that state. It is nil if another process has written or changed them.
+	tables []Table
+}
+
+// setID identifies a set within a section.
+type setID struct {
+	family Family
+	name   string
+}
+
+// definitionOf describes everything about a set that the kernel cannot change without recreating the set.
+func definitionOf(set *nftables.Set) string {
+	return fmt.Sprint(set.KeyType.Name, set.KeyType.Bytes, set.IsMap, set.DataType.Bytes, set.Interval, set.HasTimeout)
+}
+
+// baselineFor returns the state from which d can be written in place, or nil if its tables must be replaced.
+// others is the current result of Keeper.others. k.mu is held.
+func (k *Keeper) baselineFor(d draft, others uint32) (*baseline, error) {
+	s := d.section
+	if !s.inPlace {
+		return nil, nil
+	}
+	if s.left != nil && !s.doubt && s.seen == others {
+		return &baseline{s.left, s.tables}, nil
+	}
+	have, err := s.read()
+	if err != nil || len(have.former) == 0 {
+		return &baseline{state: have}, err
+	}
+	// During an upgrade most sets are new. They are filled first, while no rule uses them. If the kernel refuses
+	// a set, it also refuses the transaction that follows, which reports the error.
+	_ = k.exchange(func(c *lastingConn) error {
+		return k.transact(c, []draft{d}, func(recorder *nftables.Conn) error { return have.queueNewSets(recorder, d) })
+	})
+	have, err = s.read()
+	return &baseline{state: have}, err
+}
+
+// queueNewSets queues the draft's sets whose names the kernel does not have yet.
+func (st *state) queueNewSets(c *nftables.Conn, d draft) error {
+	for _, table := range d.tables {
+		absent := slices.DeleteFunc(slices.Clone(table.Sets), func(s Set) bool { return st.sets[setID{table.Family, s.Name}] != "" })
+		if len(absent) == 0 {
+			continue
+		}
+		if err := addSets(c, c.AddTable(&nftables.Table{Name: d.section.name, Family: table.Family}), absent, d.elements); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasActiveTable reports whether the table exists and is not dormant.
+func (st *state) hasActiveTable(t *nftables.Table) bool {
+	return slices.ContainsFunc(st.parts, func(f found) bool { return f.Part == Part{Family: t.Family, table: t.Name} && !f.dormant })
+}
+
+// queueUpdate queues the messages that turn the existing table t into want. The kernel deletes only sets and
+// chains that no rule uses, so the outdated rules go first and the new rules come last.
+func (b *baseline) queueUpdate(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) error {
+	keptSets, newSets, staleSets := b.planSets(want, elements)
+	newChains, staleChains := b.planChains(t, want)
+	rewritten := want.Chains
+	if b.tables == nil || len(staleSets)+len(staleChains) > 0 {
+		c.FlushTable(t)
+	} else {
+		rewritten = slices.DeleteFunc(slices.Clone(rewritten), func(ch Chain) bool { return b.hasSameChain(t.Family, ch) })
+		for _, ch := range rewritten {
+			if !slices.ContainsFunc(newChains, func(added Chain) bool { return added.Name == ch.Name }) {
+				c.FlushChain(&nftables.Chain{Table: t, Name: ch.Name})
+			}
+		}
+	}
+	for _, name := range staleChains {
+		c.DelChain(&nftables.Chain{Table: t, Name: name})
+	}
+	for _, name := range staleSets {
+		c.DelSet(&nftables.Set{Table: t, Name: name})
+	}
+	for _, name := range keptSets {
+		if err := changeBetween(t.Family, name, b.elements[name], elements[name]).queue(c, t.Name); err != nil {
+			return err
+		}
+	}
+	if err := addSets(c, t, newSets, elements); err != nil {
+		return err
+	}
+	addChains(c, t, newChains)
+	addRules(c, t, rewritten)
+	return nil
+}
+
+// planSets sorts a table's sets into those to keep, to create and to delete. A set of ranges is recreated when its
+// elements change; see Section.sameRanges.
+func (b *baseline) planSets(want Table, elements Elements) (kept []string, added []Set, stale []string) {
+	for _, set := range want.Sets {
+		sameDefinition := b.sets[setID{want.Family, set.Name}] == definitionOf(set.forKernel())
+		rangesChanged := set.Ranges && !maps.Equal(b.elements[set.Name], elements[set.Name])
+		if sameDefinition && !rangesChanged {
+			kept = append(kept, set.Name)
+		} else {
+			added = append(added, set)
+		}
+	}
+	for id := range b.sets {
+		if id.family == want.Family && !slices.Contains(kept, id.name) {
+			stale = append(stale, id.name)
+		}
+	}
+	return kept, added, stale
+}
+
+// planChains returns the chains to create and to delete. A chain whose hook has changed is in both lists.
+func (b *baseline) planChains(t *nftables.Table, want Table) (added []Chain, stale []string) {
+	hooks := map[string]string{} // by the name of each existing chain
+	for _, f := range b.parts {
+		isChain := f.chain != "" && f.handle == 0
+		if isChain && f.Family == t.Family {
+			hooks[f.chain] = f.hook
+		}
+	}
+	for _, ch := range want.Chains {
+		if hook, exists := hooks[ch.Name]; exists && hook == ch.hook() {
+			delete(hooks, ch.Name)
+		} else {
+			added = append(added, ch)
+		}
+	}
+	return added, slices.Sorted(maps.Keys(hooks))
+}
+
+// hasSameChain reports whether the kernel has a compiled chain with exactly these rules.
+func (b *baseline) hasSameChain(family Family, want Chain) bool {
+	return slices.ContainsFunc(b.tables, func(t Table) bool {
+		return t.Family == family && slices.ContainsFunc(t.Chains, func(ch Chain) bool { return ch.Name == want.Name && reflect.DeepEqual(ch, want) })
+	})
+}

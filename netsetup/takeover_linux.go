@@ -1,0 +1,131 @@
+package netsetup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// takeOverRules writes this process's first ruleset, which allows and forbids the same traffic as the previous agent's.
+// The settings come from the kernel's sets and from the host, because the cluster's state may not be known yet. So a
+// restart or an upgrade interrupts nothing. links lists all interfaces of the host. syncMu is held.
+func (n *Network) takeOverRules(c *nlx.Conn, links []nlx.Link) error {
+	fs := n.filters
+	if fs.rules.Started() {
+		return nil
+	}
+	installed, err := fs.installed()
+	if err != nil {
+		return err
+	}
+	node, networks := installed.Node, fs.adoptNetworks(installed.Networks)
+	node.Networks, node.OwnDNS, node.ClusterIPv6 = networks.describe(), fs.ownDNS.Load(), loadOrZero(&n.v6.wanted).IsValid()
+	node.NodeAddrs = slices.DeleteFunc(node.NodeAddrs, n.cfg.Subnet.Contains)
+	node.BridgeInUse = slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Group == linkGroup && l.MasterIndex != 0 })
+	node.Endpoints = fs.adoptEndpoints(c, installed.Endpoints, networks)
+	if err := n.forwarding.describeCurrent(c, &node); err != nil {
+		return err
+	}
+	if node.Docker, err = n.docker.describeCurrent(c, links, installed, networks); err != nil {
+		return err
+	}
+	if err := fs.rules.Start(node); err != nil {
+		return fmt.Errorf("nftables table %s: %w", layout.Table, err)
+	}
+	fs.isolation.Store(&isolation{wanted: defaultOnly(n.cfg), active: networks}) // The new list makes fs.outdated true.
+	fs.ingress.active.Store(node.Ingress != nil)
+	return nil
+}
+
+// updateRules changes the ruleset. If this process has not taken over the previous agent's rules yet, it does that first.
+func (n *Network) updateRules(ctx context.Context, change func(*noderules.Node)) error {
+	if !n.cfg.Subnet.IsValid() { // Such a host has no rules.
+		return nil
+	}
+	if err := n.checkMode(ctx); err != nil {
+		return err
+	}
+	return n.filters.rules.Update(change)
+}
+
+// adoptNetworks returns the previous agent's networks. They are also the wanted networks until SetNetworks is called.
+func (fs *filters) adoptNetworks(installed noderules.Networks) *networkList {
+	current := fs.networks.Load()
+	r, err := networkListOf(fs.cfg, installed)
+	if err != nil {
+		fs.log.Warn("cannot adopt the networks of the previous agent", "err", err)
+		return defaultOnly(fs.cfg)
+	}
+	if !fs.networksSet.Load() {
+		fs.networks.CompareAndSwap(current, r)
+	}
+	return r
+}
+
+// adoptEndpoints returns the host's endpoints, with the MAC addresses that the previous agent has admitted. It leaves out
+// the endpoints of the named networks that are not among the isolated ones.
+func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.Endpoint, isolated *networkList) map[string]noderules.Endpoint {
+	leftovers := map[string]bool{}
+	for _, ep := range fs.table.all() {
+		leftovers[ep.HostIfname] = isolated.isLeftover(ep)
+	}
+	endpoints := describeAdmissions(fs.admissions(c, nil, installed))
+	maps.DeleteFunc(endpoints, func(ifname string, _ noderules.Endpoint) bool { return leftovers[ifname] })
+	return endpoints
+}
+
+// describeCurrent fills in the parts of a node that follow from the host's interfaces and routes. syncMu is held.
+func (fw *forwarding) describeCurrent(c *nlx.Conn, node *noderules.Node) error {
+	if err := fw.adoptOpened(); err != nil {
+		return err
+	}
+	h, err := fw.observeHost(c)
+	if err != nil {
+		return err
+	}
+	opened := slices.DeleteFunc(slices.Clone(h.Links), func(l nlx.Link) bool { return l.IPv4[nlx.ConfForwarding] != uplinks.Opened })
+	node.Opened = describeOpened(opened, fw.state.ipv6)
+	if spec := loadOrZero(&fw.ports.wanted); !spec.Empty() {
+		routes, err := c.AllRoutes()
+		if err != nil {
+			return err
+		}
+		node.Forwards = noderules.Forwards{Spec: spec, Host: fw.ports.observe(c, h, routes, spec)}
+	}
+	if fw.v6.rulesPrefix().IsValid() {
+		h6, _, err := fw.observeHost6(c)
+		if err != nil {
+			return err
+		}
+		fw.state.sourceRoutes6 = h6.SourceRoutes(fw.withoutTunnel(h6.uplinks))
+	}
+	node.SourceRoutes = slices.Concat(h.SourceRoutes(fw.withoutTunnel(h.uplinks)), fw.state.sourceRoutes6)
+	return nil
+}
+
+// describeCurrent returns the managed bridges that the previous agent has joined to their networks, or nil if it had
+// no rules for Docker.
+func (d *dockerBridges) describeCurrent(c *nlx.Conn, links []nlx.Link, installed noderules.Installed, networks *networkList) (*noderules.Docker, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.translated = map[netip.Addr]netip.Addr{}
+	if installed.Docker == nil {
+		return nil, nil
+	}
+	addrs, err := c.Addrs()
+	if err != nil {
+		return nil, err
+	}
+	d.translated = installed.DockerAddrs
+	docker := observeDocker(links, addrs, networks).describe(networks, d.forwarding.uplinkNames())
+	docker.NoGuests = installed.Docker.NoGuests
+	docker.Bridges = slices.DeleteFunc(docker.Bridges, func(b noderules.DockerBridge) bool { return !slices.Contains(installed.DockerBridges, b.Name) })
+	return docker, nil
+}
