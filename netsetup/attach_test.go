@@ -306,6 +306,7 @@ func TestAttachRefused(t *testing.T) {
 
 func testAttachRefusedIn(t *testing.T, mode func(*Config)) {
 	b := newBed(t, mode).ensure()
+	b.attach("172.16.0.9") // The first attach, even a refused one, adds the bridge's source filter.
 	tests := []struct {
 		name    string
 		prepare []string // a command in the container
@@ -426,7 +427,7 @@ func TestForeignBridge(t *testing.T) {
 	if _, _, err := b.n.Attach(t.Context(), c.spec); !errors.Is(err, ErrForeignBridge) {
 		t.Errorf("Attach = %v", err)
 	}
-	if diff := cmp.Diff(strings.Split(before, "table inet")[0], strings.Split(state(t, b.host), "table inet")[0]); diff != "" {
+	if diff := cmp.Diff(strings.Split(before, "table ip stellar")[0], strings.Split(state(t, b.host), "table ip stellar")[0]); diff != "" {
 		t.Errorf("foreign bridge changed: %s", diff)
 	}
 }

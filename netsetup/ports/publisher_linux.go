@@ -55,6 +55,7 @@ type Publisher struct {
 func New(c Config) *Publisher {
 	p := &Publisher{cfg: c, moved: map[uint16]bool{}}
 	p.section = c.Keeper.Section(TableName, p.noteRepaired, rules.IPv4, rules.Bridge)
+	p.section.UpdateInPlace()
 	return p
 }
 

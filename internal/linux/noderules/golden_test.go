@@ -3,10 +3,14 @@ package noderules
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -166,5 +170,27 @@ func TestGolden(t *testing.T) {
 			}
 			expectSameRules(t, loaded, written)
 		})
+	}
+}
+
+// TestManualListsBaseChains compares the base chains of a node that needs all of them with the table in the manual.
+func TestManualListsBaseChains(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/internals/kernel.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := listener()
+	node.Forwards.Spec.Targets = []portforward.Target{{From: []netip.Addr{addr("10.208.7.255")}}}
+	tables, _ := Build(node)
+	hooks := []string{"prerouting", "input", "forward", "output", "postrouting"}
+	var want []string
+	for _, chain := range tables[0].Chains {
+		if chain.Type != "" {
+			want = append(want, fmt.Sprintf("| `%s` | %s | %d |", chain.Name, hooks[chain.Hook], chain.Priority))
+		}
+	}
+	got := regexp.MustCompile(`\| \S+ \| \w+ \| -?\d+ \|`).FindAllString(string(page), -1)
+	if !slices.Equal(got, want) {
+		t.Errorf("the manual lists\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
