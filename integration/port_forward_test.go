@@ -45,7 +45,7 @@ func TestForwardedPort(t *testing.T) {
 	project := home.project("code", codeProject)
 	project.compose("up", "-d")
 	git := sshd.Start(t, sshd.Config{Netns: "/proc/" + home.docker("inspect", "-f", "{{.State.Pid}}", "code-git-1") + "/ns/net", Listen: ":22"})
-	before := server.host.Run(t, "sh", "-c", "nft list tables | sort; iptables -S; ip rule")
+	before := server.host.Run(t, "sh", "-c", "nft -t list ruleset 2>/dev/null | grep '{$' | sort; iptables -S; ip rule")
 
 	server.forward("2222", "git:22", "--network", "code-back")
 	server.forward("27015-27016/udp", "game:7000-7001")
@@ -89,7 +89,7 @@ func TestForwardedPort(t *testing.T) {
 	if session.echoes(time.Second) {
 		t.Error("the session outlives its port")
 	}
-	if after := server.host.Run(t, "sh", "-c", "nft list tables | sort; iptables -S; ip rule"); before != after {
+	if after := server.host.Run(t, "sh", "-c", "nft -t list ruleset 2>/dev/null | grep '{$' | sort; iptables -S; ip rule"); before != after {
 		t.Errorf("before the ports the server had:\n%s\nand after them:\n%s", before, after)
 	}
 	home.eventually("nothing is left at home", func() error {

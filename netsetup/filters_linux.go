@@ -90,7 +90,10 @@ func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 		result.err, result.failed = fmt.Errorf("write the isolation rules: %w", err), unconfined(wanted, result.active)
 	}
 	fs.isolation.Store(result)
-	return fs.rules.Update(func(node *noderules.Node) { node.Opened = describeOpened(opened, opened6) })
+	return fs.rules.Update(func(node *noderules.Node) {
+		node.Opened = describeOpened(opened, opened6)
+		node.ClusterIPv6 = loadOrZero(&fs.v6.wanted).IsValid() // This retries a failed update of SetIPv6.
+	})
 }
 
 func (fs *filters) writeNetworks(r *networkList) error {

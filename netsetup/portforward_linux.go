@@ -111,11 +111,15 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 // writeTable writes the table for a state. If the kernel refuses it, writeTable empties the state's Spec and leaves only
 // the guard of the tunnel, because the former table may have ports that were removed since.
 func (pf *portForwards) writeTable(s *PortForwardState) error {
+	var inForce bool // The kernel has these ports already, so an error cannot leave a removed port open.
 	write := func(spec portforward.Spec) error {
-		return pf.filters.rules.Update(func(node *noderules.Node) { node.Forwards = noderules.Forwards{Spec: spec, Host: s.Host} })
+		return pf.filters.rules.Update(func(node *noderules.Node) {
+			inForce = reflect.DeepEqual(node.Forwards.Spec, spec)
+			node.Forwards = noderules.Forwards{Spec: spec, Host: s.Host}
+		})
 	}
 	err := write(s.Spec)
-	if err == nil || s.Spec.Empty() {
+	if err == nil || inForce || s.Spec.Empty() {
 		return err
 	}
 	s.Spec = portforward.Spec{}

@@ -101,9 +101,7 @@ type parts struct {
 	resolved *resolved.Registrar // nil: switched off
 	clients  *clients.Backend
 	catalog  *catalog.Keeper
-	// pinnedNetwork receives the pins of the catalog. A closed Network ignores them.
-	pinnedNetwork atomic.Pointer[netsetup.Network]
-	joins         *joinClock
+	joins    *joinClock
 
 	relays *feeder.RelayKeeper
 

@@ -12,6 +12,7 @@ import (
 const (
 	beforeEverything = -450
 	beforeConntrack  = -400
+	afterReassembly  = -350
 	beforeDNAT       = -150
 	firstDNAT        = -140
 	usualDNAT        = -100
@@ -55,8 +56,9 @@ func (b *builder) arrivingPackets() {
 		b.requireTunnelFrom(),
 		b.limitTunnelSources(),
 		b.dropPlainIPv6In())
+	b.ip.filter(layout.Fragments, rules.Prerouting, afterReassembly,
+		dropIPv6Fragments())
 	b.ip.filter(layout.BeforeDNAT, rules.Prerouting, beforeDNAT,
-		dropIPv6Fragments(),
 		b.limitInternalDNS(),
 		b.admitForwardedClients(),
 		b.labelSourceRouted())

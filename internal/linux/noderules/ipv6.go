@@ -31,7 +31,7 @@ func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
 	}
 }
 
-// dropIPv6Fragments runs after connection tracking has reassembled fragments. A packet that still has a fragment
+// dropIPv6Fragments runs after the kernel has reassembled fragments. A packet that still has a fragment
 // header was crafted to hide its ports from the rules.
 func dropIPv6Fragments() []rules.Rule {
 	return oneRule("fragments that were not reassembled", fromContainers(), rules.HasFragmentHeader(), deny())

@@ -17,6 +17,8 @@ import (
 // FixSendBuffer is the remedy for a transaction that fails with unix.EMSGSIZE. The number is nftBuffer.
 const FixSendBuffer = "on the container's host, run `sysctl -w net.core.wmem_max=33554432`"
 
+var errSendBuffer = fmt.Errorf("%w for the send buffer of an unprivileged container; %s", unix.EMSGSIZE, FixSendBuffer)
+
 // record returns the batch that build queues, including the messages that begin and end it. The batch is empty if build
 // queues nothing. The library hands out its messages only to a connection that stands in for the kernel.
 func record(build func(*nftables.Conn) error) (batch []netlink.Message, err error) {
@@ -52,7 +54,7 @@ func (c *lastingConn) sendBatch(batch []byte, results []error) error {
 	return c.control(func(fd int) error {
 		_, err := unix.Write(fd, batch)
 		if errors.Is(err, unix.EMSGSIZE) && len(batch) < nftBuffer {
-			return fmt.Errorf("%w for the send buffer of an unprivileged container; %s", err, FixSendBuffer)
+			return errSendBuffer
 		}
 		if err != nil {
 			return err

@@ -38,3 +38,31 @@ func TestSmallSocketBuffers(t *testing.T) {
 		t.Errorf("the kernel has %d rules, want the 1000 of the first transaction", count)
 	}
 }
+
+// TestGrowthStaysRestorable: small updates in place must not add up to a table that exceeds the send buffer after a flush.
+func TestGrowthStaysRestorable(t *testing.T) {
+	t.Parallel()
+	ns := testx.NewNetNS(t)
+	keeper := New(ns.FD)
+	defer keeper.Close()
+	section := keeper.Section("growing", func() {}, IPv4)
+	section.UpdateInPlace()
+	if err := keeper.exchange(func(c *lastingConn) error { return c.socket.SetWriteBuffer(20000) }); err != nil {
+		t.Fatal(err)
+	}
+	var chains []Chain
+	var err error
+	for err == nil && len(chains) < 20 {
+		list := slices.Repeat([]Rule{NewRule("sample", IsTCP(), DestPort.Is(0, 80), Accept())}, 20)
+		chains = append(chains, Chain{Name: fmt.Sprint("chain", len(chains)), Rules: list})
+		err = section.Sync([]Table{{Family: IPv4, Chains: chains}}, nil)
+	}
+	if !errors.Is(err, errSendBuffer) {
+		t.Errorf("the table has grown to %d chains: %v", len(chains), err)
+	}
+	before := ns.Run(t, "nft", "list ruleset")
+	ns.Run(t, "nft", "flush ruleset")
+	if err := keeper.Restore(); err != nil || ns.Run(t, "nft", "list ruleset") != before {
+		t.Errorf("the table is not restored: %v", err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 )
 
 // TableID identifies a table in the kernel.
@@ -32,6 +33,37 @@ func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err 
 		return nil, nil, err
 	}
 	return have.elements, have.former, nil
+}
+
+// checkRestorable refuses a draft that could be written in place, but would be too large to restore in one transaction
+// after a flush. That can happen only in an unprivileged container, which cannot enlarge its send buffer.
+// A tenth of the buffer is reserved for elements that are added later. The keeper's lock is held.
+func (s *Section) checkRestorable(d draft) error {
+	if !s.inPlace || s.left == nil {
+		return nil
+	}
+	var buffer int
+	err := s.keeper.withSocket(func(fd int) (err error) {
+		buffer, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
+		return err
+	})
+	if err != nil || buffer >= nftBuffer {
+		return err
+	}
+	current := draft{section: s, tables: s.tables, elements: s.left.elements}
+	if size := d.encodedSize(); size > buffer-buffer/10 && size > current.encodedSize() {
+		return fmt.Errorf("%w %s: %w", ErrRefused, s.name, errSendBuffer)
+	}
+	return nil
+}
+
+// encodedSize returns the number of bytes in the transaction that creates the draft's tables.
+func (d draft) encodedSize() (size int) {
+	batch, _ := record(func(c *nftables.Conn) error { return queueReplacement(c, []draft{d}, nil) }) // The write reports any error.
+	for _, m := range batch {
+		size += unix.NLMSG_HDRLEN + len(m.Data)
+	}
+	return size
 }
 
 // baseline is the kernel's state that an update in place starts from.

@@ -239,8 +239,10 @@ func (s *Section) put(tables []Table, elements Elements) error {
 	same := reflect.DeepEqual(d.tables, s.tables) && s.sameRanges(have.elements, elements)
 	if intact && same {
 		err = s.commit(s.difference(have.elements, elements))
-		s.source, s.left, s.seen, s.doubt = tables, &state{parts: have.parts, sets: have.sets, elements: make(Elements)}, now, err != nil
-		maps.Copy(s.left.elements, elements)
+		if s.doubt = err != nil; err == nil {
+			s.source, s.left, s.seen = tables, &state{parts: have.parts, sets: have.sets, elements: make(Elements)}, now
+			maps.Copy(s.left.elements, elements)
+		}
 		damaged = damaged || err != nil // in this very moment
 	}
 	if !intact || s.doubt || !same {
@@ -257,6 +259,9 @@ func (s *Section) write(tables []Table, elements Elements) error {
 	k := s.keeper
 	d, err := s.draft(tables, elements, k.ipv6.prefix)
 	if err == nil {
+		if err := s.checkRestorable(d); err != nil {
+			return err
+		}
 		err = k.write(k.ipv6, d)
 	}
 	if err != nil && k.ipv6.prefix.IsValid() && !errors.Is(err, ErrBusy) && k.blockIPv6(s, tables, elements, err) == nil {

@@ -51,6 +51,7 @@ func FormerTables() []string {
 // These are the base chains of Table, in the order in which packets pass them.
 const (
 	Prerouting     = "prerouting"
+	Fragments      = "fragments"
 	BeforeDNAT     = "before-dnat"
 	DestinationNAT = "destination-nat"
 	AfterDNAT      = "after-dnat"
