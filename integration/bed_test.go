@@ -189,7 +189,10 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, isBenchmark := t.(*testing.B)
 	n.containerd = testx.StartContainerd(t, testx.Options{
+		DefaultTimers: isBenchmark,
+
 		Version: o.version, NetNS: n.host.Name, Images: append([]testx.Image{img}, o.images...), Through: slices.Concat(o.through, n.host.AsOwner()),
 		Env: append([]string{"STELLAR_ADDRESS=unix://" + filepath.Join(dir, "run", "stellar.sock")}, o.env...), // for stellar-runc
 	})

@@ -5,6 +5,7 @@ package integration
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -19,18 +20,52 @@ type dockerMachines struct {
 	plain         *dockerBed    // without an agent
 }
 
+// dockerVersions lists the measured versions of Docker, each with the host settings under which its traffic is measured.
+var dockerVersions = []struct {
+	name, packages string
+	settings       []hostSetting
+}{
+	{"Docker 26", debianDocker, []hostSetting{withBridgeFilter, withoutBridgeFilter, withManyNetworks}},
+	{"Docker 28", newDocker, []hostSetting{withBridgeFilter, withoutBridgeFilter}},
+}
+
 // benchDocker compares Docker's containers in a network of Stellar with those on Swarm's overlay and on a plain bridge.
 func benchDocker(b *testing.B, t *table) {
-	for _, version := range []struct{ name, packages string }{{"Docker 26", debianDocker}, {"Docker 28", newDocker}} {
+	for _, version := range dockerVersions {
 		// Each version has a benchmark of its own, whose machines end before the next starts.
 		b.Run(version.packages, func(b *testing.B) {
 			b.ReportMetric(0, "ns/op") // the table has the figures
 			m := startDockerMachines(b, version.packages)
-			dockerTraffic(b, t, version.name, m)
+			sides := m.startSides(b)
 			began := len(t.Rows)
 			dockerUp(b, t, m.stellar[0], m.plain)
 			dockerLookups(b, t, m.stellar[0], m.plain)
+			for _, setting := range version.settings {
+				setting.apply(b, m)
+				sides.measure(b, t, setting)
+			}
 			t.prefixRows(began, version.name+", ")
+		})
+	}
+}
+
+// BenchmarkDockerTraffic measures only the traffic of section Docker, for tuning, and checks no floor. A pattern such as
+// DockerTraffic/^docker$/^filtered$ selects one version of Docker and one host setting.
+func BenchmarkDockerTraffic(b *testing.B) {
+	for _, version := range dockerVersions {
+		b.Run(version.packages, func(b *testing.B) {
+			m := startDockerMachines(b, version.packages)
+			sides := m.startSides(b)
+			for _, setting := range version.settings {
+				b.Run(setting.name, func(b *testing.B) {
+					var t table
+					setting.apply(b, m)
+					sides.measure(b, &t, setting)
+					if err := t.write(os.Stdout); err != nil {
+						b.Error(err)
+					}
+				})
+			}
 		})
 	}
 }
@@ -57,7 +92,7 @@ func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
 }
 
 // dockerLookups measures how long a container waits for the address of another on its bridge, with a new socket for each query as in libc.
-// It uses the containers of dockerTraffic.
+// It uses the containers of startSides.
 func dockerLookups(b *testing.B, t *table, with, without *dockerBed) {
 	var sides []func() float64
 	for _, bed := range []*dockerBed{with, without} {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -13,30 +14,55 @@ import (
 
 // The network setups that the benchmark compares. These names appear in the rows of the result table.
 const (
-	sideStellar     = "Stellar"
+	sideStellar     = "Stellar" // a managed network
 	sideStellarFast = "Stellar with the fast path"
+	sideConnected   = "a connected network"
+	sideUnrelated   = "containers outside Stellar"
 	sideSwarm       = "Swarm's overlay"
 	sidePlainDocker = "a plain bridge"
 )
 
 // dockerRounds is the number of rounds per measurement. It is higher than the usual flowRounds because the README
 // publishes these results.
-const dockerRounds = 41
+const dockerRounds = 31
 
-// meshNetwork is the name of the Docker network that connects the benchmark's containers in every setup.
-const meshNetwork = "mesh"
+// These Docker networks connect the benchmark's containers. Every machine has meshNetwork. Stellar's machines without
+// the fast path also have a connected network, and the first of them has a network that Stellar does not touch.
+const meshNetwork, connectedNetwork, unrelatedNetwork = "mesh", "connected", "unrelated"
 
-// dockerTraffic benchmarks traffic between Docker containers on Stellar, with and without the fast path. The baseline
-// is a plain bridge within one machine, and Swarm's overlay between two machines. Each setup runs on separate machines,
-// so that the firewall rules of one setup cannot slow down another.
-func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
-	ordinary, fast := side{sideStellar, stellarMesh(b, m.stellar)}, side{sideStellarFast, stellarMesh(b, m.fast)}
-	peers := [2]side{{sidePlainDocker, plainBridge(b, m.plain)}, {sideSwarm, swarmOverlay(b, m.swarm)}}
-	for _, measure := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
-		for path, peer := range peers {
-			results := measureSides(b, t, version+", ", dockerRounds, measure, path, []side{ordinary, fast, peer})
-			results.ratio(sideStellar, peer.name)
-			results.ratio(sideStellarFast, peer.name)
+// dockerSides holds the setups whose traffic is compared. Both arrays are indexed like paths.
+type dockerSides struct {
+	ordinary [2][]side // on Stellar's machines without the fast path
+	fast     side
+	baseline [2]side // on machines without Stellar
+}
+
+// startSides starts the containers of all setups. The baseline is a plain bridge within one machine, and Swarm's overlay
+// between two machines. The baselines run on separate machines, so that Stellar's rules cannot slow them down.
+func (m dockerMachines) startSides(b *testing.B) dockerSides {
+	managed := side{sideStellar, stellarMesh(b, m.stellar)}
+	return dockerSides{
+		ordinary: [2][]side{
+			{managed, {sideUnrelated, plainBridge(b, m.stellar[0], unrelatedNetwork, "unrelated-")}},
+			{managed, {sideConnected, connectedBridges(b, m.stellar)}},
+		},
+		fast:     side{sideStellarFast, stellarMesh(b, m.fast)},
+		baseline: [2]side{{sidePlainDocker, plainBridge(b, m.plain, meshNetwork, "")}, {sideSwarm, swarmOverlay(b, m.swarm)}},
+	}
+}
+
+// measure adds the rows of all four measures on both paths. The caller must have applied the setting.
+func (s dockerSides) measure(b *testing.B, t *table, setting hostSetting) {
+	for path, baseline := range s.baseline {
+		compared := slices.Clone(s.ordinary[path])
+		if setting.fastPath {
+			compared = append(compared, s.fast)
+		}
+		for _, measure := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
+			results := measureSides(b, t, setting.rowPrefix, dockerRounds, measure, path, append(compared, baseline))
+			for _, own := range compared {
+				results.ratio(own.name, baseline.name)
+			}
 		}
 	}
 }
@@ -50,7 +76,7 @@ func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	for _, bed := range beds {
 		bed.eventually("Docker has the network", func() error { _, err := bed.daemon.do("network", "inspect", meshNetwork); return err })
 	}
-	client, near, far := beds[0].meshGuest(b, "client"), beds[0].meshGuest(b, "near"), beds[1].meshGuest(b, "far")
+	client, near, far := beds[0].startGuest(b, meshNetwork, "client"), beds[0].startGuest(b, meshNetwork, "near"), beds[1].startGuest(b, meshNetwork, "far")
 	beds[0].awaitLease("client")
 	beds[0].awaitLease("near")
 	far.addr = beds[1].awaitLease("far")
@@ -59,11 +85,25 @@ func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	return paths{client.to(near), client.to(far)}
 }
 
-// plainBridge starts a client and a server in a Docker bridge network, on a machine without Stellar. It returns them as
-// the pair to measure within one machine.
-func plainBridge(b *testing.B, bed *dockerBed) paths {
-	bed.docker("network", "create", meshNetwork)
-	return paths{0: bed.meshGuest(b, "client").to(bed.meshGuest(b, "near"))}
+// connectedBridges starts a client and a server in ordinary Docker networks of two machines, and then connects these
+// networks. It returns the containers as the pair to measure across machines.
+func connectedBridges(b *testing.B, beds [2]*dockerBed) paths {
+	var guests [2]guest
+	for i, name := range []string{"connected-client", "connected-far"} {
+		beds[i].docker("network", "create", connectedNetwork)
+		guests[i] = beds[i].startGuest(b, connectedNetwork, name)
+		beds[i].mustStellarDocker("connect", connectedNetwork)
+		guests[i].addr = beds[i].awaitLease(name)
+	}
+	beds[0].awaitPing("connected-client", guests[1].addr)
+	return paths{1: guests[0].to(guests[1])}
+}
+
+// plainBridge starts a client and a server, whose names begin with prefix, in a new Docker bridge network. It returns
+// them as the pair to measure within one machine.
+func plainBridge(b *testing.B, bed *dockerBed, network, prefix string) paths {
+	bed.docker("network", "create", network)
+	return paths{0: bed.startGuest(b, network, prefix+"client").to(bed.startGuest(b, network, prefix+"near"))}
 }
 
 // swarmOverlay joins two machines into a Swarm with an attachable overlay network. It starts a client on one machine
@@ -74,24 +114,30 @@ func swarmOverlay(b *testing.B, beds [2]*dockerBed) paths {
 	address := manager.docker("info", "-f", "{{.Swarm.NodeAddr}}")
 	worker.docker("swarm", "join", "--token", manager.docker("swarm", "join-token", "-q", "worker"), address)
 	manager.docker("network", "create", "--driver", "overlay", "--attachable", meshNetwork)
-	client, far := manager.meshGuest(b, "client"), worker.meshGuest(b, "far")
-	manager.eventually("the overlay carries packets", func() error {
-		_, err := manager.daemon.do("exec", "client", "ping", "-c", "1", "-W", "1", far.addr.String())
-		return err
-	})
+	client, far := manager.startGuest(b, meshNetwork, "client"), worker.startGuest(b, meshNetwork, "far")
+	manager.awaitPing("client", far.addr)
 	return paths{1: client.to(far)}
 }
 
-// meshGuest starts a container in meshNetwork, and returns its namespace and the address that Docker has given it.
-func (b *dockerBed) meshGuest(t *testing.B, name string) guest {
+// awaitPing waits until a container reaches an address.
+func (b *dockerBed) awaitPing(name string, addr netip.Addr) {
+	b.t.Helper()
+	b.eventually(fmt.Sprint(name, " reaches ", addr), func() error {
+		_, err := b.daemon.do("exec", name, "ping", "-c", "1", "-W", "1", addr.String())
+		return err
+	})
+}
+
+// startGuest starts a container in a Docker network, and returns its namespace and the address that Docker has given it.
+func (b *dockerBed) startGuest(t *testing.B, network, name string) guest {
 	t.Helper()
-	b.docker("run", "-d", "--name", name, "--network", meshNetwork, testx.BusyboxName, "sleep", "infinity")
+	b.docker("run", "-d", "--name", name, "--network", network, testx.BusyboxName, "sleep", "infinity")
 	ns, err := os.Open(fmt.Sprintf("/proc/%s/ns/net", b.docker("inspect", "-f", "{{.State.Pid}}", name)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ns.Close() }) // A failed Close loses no data, because the file is read-only.
-	addr := b.docker("inspect", "-f", "{{.NetworkSettings.Networks."+meshNetwork+".IPAddress}}", name)
+	addr := b.docker("inspect", "-f", "{{.NetworkSettings.Networks."+network+".IPAddress}}", name)
 	return guest{&testx.NetNS{Path: ns.Name(), FD: int(ns.Fd())}, netip.MustParseAddr(addr)}
 }
 

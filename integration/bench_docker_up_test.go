@@ -23,7 +23,7 @@ func dockerUp(b *testing.B, t *table, with, without *dockerBed) {
 			return ms(time.Since(start))
 		}
 	}
-	out := alternate("up of ten services", scaled(9), timed(ours.compose), timed(theirs.plain))
+	out := alternate("up of ten services", scaled(5), timed(ours.compose), timed(theirs.plain))
 	t.spread("stellar compose up, ten services", "ms", out[0])
 	t.spread("docker compose up without Stellar, ten services", "ms", out[1])
 	t.ratio("compose up, Stellar / plain Docker", out[0], out[1])

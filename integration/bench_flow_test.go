@@ -21,7 +21,7 @@ import (
 const (
 	// flowTime is the length of one sample. Short samples in turns cancel more of the machine's
 	// noise than iperf3's, which take at least a second.
-	flowTime    = 100 * time.Millisecond
+	flowTime    = 50 * time.Millisecond
 	flowPort    = 5301
 	flowTimeout = 10 * time.Second // of a socket call
 	flowPoll    = 5 * time.Millisecond

@@ -3,7 +3,9 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,16 +50,33 @@ func idleWithContainerd(b *testing.B, t *table) {
 }
 
 // idleWithDocker compares a node with the dockerd and containerd of a machine without Stellar. The node's own
-// would flatter the ratio, because they also answer the agent's requests. The daemons are measured in their first
-// minutes: a dockerd that has idled for a quarter of an hour takes less than half as much.
+// would flatter the ratio, because they also answer the agent's requests. It measures before and after dockerd has settled.
 func idleWithDocker(b *testing.B, t *table) {
 	const count = idleServices * idleReplicas
 	with, without := startIdleDocker(b)
+	fresh := idleCPUs(b, time.Duration(scaled(int(idleTime))), with.pids(b), without.daemonPIDs())
+	with.daemon.settle()
+	without.daemon.settle()
 	used := idleCPUs(b, time.Duration(scaled(int(idleDockerTime))), with.pids(b), without.daemonPIDs(), with.daemonPIDs())
 	t.value(fmt.Sprint(count, " Docker containers: CPU of agent and DNS server, of one core"), "%", count, used[0])
 	t.value("  dockerd and containerd, without the shims", "%", count, used[1])
 	t.value("  the same beside Stellar", "%", count, used[2])
-	t.value("  CPU / dockerd and containerd", "×", count, used[0]/used[1])
+	t.value("  CPU / settled dockerd and containerd", "×", count, used[0]/used[1])
+	t.value("  CPU / freshly started dockerd and containerd", "×", count, fresh[0]/fresh[1])
+}
+
+// settle brings dockerd into the state that it approaches during a long idle time.
+//
+// An idle dockerd mostly renews the read deadline of each container's DNS socket. At first each deadline wakes the
+// process separately. Deadlines that have once expired together are renewed together, so every delay of the process
+// merges some wake-ups. Stopping dockerd for longer than the deadline merges all of them, which gives its lowest CPU usage.
+func (d *dockerd) settle() {
+	const readDeadline = 2 * time.Second
+	stopErr := d.cmd.Process.Signal(syscall.SIGSTOP)
+	time.Sleep(readDeadline + time.Second)
+	if err := errors.Join(stopErr, d.cmd.Process.Signal(syscall.SIGCONT)); err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 // startIdleDocker returns a node and a machine without Stellar, which both run the same compose project.

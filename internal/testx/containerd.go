@@ -66,6 +66,9 @@ type Options struct {
 	Through []string
 	// Keep lets the containerd live on after its starter, until Open and Close.
 	Keep bool
+	// DefaultTimers keeps containerd's default interval for restarting containers. Tests use a shorter interval, which
+	// multiplies the CPU time of an idle containerd.
+	DefaultTimers bool
 }
 
 // Containerd is a private containerd with a root, state, socket, runc state and
@@ -169,7 +172,7 @@ func newContainerd(log Logger, o Options) (*Containerd, error) {
 			return nil, err
 		}
 	}
-	if err := os.WriteFile(c.path("config.toml"), []byte(c.config()), 0o600); err != nil {
+	if err := os.WriteFile(c.path("config.toml"), []byte(c.config(o.DefaultTimers)), 0o600); err != nil {
 		return nil, err
 	}
 	return c, c.record(o.Keep)
@@ -207,7 +210,11 @@ func findV2() (string, error) {
 
 // config is read by both versions; 2.x migrates it. What is off either needs
 // things that a test machine lacks or would touch the machine outside Dir.
-func (c *Containerd) config() string {
+func (c *Containerd) config(defaultTimers bool) string {
+	restartInterval := "1s"
+	if defaultTimers {
+		restartInterval = "10s"
+	}
 	off := []string{
 		"io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images", "io.containerd.cri.v1.runtime",
 		"io.containerd.podsandbox.controller.v1.podsandbox", "io.containerd.nri.v1.nri", "io.containerd.internal.v1.opt",
@@ -228,8 +235,8 @@ disabled_plugins = ["%s"]
 
 # How often containers that shall run always are looked at; the default is 10 s.
 [plugins."io.containerd.internal.v1.restart"]
-  interval = "1s"
-`, c.path("root"), c.path("state"), strings.Join(off, `", "`), c.Address, c.Address+".ttrpc")
+  interval = %q
+`, c.path("root"), c.path("state"), strings.Join(off, `", "`), c.Address, c.Address+".ttrpc", restartInterval)
 }
 
 // Start starts the containerd, which must not run, and waits until it answers.

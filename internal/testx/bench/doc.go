@@ -46,11 +46,11 @@ func sources() (names []string) {
 			}
 		}
 	}
-	for _, r := range headlineRatios {
-		names = append(names, r.source)
-		if r.fast != "" {
-			names = append(names, r.fast)
-		}
+	for _, r := range slices.Concat(headlineRatios, furtherRatios) {
+		names = append(names, r.sources...)
+	}
+	for _, c := range dockerComparisons {
+		names = append(names, c.all()...)
 	}
 	for _, t := range targets {
 		names = append(names, t.sources...)
@@ -110,8 +110,10 @@ func (r Report) tables(rows map[string]Row) string {
 	for _, m := range r.machines(sources(), Machine.String) {
 		fmt.Fprintf(&out, "* %s\n", m)
 	}
-	out.WriteString("\n" + strings.ReplaceAll(ratioTable("", rows), "](docs/", "](")) // links start from the page's directory
+	ratios := ratioTable("", slices.Concat(headlineRatios, furtherRatios), rows)
+	out.WriteString("\n" + strings.ReplaceAll(ratios, "](docs/", "](")) // links start from the page's directory
 	out.WriteString("\n![Bar chart of the figures below: Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
+	out.WriteString("\n## Traffic with Docker\n\n" + dockerRatioTable(rows))
 	for _, table := range page {
 		fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar | compared with |\n|---|---|---|\n", table.title, r.measuredOn(table.figures))
 		for _, f := range table.figures {
@@ -130,18 +132,27 @@ func (r Report) tables(rows map[string]Row) string {
 	return out.String()
 }
 
-// ratioTable returns the table that the README and the page share. title heads its first column.
-func ratioTable(title string, rows map[string]Row) string {
+// ratioTable returns the ratios as a Markdown table. title heads its first column.
+func ratioTable(title string, ratios []headlineRatio, rows map[string]Row) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "| %s| engine | Stellar | with the optional [fast path](docs/fast-path.md) | compared with |\n|---|---|---|---|---|\n", title)
-	for _, r := range headlineRatios {
-		withFastPath := ""
-		if r.fast != "" {
-			withFastPath = fmt.Sprintf("%.2f× ", rows[r.fast].P50)
-		}
-		fmt.Fprintf(&out, "| %s | %s | %.2f× | %s| %s |\n", r.label, r.engine, rows[r.source].P50, withFastPath, r.against)
+	fmt.Fprintf(&out, "| %s| Stellar | compared with |\n|---|---|---|\n", title)
+	for _, r := range ratios {
+		fmt.Fprintf(&out, "| %s | %s | %s |\n", r.label, ratioRange(r.sources, rows), r.against)
 	}
 	return out.String()
+}
+
+// ratioRange formats the lowest and the highest of the named ratios, or a single ratio if both round to the same text.
+func ratioRange(names []string, rows map[string]Row) string {
+	var values []float64
+	for _, name := range names {
+		values = append(values, rows[name].P50)
+	}
+	lowest, highest := fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values))
+	if lowest == highest {
+		return lowest
+	}
+	return lowest + " to " + highest
 }
 
 func (r Report) headline(rows map[string]Row) string {
@@ -150,7 +161,7 @@ func (r Report) headline(rows map[string]Row) string {
 		return fmt.Sprintf("%d cores, Linux %s", m.Cores, kernel)
 	})
 	memory, cpu := rows[idleMemory], rows[idleDocker]
-	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", rows) + fmt.Sprintf(
+	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", headlineRatios, rows) + fmt.Sprintf(
 		"\nWith %s containers on Docker, the idle agent and its DNS server take %s of a core. With %s containers on containerd, the agent takes %s of memory.\n",
 		thousands(cpu.N), median(cpu), thousands(memory.N), median(memory))
 }

@@ -82,8 +82,9 @@ func TestRender(t *testing.T) {
 		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
 		{doc.Benchmarks, "| **≤ 0.500 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
-		{doc.Headline, "| DNS queries a second | containerd | 99.95× | | CoreDNS |"},
-		{doc.Page, "| DNS queries a second | containerd | 99.95× | | CoreDNS |"},
+		{doc.Headline, "that Stellar manages | 99.95× | Swarm's overlay |"},
+		{doc.Page, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
+		{doc.Page, "| DNS queries a second | 99.95× | CoreDNS |"},
 		{doc.Page, "[fast path](fast-path.md)"},
 		{doc.Page, "| 1,999 of 2,000 (p99: 2.50 ms) |"},
 		{doc.Chart, ">CoreDNS<"},
@@ -140,6 +141,16 @@ func TestRounded(t *testing.T) {
 	} {
 		if got := rounded(tc.v, tc.unit); got != tc.want {
 			t.Errorf("rounded(%v, %q) = %q, want %q", tc.v, tc.unit, got, tc.want)
+		}
+	}
+}
+
+func TestRatioRange(t *testing.T) {
+	t.Parallel()
+	rows := map[string]Row{"a": {P50: 1.2}, "b": {P50: 0.8}, "c": {P50: 1.201}}
+	for want, names := range map[string][]string{"0.80× to 1.20×": {"a", "b", "c"}, "1.20×": {"a", "c"}} {
+		if got := ratioRange(names, rows); got != want {
+			t.Errorf("ratioRange(%q) = %q, want %q", names, got, want)
 		}
 	}
 }

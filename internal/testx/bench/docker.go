@@ -1,5 +1,10 @@
 package bench
 
+import (
+	"fmt"
+	"strings"
+)
+
 // The Docker versions that are measured in the "Docker" section of the benchmark results.
 const docker26, docker28 = "Docker 26", "Docker 28"
 
@@ -17,6 +22,32 @@ const (
 	bridgeSide   = "a plain bridge"
 )
 
+var dockerMeasures = []string{dockerStream, dockerPackets, dockerRequests, dockerConnections}
+
+// These are the kinds of host on which traffic is measured. A host has br_netfilter unless its name says otherwise.
+var (
+	bothDockers    = []string{docker28, docker26}
+	allDockerHosts = []string{docker28, docker28 + ", without br_netfilter", docker26, docker26 + ", without br_netfilter", docker26 + ", 30 networks"}
+)
+
+// dockerComparison compares the traffic of one Stellar setup with a baseline.
+type dockerComparison struct {
+	label  string
+	suffix string // follows the measure in the names of the result rows
+	hosts  []string
+}
+
+var (
+	connectedToSwarm  = dockerComparison{"connected network / Swarm", twoNodes + ": a connected network / " + swarmSide, allDockerHosts}
+	managedToSwarm    = dockerComparison{"managed network / Swarm", twoNodes + ordinarySide + " / " + swarmSide, allDockerHosts}
+	fastToSwarm       = dockerComparison{"the same with the fast path", twoNodes + fastSide + " / " + swarmSide, bothDockers}
+	managedToBridge   = dockerComparison{"managed network within one machine / plain Docker", oneNode + ordinarySide + " / " + bridgeSide, allDockerHosts}
+	fastToBridge      = dockerComparison{"the same with the fast path", oneNode + fastSide + " / " + bridgeSide, bothDockers}
+	unrelatedToBridge = dockerComparison{"containers outside Stellar / plain Docker", oneNode + ": containers outside Stellar / " + bridgeSide, allDockerHosts}
+
+	dockerComparisons = []dockerComparison{connectedToSwarm, managedToSwarm, fastToSwarm, managedToBridge, fastToBridge, unrelatedToBridge}
+)
+
 // inDocker returns the full name of a result row in the "Docker" section.
 func inDocker(version, what string) string { return "Docker: " + version + ", " + what }
 
@@ -28,36 +59,35 @@ func inBothDockers(rows ...string) (names []string) {
 	return names
 }
 
-// toSwarm returns the names of the benchmark results that compare one Stellar setup with Swarm's overlay.
-// There is one name per measure and Docker version.
-func toSwarm(side string, measures ...string) []string {
-	return dockerRatios(twoNodes+side+" / "+swarmSide, measures)
-}
-
-// toPlainBridge returns the names of the benchmark results that compare one Stellar setup with a plain Docker bridge.
-// There is one name per measure and Docker version.
-func toPlainBridge(side string, measures ...string) []string {
-	return dockerRatios(oneNode+side+" / "+bridgeSide, measures)
-}
-
-func dockerRatios(ratio string, measures []string) (names []string) {
-	for _, measure := range measures {
-		names = append(names, inBothDockers(measure+ratio)...)
+// sources returns the names of the comparison's result rows for the given measures, on every kind of host.
+func (c dockerComparison) sources(measures ...string) (names []string) {
+	for _, host := range c.hosts {
+		for _, measure := range measures {
+			names = append(names, inDocker(host, measure+c.suffix))
+		}
 	}
 	return names
 }
 
-func againstSwarm(label, measure string) headlineRatio {
-	return dockerHeadline(label, measure+twoNodes, swarmSide, swarmSide)
-}
+// all returns the names of all the comparison's result rows.
+func (c dockerComparison) all() []string { return c.sources(dockerMeasures...) }
 
-func againstBridge(label, measure string) headlineRatio {
-	return dockerHeadline(label, measure+oneNode, bridgeSide, "plain Docker")
-}
-
-func dockerHeadline(label, what, peer, against string) headlineRatio {
-	source := inDocker(docker28, what)
-	return headlineRatio{label, docker28, source + ordinarySide + " / " + peer, source + fastSide + " / " + peer, against}
+// dockerRatioTable returns a Markdown table with a line for each comparison and kind of host.
+func dockerRatioTable(rows map[string]Row) string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "| ratio of rates | hosts | %s |\n|---|---|---|---|---|---|\n", strings.Join(dockerMeasures, " | "))
+	for _, c := range dockerComparisons {
+		label := c.label + " "
+		for _, host := range c.hosts {
+			fmt.Fprintf(&out, "| %s| %s |", label, host)
+			for _, measure := range dockerMeasures {
+				fmt.Fprintf(&out, " %.2f× |", rows[inDocker(host, measure+c.suffix)].P50)
+			}
+			out.WriteString("\n")
+			label = ""
+		}
+	}
+	return out.String()
 }
 
 // dockerFigures returns one Docker version's table rows for docs/performance.md.

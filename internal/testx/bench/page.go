@@ -21,7 +21,8 @@ const (
 	idleVoter       = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
 	idleFollower    = "Idle: follower at home: CPU of agent and DNS server, of one core"
 	idleDocker      = "Idle: 50 Docker containers: CPU of agent and DNS server, of one core"
-	idleDockerRatio = idleDocker + ": CPU / dockerd and containerd"
+	idleDockerRatio = idleDocker + ": CPU / settled dockerd and containerd"
+	idleFreshRatio  = idleDocker + ": CPU / freshly started dockerd and containerd"
 	smallPackets    = "Realistic: small packets"
 	tcpWire         = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
@@ -72,35 +73,39 @@ func idle(label, source string) figure {
 	return figure{label: label, source: source, beside: []baseline{{"containerd, without its shims", source + ": its containerd, without the shims"}}}
 }
 
-// headlineRatio is a row of the README's table, and of the page's first: a ratio to what a user would run instead.
+// headlineRatio compares Stellar with what a user would run instead. It shows the range of its sources.
 type headlineRatio struct {
-	label, engine string
-	source, fast  string // fast is the same ratio with the fast path; "": there is none
-	against       string
+	label   string
+	sources []string
+	against string
 }
 
-// headlineRatios begin with Docker, on which the README's example runs.
+// headlineRatios are the rows of the README's table. The default path comes before the fast path.
 var headlineRatios = []headlineRatio{
-	againstSwarm("TCP throughput between two machines on a LAN", dockerStream),
-	againstSwarm("small packets a second between two machines", dockerPackets),
-	againstSwarm("requests a second between two machines", dockerRequests),
-	againstSwarm("new connections a second between two machines", dockerConnections),
-	againstBridge("TCP throughput within one machine", dockerStream), againstBridge("small packets a second within one machine", dockerPackets),
-	againstBridge("requests a second within one machine", dockerRequests), againstBridge("new connections a second within one machine", dockerConnections),
-	{"time of `compose up` with ten services (less is better)", docker28, inDocker(docker28, dockerUpRatio), "", "plain Docker"},
-	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "freshly started dockerd and containerd"},
-	againstPlugins("TCP throughput between two machines on a LAN", tcpStream+twoNodes, " and VXLAN", "CNI over VXLAN"),
-	againstPlugins("small packets a second between two machines", smallPackets+twoNodes, " and VXLAN", "CNI over VXLAN"),
-	againstPlugins("TCP throughput within one machine", tcpStream+oneNode, "", "CNI's bridge, which nerdctl uses"),
-	{"TCP throughput over a line of 500 Mbit/s", "containerd", "Tunnel: container to container / host to host, by the tunnel, routed", "", "WireGuard between the hosts"},
-	{"time of `compose up` with ten services (less is better)", "nerdctl", "Compose: compose up, Stellar / nerdctl's bridge", "", "`nerdctl compose`"},
-	{"DNS queries a second", "containerd", "Names: questions / CoreDNS's", "", "CoreDNS"},
+	{"traffic between two machines, in a Docker network that you have connected", connectedToSwarm.all(), swarmSide},
+	{"traffic between two machines, in a Docker network that Stellar manages", managedToSwarm.all(), swarmSide},
+	{"the same with the optional [fast path](docs/fast-path.md)", fastToSwarm.all(), swarmSide},
+	{"traffic of containers outside Stellar's networks", unrelatedToBridge.all(), "a host without Stellar"},
+	{"idle CPU with 50 containers (less is better)", []string{idleDockerRatio}, "dockerd and containerd, once settled"},
 }
 
-// againstPlugins compares a named network with CNI's plugins. overlay ends the name of their side.
-func againstPlugins(label, measure, overlay, against string) headlineRatio {
-	peer := " / CNI's plugins" + overlay
-	return headlineRatio{label, "containerd", measure + named + peer, measure + named + fast + peer, against}
+// furtherRatios follow headlineRatios in the first table of docs/performance.md.
+var furtherRatios = []headlineRatio{
+	{"time of `compose up` with ten services (less is better)", inBothDockers(dockerUpRatio), "plain Docker"},
+	{"the same with nerdctl", []string{"Compose: compose up, Stellar / nerdctl's bridge"}, "`nerdctl compose`"},
+	{"traffic between two machines with containerd", againstPlugins(twoNodes, " and VXLAN"), "CNI over VXLAN"},
+	{"traffic within one machine with containerd", againstPlugins(oneNode, ""), "CNI's bridge, which nerdctl uses"},
+	{"TCP throughput over a line of 500 Mbit/s", []string{"Tunnel: container to container / host to host, by the tunnel, routed"}, "WireGuard between the hosts"},
+	{"DNS queries a second", []string{"Names: questions / CoreDNS's"}, "CoreDNS"},
+}
+
+// againstPlugins returns the names of the four ratios of a named network to CNI's plugins on one path. overlay ends the
+// name of the plugins' side.
+func againstPlugins(path, overlay string) (names []string) {
+	for _, measure := range []string{smallPackets, tcpStream, roundTrips, connections} {
+		names = append(names, measure+path+named+" / CNI's plugins"+overlay)
+	}
+	return names
 }
 
 // page lists the tables of docs/performance.md.
@@ -109,7 +114,6 @@ var page = []struct {
 	figures []figure
 }{
 	{docker28, dockerFigures(docker28, "Small packets between two machines with Docker 28")},
-	{docker26, dockerFigures(docker26, "")},
 	{"Starting containers", []figure{
 		{label: "from containerd's event to a working network, DNS included", source: attachTime},
 		{label: "the same in a cluster of three nodes", source: "Cluster: /tasks/create → endpoint up, on one node alone: on the followers"},
