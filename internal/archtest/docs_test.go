@@ -265,7 +265,7 @@ func TestManualNamesNoRelease(t *testing.T) {
 		t.Fatalf("the headings of CHANGELOG.md name %d commits", len(releases))
 	}
 	for path, d := range all {
-		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" || path == "docs/internals/benchmarks.md" {
+		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" {
 			continue
 		}
 		for _, line := range slices.Concat(d.lines, d.fenced) {
