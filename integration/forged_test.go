@@ -113,8 +113,7 @@ func testForged(t *testing.T, n *node) {
 	n.reaches("a", b.Address)
 
 	for line := range strings.Lines(n.host.Run(t, "nft", "list", "tables")) {
-		// Table inet is no part of it.
-		if f := strings.Fields(line); len(f) == 3 && f[2] == "stellar" && f[1] != "inet" {
+		if f := strings.Fields(line); len(f) == 3 && f[2] == "stellar" {
 			n.host.Run(t, "nft", "delete", "table", f[1], f[2])
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 var (
@@ -290,12 +292,16 @@ func FuzzParse(f *testing.F) {
 }
 
 // TestGuardIsNotJudged: what the agent itself keeps containers from is no
-// misfortune of the packet, except in its other table.
+// misfortune of the packet, except in the chains that package layout names.
 func TestGuardIsNotJudged(t *testing.T) {
 	t.Parallel()
-	for family, want := range map[string]int{"bridge": 0, "ip": 0, "inet": 1} {
-		doc := `{"nftables":[{"chain":{"family":"` + family + `","table":"stellar","name":"f","type":"filter","hook":"forward","prio":0,"policy":"accept"}},
-			{"rule":{"family":"` + family + `","table":"stellar","chain":"f","handle":7,"expr":[` + drop + `]}}]}`
+	for where, want := range map[string]int{"bridge " + layout.Postrouting: 0, "ip " + layout.Isolation: 0, "ip " + layout.OpenedUplinks: 1} {
+		family, chain, _ := strings.Cut(where, " ")
+		doc := fmt.Sprintf(`{"nftables":[{"chain":{%[1]s,"name":"forward","type":"filter","hook":"forward","prio":0,"policy":"accept"}},
+			{"chain":{%[1]s,"name":%[2]q}},
+			{"rule":{%[1]s,"chain":"forward","handle":5,"expr":[{"accept":null}]}},
+			{"rule":{%[1]s,"chain":"forward","handle":6,"expr":[{"jump":{"target":%[2]q}}]}},
+			{"rule":{%[1]s,"chain":%[2]q,"handle":7,"expr":[%[3]s]}}]}`, `"family":"`+family+`","table":"stellar"`, chain, drop)
 		rs, err := ParseNFT([]byte(doc), "", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -305,7 +311,7 @@ func TestGuardIsNotJudged(t *testing.T) {
 			hook.Family = "bridge"
 		}
 		if got := rs.Judge(hook, out); len(got) != want {
-			t.Errorf("%s stellar: %+v", family, got)
+			t.Errorf("%s: %+v", where, got)
 		}
 	}
 }
