@@ -74,7 +74,7 @@ func (b *adoptionBed) refusesHiddenDataRoot() {
 func (b *adoptionBed) connectsOwnSubnet() {
 	project := b.project("mail", oneService+fmt.Sprintf(subnetPattern, 1))
 	project.plain("up", "-d")
-	b.upConnects(project, "mail-app-1", "its own ipam")
+	b.upConnects(project, "mail-app-1", "the compose file sets its subnet")
 	before := b.startTimes()
 	if project.plain("up", "-d"); b.startTimes() != before {
 		b.t.Error("a plain up has recreated the container")

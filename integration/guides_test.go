@@ -135,7 +135,8 @@ func (r *guideReader) relayPorts(t *testing.T, server, home *terminal) {
 	home.docker("run", "-d", "--name", "hass", "--network", "host", "hass")
 	device := r.newMachine(nodeOptions{}).atSite(r.site, 50)
 	device.background(device.host, probe, "respond", "device", "5001", "3074")
-	server.refuses(4, "relay container", "port", "add", "8123", "hass")
+	server.refuses(4, "no running container", "port", "add", "8123", "hass")
+	server.refuses(4, "relay container", "port", "add", "8123", home.name)
 
 	home.saveProject("relay", steps[0].script)
 	typeSteps(t, steps[1:], map[string][]*terminal{"on the server": {server}, "at home": {home}})

@@ -48,14 +48,14 @@ func (s *Store) answerTo(ctx context.Context, to ipam.NodeID, addr string, data 
 	switch {
 	case err == nil: // a refusal reads as it does on the leader
 	case errors.Is(err, ErrRefused):
-		a.err = fmt.Errorf("server %s: %w", s.nameOf(to), err)
+		a.err = err
 	case errors.Is(err, ErrNotSent):
-		a.err = fmt.Errorf("%w: server %s: %w", ErrNoLeader, s.nameOf(to), err)
+		a.err = fmt.Errorf("%w: node %s: %w", ErrNoLeader, s.nameOf(to), err)
 	default:
 		if errors.Is(context.Cause(ctx), errReplaced) {
 			err = errReplaced
 		}
-		a.err = fmt.Errorf("%w: server %s: %w", ErrUnknownOutcome, s.nameOf(to), err)
+		a.err = fmt.Errorf("%w: node %s: %w", ErrUnknownOutcome, s.nameOf(to), err)
 	}
 	return a
 }

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // Fit says how well what a person typed names a container. The best fit counts.
@@ -51,11 +53,13 @@ func resolveEndpoint(all []api.Endpoint, ref api.EndpointRef) (api.Endpoint, err
 		return api.Endpoint{}, api.Errorf(api.CodeInvalid, "no container given")
 	}
 	var found []api.Endpoint
+	var known []string
 	best := NoFit
 	for _, e := range all {
 		if ref.Namespace != "" && e.Namespace != ref.Namespace || ref.Ifname != "" && e.Ifname != ref.Ifname || ref.Network != "" && e.Network != ref.Network {
 			continue
 		}
+		known = append(known, cmp.Or(e.Name, e.Container))
 		fit := FitOf(ref.Container, e.Container, e.Name, e.DNSName)
 		if fit > best {
 			best, found = fit, nil
@@ -66,10 +70,11 @@ func resolveEndpoint(all []api.Endpoint, ref api.EndpointRef) (api.Endpoint, err
 	}
 	switch {
 	case len(found) == 0 && ref.Network != "":
-		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint %s in network %s on this node", quoted(ref.String()), quoted(ref.Network)).WithHint(hintEndpoint)
+		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint %s in network %s on this node", quoted(ref.String()), quoted(ref.Network)).
+			WithHint(input.Suggest(ref.Container, known, hintEndpoint))
 	case len(found) == 0:
 		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint %s on this node", quoted(ref.String())).
-			WithHint(hintEndpoint + "; a container needs the label stellar.io/network to get one")
+			WithHint(input.Suggest(ref.Container, known, hintEndpoint))
 	case len(found) == 1:
 		return found[0], nil
 	}
@@ -110,6 +115,7 @@ func resolve[T any](all []T, want string, of func(T) (name, id string, living bo
 		return zero, api.Errorf(api.CodeInvalid, "no node given")
 	}
 	var named, gone, begins []T
+	var known []string
 	for _, n := range all {
 		switch name, id, living := of(n); {
 		case id == want:
@@ -120,6 +126,8 @@ func resolve[T any](all []T, want string, of func(T) (name, id string, living bo
 			gone = append(gone, n)
 		case len(want) >= minIDPrefix && strings.HasPrefix(id, want):
 			begins = append(begins, n)
+		case living:
+			known = append(known, name)
 		}
 	}
 	found := begins
@@ -131,7 +139,7 @@ func resolve[T any](all []T, want string, of func(T) (name, id string, living bo
 	}
 	switch len(found) {
 	case 0:
-		return zero, api.Errorf(api.CodeNotFound, "no node %s", quoted(want)).WithHint("`stellar node ls` shows the nodes")
+		return zero, api.Errorf(api.CodeNotFound, "no node %s", quoted(want)).WithHint(input.Suggest(want, known, "`stellar node ls` shows the nodes"))
 	case 1:
 		return found[0], nil
 	}

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -78,14 +76,14 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(a.timeout, callTimeout))
 	defer cancel()
 	var last error
-	for attempt, tell := 0, time.Now().Add(progressAfter); ; attempt++ {
+	defer a.progress().Set(a.progress().Text())
+	for attempt := 0; ; attempt++ {
 		starting := stillStarting(waiting, cl, socket, need)
 		if starting == nil && (last == nil || waiting.Err() == nil) {
 			return cl, nil
 		}
-		if last = cmp.Or(starting, last); time.Now().After(tell) && a.output != formatJSON {
-			fmt.Fprintf(a.stderr, "waiting for the agent to start (%s)\n", printable(last.Error()))
-			tell = time.Now().Add(callTimeout)
+		if last = cmp.Or(starting, last); a.output != formatJSON {
+			a.progress().Set("waiting for the agent to start (" + last.Error() + ")")
 		}
 		if !chans.Sleep(waiting, backoff.Delay(attempt, firstPause, lastPause)) {
 			cl.Close()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/base/progress"
 	"stellar.io/stellar/internal/base/servicehint"
 )
 
@@ -46,6 +48,9 @@ type app struct {
 
 	args    []string // as typed
 	started bool     // a command's runFunc was reached: what fails now is no wrong usage
+
+	progressOnce sync.Once
+	progressLine *progress.Line // see app.progress
 }
 
 // runFunc runs a command. args are what is left of the command line; results go to stdout, all
@@ -71,28 +76,25 @@ func (a *app) main(ctx context.Context, args []string) int {
 	return a.fail(err)
 }
 
-const rootHelp = "Stellar connects the containers of several machines, even behind NATs. The services of a\n" +
-	"compose project find each other by name on any machine. It works with Docker, nerdctl\n" +
-	"and ctr. `stellar agent` runs on every machine, and the other commands talk to it."
+const rootHelp = `Stellar connects the containers of several machines. The commands of daily use:
+
+  stellar service ls              # list the services of all machines
+  stellar node ls                 # list the machines
+  stellar docker connect NETWORK  # add a Docker network; nothing restarts
+  stellar compose up -d SERVICE   # run a service on this machine
+  stellar port add PORT NAME      # forward a public port to a container
+  stellar status                  # show the health of this machine
+  stellar check --all-nodes       # find problems and their fixes
+  stellar trace FROM TO           # find out why a container is unreachable
+
+To take a machine out again, type these commands and then remove the package:
+
+  stellar docker revert           # restore Docker's networks (may restart)
+  stellar cluster leave           # leave the cluster`
 
 const rootExample = `  # Connect a rented server and a machine at home
   stellar cluster init --network auto         # on the server
-  stellar cluster join --ssh admin@192.0.2.1  # at home
-
-  # Split a compose project, in its directory
-  stellar compose up -d --dry-run db          # at home: show what would restart
-  stellar compose up -d db                    # at home
-  stellar compose up -d --join web            # on the server
-  stellar service ls                          # list the services of all machines
-
-  # On the server: forward a port to the home proxy. All its apps become public.
-  stellar port add 443 traefik
-
-  # On the server: let a proxy read the labels of containers on all machines
-  stellar network create public --docker --discovery
-
-  # Without Docker: a label gives any container an address
-  ctr run -d --label stellar.io/network=true docker.io/library/nginx:alpine web`
+  stellar cluster join --ssh admin@192.0.2.1  # at home`
 
 func (a *app) root() *cobra.Command {
 	root := group("stellar", "Multi-host networking for Docker and containerd", rootHelp)
@@ -116,7 +118,7 @@ func (a *app) root() *cobra.Command {
 	const other = "Other commands"
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
-	return withSections(root,
+	withSections(root,
 		titled("Containers", a.runCommand(), a.composeCommand(), a.serviceCommand(), a.psCommand(), a.endpointCommand()),
 		titled("Cluster", a.clusterCommand(), a.nodeCommand(), a.clientCommand()),
 		titled("Networking", a.networkCommand(), a.portCommand(), a.dnsCommand(), a.ipamCommand(), a.routeCommand()),
@@ -124,6 +126,8 @@ func (a *app) root() *cobra.Command {
 			a.connectivityCommand(), a.eventsCommand(), a.webCommand(), a.bugreportCommand()),
 		titled("Administration", a.agentCommand(), a.cniCommand(), a.dockerCommand(), a.raftCommand()),
 		titled(other, a.waitCommand(), a.versionCommand()))
+	a.acceptDockerNames(root)
+	return root
 }
 
 // isGroup is the annotation of the commands that group makes.
@@ -164,6 +168,7 @@ func (a *app) attach(cmd *cobra.Command, timeout time.Duration, run runFunc) *co
 		}
 		a.started = true
 		a.holdStderr()
+		defer a.progress().Clear()
 		return run(ctx, args, a.stdout, a.stderr)
 	}
 	return cmd
@@ -202,7 +207,7 @@ func (a *app) debugLog() *slog.Logger {
 
 // warn prints a warning, whose text may come from a file or another program.
 func (a *app) warn(format string, args ...any) {
-	_, _ = fmt.Fprintf(a.stderr, "warning: %s\n", printable(a.renderHint(servicehint.ForHost(fmt.Sprintf(format, args...))))) // nowhere else to say it
+	a.progress().Println("warning: " + printable(a.renderHint(servicehint.ForHost(fmt.Sprintf(format, args...)))))
 }
 
 // confirm asks before something is destroyed; action completes "Really …?". --yes
@@ -214,6 +219,8 @@ func (a *app) confirm(action string) error {
 	if !a.canAsk() {
 		return api.Errorf(api.CodeInvalid, "cannot ask for confirmation without a terminal: pass --yes to %s", action)
 	}
+	defer a.progress().Set(a.progress().Text())
+	a.progress().Clear()
 	fmt.Fprintf(a.releaseStderr(), "Really %s? [y/N] ", action)
 	// An empty line and the end of input are both a no.
 	answer, err := input.Line(a.stdin)

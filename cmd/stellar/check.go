@@ -69,9 +69,9 @@ func (a *app) checkCommand() *cobra.Command {
 }
 
 func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
-	done := saying(stderr, checkSilence, "checking")
-	r, err := c.check(ctx, cl, stderr)
-	done()
+	c.app.progress().Set("checking")
+	r, err := c.check(ctx, cl)
+	c.app.progress().Clear()
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdou
 }
 
 // check asks the agent, and looks for itself where none answers.
-func (c *checkCmd) check(ctx context.Context, cl *client.Client, stderr io.Writer) (api.CheckReport, error) {
+func (c *checkCmd) check(ctx context.Context, cl *client.Client) (api.CheckReport, error) {
 	alive, cancel := context.WithTimeout(ctx, agentPatience)
 	if started, err := c.app.connect(alive, stageSocket); err == nil { // one that hangs in its start is a finding
 		started.Close()
@@ -129,7 +129,7 @@ func (c *checkCmd) check(ctx context.Context, cl *client.Client, stderr io.Write
 	if e, ok := errors.AsType[*api.Error](why); ok && e.Code == api.CodeTimeout {
 		why = fmt.Errorf("no answer within %s", agentPatience)
 	}
-	fmt.Fprintln(stderr, printable(fmt.Sprintf("the agent does not answer (%v): checking the host without it", why)))
+	c.app.progress().Println(printable(fmt.Sprintf("the agent does not answer (%v): checking the host without it", why)))
 	return diagnose.CheckOffline(ctx, cfg, why)
 }
 

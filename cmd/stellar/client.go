@@ -164,8 +164,12 @@ func (a *app) completeClients(cmd *cobra.Command, args []string, _ string) ([]st
 func noteOutsideRange(ctx context.Context, cl *client.Client, prefix netip.Prefix, stderr io.Writer) {
 	networks, _, _ := cl.Networks(ctx) // the network exists: a missing note must not fail the command
 	i := slices.IndexFunc(networks, func(n api.Network) bool { return n.Name == ipam.DefaultNetwork })
-	if i >= 0 && !networks[i].Subnet.Overlaps(prefix) {
-		fmt.Fprintf(stderr, "%s is outside the cluster's range %s: add it to the AllowedIPs of existing clients, and to firewall rules and routes that name that range.\n",
-			prefix, networks[i].Subnet)
+	if i < 0 || networks[i].Subnet.Overlaps(prefix) {
+		return
 	}
+	places := "any firewall rules and routes that name that range"
+	if clients, err := cl.Clients(ctx); err != nil || len(clients) > 0 {
+		places = "the AllowedIPs of existing clients, and to " + places
+	}
+	fmt.Fprintf(stderr, "%s is outside the cluster's range %s: add it to %s.\n", prefix, networks[i].Subnet, places)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -25,7 +24,8 @@ var errServerNotUp = errors.New("timed out waiting for the server")
 // the cluster gives the same answer to the same token and key.
 func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec api.JoinSpec) (api.Joined, error) {
 	var last *api.Error
-	var nextNote time.Time
+	line := c.app.progress()
+	defer line.Clear()
 	for attempt := 0; ctx.Err() == nil || last == nil; attempt++ {
 		joined, err := c.join(ctx, cl, spec)
 		failure, ok := errors.AsType[*api.Error](err)
@@ -37,9 +37,10 @@ func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec ap
 			break
 		}
 		last = failure
-		if time.Now().After(nextNote) {
-			fmt.Fprintf(c.app.stderr, "waiting for the server (%s)\n", printable(err.Error()))
-			nextNote = time.Now().Add(callTimeout)
+		if note := "waiting for the server (" + err.Error() + ")"; attempt == 0 {
+			line.Announce(note)
+		} else {
+			line.Set(note)
 		}
 		chans.Sleep(ctx, backoff.Delay(attempt, minJoinPause, maxJoinPause))
 	}

@@ -25,6 +25,10 @@ func (a *app) composeCommand() *cobra.Command {
 		Long: "Runs `docker compose` or `nerdctl compose`, with all of its commands and flags, and creates a\n" +
 			"Stellar network for each network in the file. The file is not modified. A new project uses\n" +
 			"nerdctl if that is installed, and else Docker.\n\n" +
+			"With Docker, the first `up` of a running project gives its networks new addresses, which\n" +
+			"restarts their containers once. On a terminal it asks first, and `up --dry-run` lists them.\n" +
+			"To avoid the restart, first type `stellar docker connect NETWORK`. With nerdctl, the first `up`\n" +
+			"recreates the containers. Later, `up` restarts a container if its service or network has changed.\n\n" +
 			"Each machine remembers the services that you have named there. Once a project is on several\n" +
 			"machines, a command without names acts on this machine's services. Stellar adds these flags:\n\n" +
 			compose.OwnFlagsHelp + "\n" + nerdctl.FlagsHelp + "\n" + docker.OverrideHelp,
@@ -61,7 +65,7 @@ func (a *app) composeCommand() *cobra.Command {
 func (a *app) engineEnv() *engine.Env {
 	return &engine.Env{
 		Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdin) && isTerminal(a.stdout), Getenv: a.getenv,
-		Say:  func(format string, args ...any) { fmt.Fprintln(a.stderr, printable(fmt.Sprintf(format, args...))) },
+		Say:  func(format string, args ...any) { a.progress().Println(printable(fmt.Sprintf(format, args...))) },
 		Warn: a.warn, Dial: a.dial, Connect: func(ctx context.Context) (*client.Client, error) { return a.connect(ctx, stageNode) },
 		Confirm: func(action string) error {
 			if !a.canAsk() || !isTerminal(a.stderr) {
@@ -73,6 +77,7 @@ func (a *app) engineEnv() *engine.Env {
 			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // the agent reports a bad file
 			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)
 		},
+		Progress:         a.progress(),
 		DiscoverySockets: a.discoverySocketsOnDisk,
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/plural"
+	"stellar.io/stellar/internal/base/progress"
 )
 
 func (a *app) connectivityCommand() *cobra.Command {
@@ -228,7 +229,7 @@ func printConnectivity(a *app, w io.Writer, r api.ConnectivityReport) error {
 }
 
 // progressAfter is how long a command may be silent.
-const progressAfter = 2 * time.Second
+const progressAfter = progress.Delay
 
 // progressLine says on stderr how far something is: one line that is written over on
 // a terminal, one every two seconds elsewhere.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -108,11 +109,11 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 	return api.Errorf(api.CodeInvalid, "%q is ambiguous, it matches these containers: %s", c.container, strings.Join(all, ", ")).WithHint("give the container's IP address instead")
 }
 
-// elsewhere returns an error if the name exists only in a network that the asker is not in.
+// elsewhere returns an error if the name exists only in a network that the asker is not in, or if it is misspelt.
 func (c *dnsQuery) elsewhere(ctx context.Context, cl *control.Client, typed string) error {
 	switch other := c.otherNetwork(ctx, cl, typed); {
 	case other == "":
-		return nil
+		return c.misspelt(ctx, cl, typed)
 	case c.container != "":
 		return api.Errorf(api.CodeNotFound, "no name %q for container %s, which is in %s", typed, c.container, strings.Join(c.asker.Networks, ", ")).
 			WithHint("the name exists in network " + other)
@@ -120,6 +121,20 @@ func (c *dnsQuery) elsewhere(ctx context.Context, cl *control.Client, typed stri
 		return api.Errorf(api.CodeNotFound, "no name %q for containers of network %s", typed, c.network).
 			WithHint("the name exists in network " + other + ": add --network " + other)
 	}
+}
+
+// misspelt returns an error that suggests a similar name, or nil if the cluster has no such name.
+func (c *dnsQuery) misspelt(ctx context.Context, cl *control.Client, typed string) error {
+	entries, _ := cl.Entries(ctx) // Without the entries, the caller gives a general hint.
+	var names []string
+	for _, e := range entries {
+		host, _, _ := strings.Cut(e.Name, ".")
+		names = append(names, host)
+	}
+	if hint := input.Suggest(strings.ToLower(typed), names, ""); hint != "" {
+		return api.Errorf(api.CodeNotFound, "no name %q", typed).WithHint(hint)
+	}
+	return nil
 }
 
 func (c *dnsQuery) ask(ctx context.Context, cl *control.Client, question *dns.Msg) (*dns.Msg, error) {

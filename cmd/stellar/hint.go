@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -50,4 +52,24 @@ func commandLine(args []string) string {
 		words = append(words, arg)
 	}
 	return strings.Join(words, " ")
+}
+
+// printProblems prints a warning for each problem. Problems with the same fix stand together, and the fix follows once.
+func (a *app) printProblems(stderr io.Writer, problems []api.CheckFinding) {
+	var fixes []string
+	messages := map[string][]string{} // by fix
+	for _, p := range problems {
+		if len(messages[p.Mend]) == 0 {
+			fixes = append(fixes, p.Mend)
+		}
+		if !slices.Contains(messages[p.Mend], p.Message) {
+			messages[p.Mend] = append(messages[p.Mend], p.Message)
+		}
+	}
+	for _, fix := range fixes {
+		for _, message := range messages[fix] {
+			fmt.Fprintf(stderr, "warning: %s\n", printable(message))
+		}
+		fmt.Fprintf(stderr, "  fix: %s\n", printable(a.renderHint(fix)))
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,9 +40,6 @@ type ipamCheck struct {
 	self   bool
 }
 
-// checkSilence is after how long, and how often then, it is said that a check goes on.
-const checkSilence = 2 * time.Second
-
 func (a *app) ipamCheckCommand() *cobra.Command {
 	c := &ipamCheck{app: a}
 	cmd := &cobra.Command{
@@ -66,10 +62,10 @@ func (a *app) ipamCheckCommand() *cobra.Command {
 	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *ipamCheck) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
-	done := saying(stderr, checkSilence, "checking the leases on the nodes")
+func (c *ipamCheck) run(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+	c.app.progress().Set("checking the leases on the nodes")
 	r, err := cl.CheckIpam(ctx, c.self)
-	done()
+	c.app.progress().Clear()
 	if err != nil {
 		return err
 	}
@@ -110,29 +106,6 @@ func silentNodes(r api.IpamReport) (out []string) {
 		}
 	}
 	return out
-}
-
-// saying writes on stderr, each time so much more time has passed, that the work goes
-// on, until the returned function is called.
-func saying(stderr io.Writer, every time.Duration, what string) (done func()) {
-	ended, gone := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(gone)
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for began := time.Now(); ; {
-			select {
-			case <-ended:
-				return
-			case <-tick.C:
-				fmt.Fprintf(stderr, "%s: %s\n", what, time.Since(began).Round(time.Second))
-			}
-		}
-	}()
-	return func() {
-		close(ended)
-		<-gone
-	}
 }
 
 func releasable(r api.IpamReport) int {

@@ -48,6 +48,9 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal, and with --docker unless the cluster has a router)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Name = args[0]
+		if !spec.Docker { // With --docker, Docker's network would not get the name that the user has typed.
+			spec.Name = withoutUnderscores(spec.Name)
+		}
 		if subnet != "" {
 			var err error
 			if spec.Subnet, err = netip.ParsePrefix(subnet); err != nil {

@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/base/progress"
 	"stellar.io/stellar/internal/cluster/provision"
 	"stellar.io/stellar/internal/cluster/ssh"
 )
@@ -74,7 +75,7 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // connect shows no elapsed time, which would overwrite ssh's prompts.
 func (j *sshJoin) connect(ctx context.Context, stderr io.Writer) (provision.Machine, error) {
-	j.steps = &steps{w: stderr, screen: isTerminal(stderr)}
+	j.steps = &steps{line: progress.New(stderr)}
 	j.steps.say("Connecting to " + j.destination)
 	session, err := ssh.Dial(ctx, ssh.Config{
 		Destination: j.destination, Options: j.options, Password: j.askPassword,

@@ -1,77 +1,20 @@
 package main
 
-import (
-	"fmt"
-	"io"
-	"sync"
-	"time"
-)
+import "stellar.io/stellar/internal/base/progress"
 
-// steps prints one line for each step of a long command, and the elapsed time below a slow one: on
-// a terminal in place, elsewhere as a line every ten seconds. It escapes all text.
-type steps struct {
-	w      io.Writer
-	screen bool
+// steps prints one line for each step of a long command, and shows the progress of a slow step below that line. It
+// escapes all text.
+type steps struct{ line *progress.Line }
 
-	mu      sync.Mutex // guards w and the following
-	current string     // what the running step is doing
-	shown   bool       // the cursor is behind an elapsed time
-}
+// say prints a permanent line.
+func (s *steps) say(text string) { s.line.Println(printable(text)) }
 
-// say prints a line.
-func (s *steps) say(line string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.erase()
-	fmt.Fprintln(s.w, printable(line))
-}
-
-// detail sets the text beside the elapsed time.
-func (s *steps) detail(text string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.current = text
-}
+// detail describes what the running step is doing.
+func (s *steps) detail(text string) { s.line.Set("  " + text) }
 
 func (s *steps) run(title string, do func() error) error {
 	s.say(title)
-	s.detail("")
-	done := make(chan error, 1)
-	go func() { done <- do() }()
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for seconds := 1; ; seconds++ {
-		select {
-		case <-ticker.C:
-			s.tick(seconds)
-		case err := <-done:
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.erase()
-			return err
-		}
-	}
-}
-
-func (s *steps) tick(seconds int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	text := fmt.Sprintf("  %ds", seconds)
-	if s.current != "" {
-		text += ", " + printable(s.current)
-	}
-	switch first := int(progressAfter / time.Second); {
-	case s.screen && seconds >= first:
-		fmt.Fprintf(s.w, "\r%.79s\x1b[K", text) // a wrapped line could not be erased
-		s.shown = true
-	case seconds%10 == first:
-		fmt.Fprintln(s.w, text)
-	}
-}
-
-func (s *steps) erase() {
-	if s.shown {
-		fmt.Fprint(s.w, "\r\x1b[K")
-		s.shown = false
-	}
+	s.detail("working")
+	defer s.line.Clear()
+	return do()
 }

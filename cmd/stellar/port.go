@@ -86,11 +86,13 @@ func (a *app) portLsCommand() *cobra.Command {
 		if err := portList.print(a, stdout, items); err != nil || a.output != formatTable {
 			return err
 		}
+		var closed []api.CheckFinding
 		for _, f := range items {
 			if f.Problem != nil && f.Problem.Code == cause.PortDropped {
-				fmt.Fprintf(stderr, "warning: a firewall closes port %s of node %s\n  fix: %s\n", f.Listen(), printable(f.Node), printable(a.renderHint(f.Problem.Mend)))
+				closed = append(closed, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend})
 			}
 		}
+		a.printProblems(stderr, closed)
 		return nil
 	})
 }

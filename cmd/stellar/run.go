@@ -7,7 +7,6 @@ import (
 	"io"
 	"os/exec"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -58,6 +57,7 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	case r.Image() == "":
 		return api.Errorf(api.CodeInvalid, "no image given").WithHint("type `stellar run IMAGE`, such as `stellar run -d --name web -p 80:80 nginx`")
 	}
+	c.resolveNetworkFlags(ctx, r.Flags)
 	env, installed := c.app.engineEnv(), engine.Find()
 	name, err := installed.Parse(engine.Variable, c.app.getenv(engine.Variable))
 	if err != nil {
@@ -80,7 +80,7 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	for _, network := range r.Networks() {
 		// An agent that cannot tell is reported below.
 		if err := c.app.findNetwork(ctx, network); api.CodeOf(err) == api.CodeNotFound {
-			return err
+			return c.app.suggestNetwork(ctx, err, network)
 		}
 	}
 	warn := func(format string, args ...any) {
@@ -106,6 +106,18 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 		return engine.Exec(path, append([]string{"run"}, engineArgs...))
 	}
 	return c.runStrict(ctx, path, r, engineArgs)
+}
+
+// resolveNetworkFlags replaces Docker's spelling of a network in each --network flag.
+func (c *runCmd) resolveNetworkFlags(ctx context.Context, flags []runline.Flag) {
+	for i, f := range flags {
+		if f.Name != "network" && f.Name != "net" {
+			continue
+		}
+		if names := c.app.resolveNetworks(ctx, f.Value); names != f.Value {
+			flags[i] = runline.NewFlag(f.Name, names)
+		}
+	}
 }
 
 // runStrict runs a container that must have its networks.
@@ -165,10 +177,10 @@ func (a *app) findNetwork(ctx context.Context, network string) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, networkLookupTimeout)
 	defer cancel()
 	if _, err = cl.Network(ctx, network); api.CodeOf(err) == api.CodeNotFound {
-		return api.Errorf(api.CodeNotFound, "network %q does not exist", network).WithHint("create it with `stellar network create " + network + "`; `stellar network ls` lists the networks")
+		return api.Errorf(api.CodeNotFound, "network %q does not exist", network).WithHint("create it with `stellar network create " + network + "`")
 	}
 	return err
 }

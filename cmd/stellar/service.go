@@ -37,7 +37,7 @@ func (a *app) serviceLsCommand() *cobra.Command {
 		if len(args) > 0 {
 			project = args[0]
 		}
-		done := noteIfSlow(stderr, "waiting for the other nodes' reports")
+		done := a.noteIfSlow("waiting for the other nodes' reports")
 		list, err := cl.Services(ctx, project)
 		done()
 		if err != nil {
@@ -49,23 +49,6 @@ func (a *app) serviceLsCommand() *cobra.Command {
 		a.warnOfServices(stderr, project, list)
 		return nil
 	})
-}
-
-// noteIfSlow prints a note on a terminal unless done is called within two seconds.
-func noteIfSlow(stderr io.Writer, note string) (done func()) {
-	if !isTerminal(stderr) {
-		return func() {}
-	}
-	printed := make(chan struct{})
-	timer := time.AfterFunc(2*time.Second, func() {
-		fmt.Fprintln(stderr, note+" …")
-		close(printed)
-	})
-	return func() {
-		if !timer.Stop() {
-			<-printed
-		}
-	}
 }
 
 // serviceList defines the table that `stellar service ls` prints. The SINCE column is relative to now.
@@ -135,11 +118,13 @@ func (a *app) warnOfServices(stderr io.Writer, project string, list api.ServiceL
 		fmt.Fprintf(stderr, "no node reports a project %q; %s\n", project, a.renderHint("`stellar service ls` lists all projects"))
 	}
 	a.noteAbsentProjects(stderr, list.Items)
+	var problems []api.CheckFinding
 	for _, s := range list.Items {
 		if s.Problem != nil {
-			fmt.Fprintf(stderr, "warning: %s\n  fix: %s\n", printable(s.Problem.Message), printable(a.renderHint(s.Problem.Mend)))
+			problems = append(problems, *s.Problem)
 		}
 	}
+	a.printProblems(stderr, problems)
 }
 
 // completeProjects offers the names of the compose projects as the first argument.

@@ -23,16 +23,9 @@ func (a *app) serviceForgetCommand() *cobra.Command {
 			"project has containers here. Volumes, files and other machines stay as they are.",
 		Example: "  stellar service forget shop",
 	}
-	return a.call(cmd, time.Minute, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-		done := noteIfSlow(stderr, "waiting for the cluster")
-		env := a.engineEnv()
-		confirm := env.Confirm
-		env.Confirm = func(action string) error { // The progress note must not interrupt the question.
-			done()
-			defer func() { done = noteIfSlow(stderr, "waiting for the cluster") }()
-			return confirm(action)
-		}
-		err := compose.Forget(ctx, env, cl, args[0])
+	return a.call(cmd, time.Minute, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		done := a.noteIfSlow("waiting for the cluster")
+		err := compose.Forget(ctx, a.engineEnv(), cl, args[0])
 		done()
 		if err != nil {
 			return err

@@ -3,6 +3,8 @@ package main
 import (
 	"encoding/json"
 	"os"
+	"strings"
+	"testing"
 
 	"stellar.io/stellar/api"
 )
@@ -19,4 +21,17 @@ func (f *fakeAgent) loadServices(path string) error {
 	}
 	f.SetServices(list)
 	return nil
+}
+
+func TestRepeatedFixIsPrintedOnce(t *testing.T) {
+	t.Parallel()
+	var list api.ServiceList
+	for _, p := range []api.CheckFinding{{Message: "a", Mend: "up"}, {Message: "b", Mend: "down"}, {Message: "c", Mend: "up"}, {Message: "c", Mend: "up"}} {
+		list.Items = append(list.Items, api.ServiceInstance{Problem: &p})
+	}
+	var out strings.Builder
+	(&app{}).warnOfServices(&out, "", list)
+	if want := "warning: a\nwarning: c\n  fix: up\nwarning: b\n  fix: down\n"; out.String() != want {
+		t.Errorf("got:\n%swant:\n%s", &out, want)
+	}
 }

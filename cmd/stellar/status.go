@@ -48,7 +48,7 @@ var checkColumns = []column[api.Check]{
 	{head: "REASON", cell: func(c api.Check) string { return c.Reason }},
 }
 
-func (c *statusCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
+func (c *statusCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 	if c.watch {
 		w := statusWatch{cmd: c, out: stdout, screen: isTerminal(stdout), pause: watchPause, now: time.Now}
 		return w.run(ctx, cl.Status)
@@ -65,7 +65,7 @@ func (c *statusCmd) run(ctx context.Context, cl *client.Client, _ []string, stdo
 	var r api.StatusReport
 	var waited, err error
 	if c.wait {
-		done := noteIfSlow(stderr, "waiting for the node")
+		done := c.app.noteIfSlow("waiting for the node")
 		r, waited = c.awaitSettled(ctx, cl)
 		done()
 		if r.Node == "" {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"sync"
+
+	"stellar.io/stellar/internal/base/progress"
 )
 
 // heldStderr keeps warnings and progress messages back until the command's outcome is known. With -o json, the
@@ -62,4 +64,19 @@ func (a *app) takeHeldLines() []string {
 		return nil
 	}
 	return strings.FieldsFunc(held.release(), func(r rune) bool { return r == '\n' })
+}
+
+// progress returns the command's progress line. While that line shows an activity, messages must go through its method
+// Println, as app.warn does.
+func (a *app) progress() *progress.Line {
+	a.progressOnce.Do(func() { a.progressLine = progress.New(a.stderr) })
+	return a.progressLine
+}
+
+// noteIfSlow shows a progress line until done is called, but only on a terminal.
+func (a *app) noteIfSlow(note string) (done func()) {
+	if isTerminal(a.stderr) {
+		a.progress().Set(note)
+	}
+	return a.progress().Clear
 }

@@ -47,9 +47,9 @@ func (a *app) traceCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&spec.Probe, "probe", false, "also send ICMP echo requests and measure the path MTU")
 	cmd.Flags().BoolVarP(&spec.IPv6, "ipv6", "6", false, "use the IPv6 addresses of names; an IPv6 address implies it")
-	return a.call(cmd, traceTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+	return a.call(cmd, traceTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		spec.From, spec.To = args[0], args[1]
-		done := noteIfSlow(stderr, "waiting for the nodes and their probes")
+		done := a.noteIfSlow("waiting for the nodes and their probes")
 		t, err := cl.Trace(ctx, spec)
 		done()
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/progress"
 )
 
 // Timeouts of calls to the agent and to an engine.
@@ -26,9 +27,11 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	Terminal       bool // Stdin and Stdout are terminals
 	Getenv         func(string) string
-	// Say prints a progress message, and Warn prints a warning. The text may be untrusted, because it can come from a file or
+	// Say prints a message, and Warn prints a warning. The text may be untrusted, because it can come from a file or
 	// another program.
 	Say, Warn func(format string, args ...any)
+	// Progress shows a slow activity. Clear it before a child process writes to the terminal.
+	Progress *progress.Line
 	// Dial and Connect return a client for the agent. Connect also waits if the agent is still starting.
 	Dial    func() (*client.Client, error)
 	Connect func(context.Context) (*client.Client, error)

@@ -92,7 +92,7 @@ func describeNode(s *ipam.State, m ipam.Node, sub ipam.Subnet, self, leader bool
 	if leader {
 		d.Role = "leader"
 	}
-	if m.Role == ipam.RoleRouter {
+	if m.Role == ipam.RoleRouter || m.Removed {
 		d.Mode = "" // it attaches nothing
 	}
 	switch {

@@ -66,3 +66,10 @@ func TestRemovedNodeListsItself(t *testing.T) {
 		p.wantSelf(t, api.NodeFenced, h.Subnet.Prefix)
 	})
 }
+
+func TestRemovedNodeHasNoMode(t *testing.T) {
+	t.Parallel()
+	if got := describeNode(ipam.New(), ipam.Node{Name: "old", Removed: true}, ipam.Subnet{}, false, false); got.Mode != "" {
+		t.Errorf("got the mode %q", got.Mode)
+	}
+}

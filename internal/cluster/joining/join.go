@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -108,7 +107,7 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 	joined = true
 	j.self.KeepListener(at, l)
 	close(j.self.Initialized)
-	return j.joined(answer), nil
+	return j.joined(answer, s.Address), nil
 }
 
 // initStore creates a store for a Raft member or for a follower, depending on the node's certificate.
@@ -143,15 +142,15 @@ func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec)
 		return api.Joined{}, err
 	}
 	j.log.Info("joined again, with a new certificate", "cluster", answer.Cluster, "subnet", answer.Subnet)
-	return j.joined(answer), nil
+	return j.joined(answer, s.Address), nil
 }
 
 // joined converts the server's answer for the operator.
-func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
+func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
 	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
-	if answer.Hidden {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("the other nodes cannot dial %s: this node follows a server, and its containers need WireGuard to reach other sites. "+
-			"To make it reachable, open that port (TCP and UDP) and type `%s`", j.self.Advertised(), config.SetCommand("advertise", "PUBLIC-ADDRESS")))
+	own := j.self.Advertised()
+	if answer.Hidden && expectsInbound(own.Addr(), j.self.Config().Advertise, server) {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins as a follower, because the server cannot connect to %s; check this machine's firewall", own))
 	}
 	if len(answer.CutOff) > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("these clients connected through the replaced node and are cut off: %s; add each again: stellar client add NAME",

@@ -60,7 +60,7 @@ func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSp
 	if !j.self.HasCluster() {
 		close(j.self.Initialized)
 	}
-	return j.joined(answer), nil
+	return j.joined(answer, s.Address), nil
 }
 
 // admitRouter registers a router and signs its certificate. It must be called on the leader.

@@ -95,7 +95,7 @@ func (n *Member) connect(c *raftstore.Config) {
 		answer, err := n.Client(leader, address).Forward(ctx, request)
 		// The leader rejected the request before processing it.
 		if code := api.CodeOf(err); code == api.CodeDenied || code == api.CodeInvalid {
-			return nil, fmt.Errorf("%w: %w", raftstore.ErrRefused, err)
+			return nil, refusedError{err}
 		}
 		if err != nil && !peerapi.Sent(err) {
 			return nil, fmt.Errorf("%w: %w", raftstore.ErrNotSent, err)
@@ -106,6 +106,11 @@ func (n *Member) connect(c *raftstore.Config) {
 		return n.Client(leader, address).FetchState(ctx)
 	}
 }
+
+// refusedError marks a server's refusal as raftstore.ErrRefused, and leaves its message as it is.
+type refusedError struct{ error }
+
+func (e refusedError) Unwrap() []error { return []error{raftstore.ErrRefused, e.error} }
 
 // Client returns a client for another node. address may be in the form of peer.RaftAddress.
 func (n *Member) Client(id ipam.NodeID, address string) *peerapi.Client {

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/project"
@@ -101,7 +103,7 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			continue
 		case n.External && !exists:
 			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
-				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that owns it; for a macvlan network of nerdctl, use `network_mode: " + n.Source + "`")
+				WithHint(missingNetworkHint(n, existing))
 		case n.External:
 		case !exists || !n.Named || have.Project == own.Name:
 			own.Networks = append(own.Networks, n.ProjectNetwork)
@@ -136,6 +138,35 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 		return shared, nil
 	}
 	return append([]api.ProjectSpec{own}, shared...), nil
+}
+
+// missingNetworkHint returns the hint for an external network that the cluster does not have.
+func missingNetworkHint(n Network, existing []api.Network) string {
+	if owner, isDefault := strings.CutSuffix(n.Source, "_default"); isDefault {
+		return "first start the project " + owner + " with `stellar compose up -d`"
+	}
+	var names []string
+	for _, other := range existing {
+		names = append(names, other.Name)
+	}
+	return input.Suggest(n.Name, names, "create it with `stellar network create "+n.Name+"`")
+}
+
+// WarnIfNothingJoins warns if `up` starts only services whose network mode keeps them out of the cluster.
+func (c *Cluster) WarnIfNothingJoins(services []string) {
+	var reasons []string
+	for _, name := range services {
+		s := c.Plan.services[name]
+		if len(s.Networks) > 0 || s.Setting(labels.Network) != "" {
+			return
+		}
+		if mode := cmp.Or(s.Config.NetworkMode, s.Mode); mode == "host" || mode == "bridge" {
+			reasons = append(reasons, name+" has network_mode: "+mode)
+		}
+	}
+	if len(reasons) > 0 && c.Line.Verb == "up" {
+		c.Env.Warn("no service joins the cluster, because %s; remove that key from a service that other machines must reach", strings.Join(reasons, ", and "))
+	}
 }
 
 // NetworkNamed returns the network with the given name, and reports whether it was found.

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
@@ -30,8 +31,12 @@ func Forget(ctx context.Context, env *engine.Env, cl *client.Client, name string
 	}
 	p := project.Of(project.Local(name, all), all)
 	if !p.Own.Recorded && !p.IsActive() {
+		var known []string
+		for _, placement := range all {
+			known = append(known, placement.Project)
+		}
 		return api.Errorf(api.CodeNotFound, "this machine has no project %s", name).
-			WithHint("`stellar service ls` shows each project's machines; type the command there")
+			WithHint(input.Suggest(name, known, "`stellar service ls` shows each project's machines; type the command there"))
 	}
 	if err := refuseContainers(ctx, cl, name); err != nil {
 		return err
@@ -155,7 +160,7 @@ func leaveIfEmpty(ctx context.Context, env *engine.Env, cl *client.Client, n api
 		return false, err
 	}
 	if docker.State == api.DockerManaged {
-		_, err = cl.ConvertDocker(ctx, api.DockerConversion{Action: api.DockerRelease, Networks: specs}, func(step string) { env.Say("  %s", step) })
+		_, err = env.ConvertDocker(ctx, cl, api.DockerConversion{Action: api.DockerRelease, Networks: specs})
 	}
 	return true, err
 }

@@ -18,8 +18,7 @@ import (
 var ErrDependency = errors.New("dependency failed")
 
 const (
-	pollInterval     = 500 * time.Millisecond
-	progressInterval = 10 * time.Second
+	pollInterval = 500 * time.Millisecond
 	// silenceGrace is how long to keep waiting for a silent dependency, counted from its last "not ready" report.
 	// Without this delay, one lost report would end the wait and start a service too early.
 	silenceGrace = 15 * time.Second
@@ -47,8 +46,10 @@ func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.Servi
 	}
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()
-	progress := time.AfterFunc(2*time.Second, func() { c.Env.Say("Asking the other machines about their services.") })
-	defer progress.Stop()
+	if c.Env.Progress.Text() == "" {
+		c.Env.Progress.Set("Asking the other machines about their services")
+		defer c.Env.Progress.Clear()
+	}
 	list, err := cl.Services(ctx, c.Plan.Project)
 	return list.Items, err
 }
@@ -63,18 +64,18 @@ type waiter struct {
 	began       time.Time
 	started     []string             // the services that were passed to startFirst
 	firstSeen   map[string]time.Time // when each status text, such as "db on node2 is unhealthy", first occurred
-	lastShown   map[string]time.Time // when each status text of a dependency was last printed
 	lastPending map[string]time.Time // when each dependency was last reported as not ready yet, keyed by service
 }
 
 func newWaiter(env *engine.Env, share *LocalServices, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
 	return &waiter{
 		env: env, share: share, startFirst: startFirst, list: list, began: time.Now(),
-		firstSeen: map[string]time.Time{}, lastShown: map[string]time.Time{}, lastPending: map[string]time.Time{},
+		firstSeen: map[string]time.Time{}, lastPending: map[string]time.Time{},
 	}
 }
 
 func (w *waiter) await(ctx context.Context, services []string) error {
+	defer w.env.Progress.Clear()
 	for open := w.share.remoteDependencies(services); len(open) > 0; {
 		instances, _ := w.list(ctx) // After an error the list is empty, so every dependency's state is unknown.
 		if ctx.Err() != nil {
@@ -128,10 +129,7 @@ func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err e
 	switch result := w.withGrace(dep, a); {
 	case result == met:
 	case result == pending && !timedOut:
-		if time.Since(w.lastShown[a.String()]) >= progressInterval {
-			w.lastShown[a.String()] = time.Now()
-			w.env.Say("Waiting to start %s: %s (%s).", dep.dependent, a, time.Since(w.began).Round(time.Second))
-		}
+		w.env.Progress.Announce(fmt.Sprintf("Waiting to start %s: %s", dep.dependent, a))
 		return false, nil
 	case result == uncertain:
 		w.env.Warn("starting %s without waiting for its dependency: %s", dep.dependent, a)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/progress"
 	"stellar.io/stellar/internal/engine"
 )
 
@@ -28,7 +29,9 @@ services:
 //   - The service "db" is in the state "running", with the health "starting". This part is optional.
 func awaitReports(t *testing.T, s *LocalServices, reports string) (said string, err error) {
 	synctest.Test(t, func(t *testing.T) {
-		say := func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) }
+		var out strings.Builder
+		line := progress.New(&out)
+		say := func(format string, args ...any) { line.Println(fmt.Sprintf(format, args...)) }
 		words := strings.Fields(reports)
 		list := func(context.Context) (instances []api.ServiceInstance, _ error) {
 			for i, text := range strings.Split(words[0], ",") {
@@ -39,7 +42,8 @@ func awaitReports(t *testing.T, s *LocalServices, reports string) (said string, 
 			return instances, nil
 		}
 		startFirst := func(services []string) error { say("first %v", services); return nil }
-		err = newWaiter(&engine.Env{Say: say, Warn: say}, s, startFirst, list).await(t.Context(), s.Here())
+		err = newWaiter(&engine.Env{Say: say, Warn: say, Progress: line}, s, startFirst, list).await(t.Context(), s.Here())
+		said = out.String()
 	})
 	return fmt.Sprint(said, err), err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -114,9 +113,9 @@ func (c Connector) carryOut(plan api.DockerConnectionResult, actions []string, c
 	if err := c.Env.ConfirmAll(actions); err != nil {
 		return ConnectionReport{}, err
 	}
-	progress := time.AfterFunc(2*time.Second, func() { c.Env.Say("Waiting for the cluster and for the containers' interfaces.") })
+	c.Env.Progress.Set("Waiting for the cluster and for the containers' interfaces")
 	result, err := change()
-	progress.Stop()
+	c.Env.Progress.Clear()
 	for _, notice := range result.Notices {
 		if !slices.Contains(plan.Notices, notice) {
 			c.Env.Warn("%s", notice)

@@ -38,12 +38,12 @@ func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[
 // preview sends a conversion request to the agent as a dry run, and returns the predicted result.
 func preview(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
 	call.DryRun = true
-	return cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
+	return env.ConvertDocker(ctx, cl, call)
 }
 
-// convert sends a conversion request to the agent, and prints each step that the agent reports.
+// convert sends a conversion request to the agent, and explains an interruption.
 func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
-	result, err := cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
+	result, err := env.ConvertDocker(ctx, cl, call)
 	switch {
 	case ctx.Err() != nil:
 		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
@@ -57,8 +57,18 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	return result, err
 }
 
-// blockedHint is the hint for an error that reports a blocked network conversion.
-const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
+// blockedHint returns the hint for a conversion that the agent has blocked for the given reason.
+func blockedHint(reason string) string {
+	switch {
+	case strings.Contains(reason, "has a fixed"):
+		return "remove that container, repeat this command, and then create the container again"
+	case strings.Contains(reason, "--rm"), strings.Contains(reason, "one-off"):
+		return "repeat this command when that container has ended"
+	case strings.Contains(reason, "is stopped"):
+		return "start the stopped container, and repeat this command"
+	}
+	return ""
+}
 
 // convertNetworks sends the approved conversion to the agent, and tells the user about each changed network. If Docker
 // rejects the conversion of a network, convertNetworks adds that network to the networks to connect.
@@ -74,7 +84,7 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joi
 	c.updateManaged(call, result)
 	for _, n := range result.Networks {
 		if n.Blocked != "" {
-			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint)
+			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint(n.Blocked))
 		}
 		if _, isPlanned := j.causes[n.Name]; !n.Managed && !isPlanned {
 			j.connect(n.Name, cmp.Or(n.Obstacle, "its conversion has failed"))

@@ -102,9 +102,9 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 			j.conversion.Networks, j.spared = withoutSpec(j.conversion.Networks, n.Name), append(j.spared, n)
 			j.connect(n.Name, loss)
 		case n.Blocked != "":
-			hint := blockedHint
+			hint := blockedHint(n.Blocked)
 			if c.convertsPlainNetwork(n) {
-				hint = "repeat this command when that container has ended, or first type `" + c.connectCommand(n.Name) + "`, which restarts nothing"
+				hint = "first type `" + c.connectCommand(n.Name) + "`, which restarts nothing"
 			}
 			return nil, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(hint)
 		case mustNotRestart:

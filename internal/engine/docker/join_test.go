@@ -26,7 +26,7 @@ type joiningAgent struct {
 	changes chan string
 }
 
-func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, _ func(string)) (result api.DockerConversionResult, err error) {
+func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, report func(string)) (result api.DockerConversionResult, err error) {
 	for _, s := range call.Networks {
 		n := converted
 		n.Managed, n.Restarts = true, append([]api.DockerContainer{{Name: "shop-app-1", Project: "shop"}}, a.others...)
@@ -36,6 +36,8 @@ func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion
 		case a.hasUncertainMAC && !slices.Contains(call.ReplaceableMACs, "shop-app-1"):
 			n.Blocked, n.UncertainMACs = "a fixed MAC address", map[string]string{"shop-app-1": "06:11:22:33:44:55"}
 		case !call.DryRun:
+			report("stop shop-app-1")
+			report("waiting to retry")
 			a.changes <- "convert"
 		}
 		result.Networks = append(result.Networks, n)
@@ -112,6 +114,9 @@ func (tt joinCase) run(t *testing.T) {
 	if changes != tt.changes || question != tt.question || !strings.Contains(said, tt.message) {
 		t.Errorf("got the changes %q and the question %q; want %q, %q and the message %q in:\n%s", changes, question, tt.changes, tt.question, tt.message, said)
 	}
+	if strings.Contains(said, "stop shop-app-1") {
+		t.Errorf("a routine step has a line of its own:\n%s", said)
+	}
 	c.keepOldLabels(c.project)
 	text := string(c.savedOverride(c.project))
 	for _, label := range []string{`"stellar.io/network": "shop-default"`, `"stellar.io/aliases.shop-default": "api"`} {
@@ -132,7 +137,9 @@ func TestJoinNetworks(t *testing.T) {
 	for name, tt := range map[string]joinCase{
 		"plain":           {changes: "convert", question: restart, message: "`stellar docker connect shop_default`"},
 		"declined":        {answer: no, question: restart, message: "error: no"},
-		"own subnet":      {network: subnet, changes: "connect", message: "is connected in place, because it has its own ipam"},
+		"own subnet":      {network: subnet, changes: "connect", message: "is connected in place, because the compose file sets its subnet"},
+		"host mode":       {service: "network_mode: host", message: "no service joins the cluster, because app has network_mode: host"},
+		"agent's warning": {changes: "convert", question: restart, message: "waiting to retry"},
 		"dry run":         {args: "up --dry-run", network: subnet, message: "would be connected in place"},
 		"printed":         {args: "override -o -", changes: "connect", message: "restarts no container"},
 		"other project":   {others: wiki, changes: "connect", message: "wiki-1, which does not belong"},

@@ -40,8 +40,10 @@ func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 		spec.Obstacle = "it has the label " + secondInterfaceLabel
 	case c.Driver != "" && c.Driver != "bridge":
 		spec.Obstacle = "it has the driver " + c.Driver
-	case len(c.IPAM.Config) > 0 || hasCustomIPAMDriver:
-		spec.Obstacle = "it has its own ipam"
+	case hasCustomIPAMDriver:
+		spec.Obstacle = "it gets its addresses from the plugin " + c.IPAM.Driver
+	case len(c.IPAM.Config) > 0:
+		spec.Obstacle = "the compose file sets its subnet"
 	case c.HasIPv6() || disablesIPv4:
 		spec.Obstacle = "it has IPv6"
 	case fixed:

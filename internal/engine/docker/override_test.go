@@ -3,12 +3,14 @@ package docker
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/progress"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -22,7 +24,7 @@ func upWith(t *testing.T, script string, connect func(context.Context) (*client.
 	if err := os.WriteFile(path, []byte("#!/bin/sh\ncd "+dir+"\n"+script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	env := &engine.Env{Stderr: stderr, Connect: connect, Dial: func() (*client.Client, error) { return client.New("unix://" + dir + "/absent.sock") }}
+	env := &engine.Env{Stderr: stderr, Progress: progress.New(io.Discard), Connect: connect, Dial: func() (*client.Client, error) { return client.New("unix://" + dir + "/absent.sock") }}
 	env.DataDir = func() string { return dir }
 	c, err := NewCompose(env, path, []string{"--file", filepath.Join(dir, "compose.yaml"), "up"})
 	if err != nil {

@@ -86,7 +86,7 @@ func TestPlan(t *testing.T) {
 	for _, n := range need.Networks {
 		obstacles[n.Key] = specFor(project, n).Obstacle
 	}
-	if d := cmp.Diff(map[string]string{"back": "it has its own ipam", "front": "", "lan": "it has the driver macvlan"}, obstacles); d != "" {
+	if d := cmp.Diff(map[string]string{"back": "the compose file sets its subnet", "front": "", "lan": "it has the driver macvlan"}, obstacles); d != "" {
 		t.Errorf("obstacles (-want +got):\n%s", d)
 	}
 	oneOff := string(override(project, &compose.OneOff{Service: "web"}, managed, selection(false, nil)))

@@ -189,7 +189,7 @@ func (r Reversion) Err() error {
 	problems := strings.Join(slices.Concat(blocked, r.Failures), "; ")
 	switch {
 	case len(blocked) > 0:
-		return api.Errorf(api.CodeConflict, "%s", problems).WithHint(blockedHint)
+		return api.Errorf(api.CodeConflict, "%s", problems).WithHint(blockedHint(blocked[0]))
 	case len(r.Failures) > 0:
 		return api.Errorf(api.CodeInternal, "%s", problems)
 	}

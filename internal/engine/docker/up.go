@@ -38,6 +38,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
+	c.cluster.WarnIfNothingJoins(services)
 	for _, warning := range need.Warnings {
 		c.env.Warn("%s", warning)
 	}

@@ -37,6 +37,7 @@ func (c *Compose) up(ctx context.Context) error {
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
+	c.cluster.WarnIfNothingJoins(d.services)
 	for _, warning := range need.Warnings {
 		c.env.Warn("%s", warning)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
 )
@@ -141,7 +142,7 @@ func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h
 			return nil, api.Errorf(api.CodeInvalid, "the declaration of network %s: %w", spec.Name, err)
 		}
 		current := h.networks[spec.Name]
-		if err := cmp.Or(refuseKind(call, spec.Name, current), refuseRival(call, spec, all, h)); err != nil {
+		if err := cmp.Or(refuseKind(call, spec.Name, h), refuseRival(call, spec, all, h)); err != nil {
 			return nil, err
 		}
 		if err := refuseMismatch(call, spec, cluster.Networks[spec.Network], current, declared); err != nil {
@@ -178,7 +179,8 @@ func refuseMismatch(call api.DockerConnection, spec api.DockerNetworkSpec, stell
 }
 
 // refuseKind returns an error for a network that cannot be connected to any Stellar network.
-func refuseKind(call api.DockerConnection, name string, current network) error {
+func refuseKind(call api.DockerConnection, name string, h host) error {
+	current := h.networks[name]
 	becomesPlain := call.ForCompose && call.DryRun
 	switch {
 	case slices.Contains([]string{"bridge", "host", "none"}, name):
@@ -187,7 +189,8 @@ func refuseKind(call api.DockerConnection, name string, current network) error {
 	case name == "" || len(name) > maxNameLength:
 		return api.Errorf(api.CodeInvalid, "the name %.40q of a Docker network is empty or longer than %d bytes", name, maxNameLength)
 	case !current.exists() && !call.ForCompose:
-		return errNoNetwork(name)
+		return api.Errorf(api.CodeNotFound, "Docker has no network named %.80q", name).
+			WithHint(input.Suggest(name, slices.Collect(maps.Keys(h.networks)), listHint))
 	case current.ConfigOnly:
 		return api.Errorf(api.CodeInvalid, "network %s only holds a configuration, and can have no containers", name).WithHint(listHint)
 	case current.isManaged() && !becomesPlain:
@@ -197,10 +200,6 @@ func refuseKind(call api.DockerConnection, name string, current network) error {
 }
 
 const listHint = "`stellar docker ls` lists Docker's networks"
-
-func errNoNetwork(name string) error {
-	return api.Errorf(api.CodeNotFound, "Docker has no network named %.80q", name).WithHint(listHint)
-}
 
 // refuseRival returns an error if another Docker network of this machine belongs to the same Stellar network. The
 // connection would join two networks that Docker keeps apart.

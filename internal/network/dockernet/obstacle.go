@@ -25,7 +25,7 @@ func settingsObstacle(n network) string {
 	case n.hasIPv6():
 		return "it has IPv6"
 	case n.IPAM.Driver != "" && n.IPAM.Driver != "default":
-		return "it has its own ipam"
+		return "it gets its addresses from the plugin " + n.IPAM.Driver
 	}
 	if others := without(n.Options, portableOptions...); len(others) > 0 {
 		return "it has the option " + slices.Min(slices.Collect(maps.Keys(others)))

@@ -10,18 +10,20 @@ import (
 
 // errDaemon wraps the error of a Docker API call in a message and a hint for the user.
 func (k *Keeper) errDaemon(err error) error {
-	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(daemonHint)
+	hint := "check that dockerd is running"
+	if _, statErr := os.Stat(k.daemon.Socket()); statErr != nil {
+		hint = "the agent needs the socket of a Docker that runs as root: `stellar agent config set docker.address PATH && systemctl restart stellar`"
+	}
+	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(hint)
 }
-
-const daemonHint = "Docker must run on this machine as root; rootless Docker is not supported. `docker context ls` shows the socket of your docker command. " +
-	"If the agent needs another socket, type `stellar agent config set docker.address PATH && systemctl restart stellar`"
 
 // refuseOtherDaemon returns an error if the caller's docker command and the agent talk to different daemons.
 func (k *Keeper) refuseOtherDaemon(call api.DockerConversion, h host) error {
 	if call.HostNetworkID == "" || call.HostNetworkID == h.networks["host"].ID {
 		return nil
 	}
-	return api.Errorf(api.CodeInvalid, "your docker command talks to another Docker daemon than the agent, which uses %s", k.daemon.Socket()).WithHint(daemonHint)
+	return api.Errorf(api.CodeInvalid, "your docker command talks to another Docker daemon than the agent, which uses %s", k.daemon.Socket()).
+		WithHint("rootless and remote Docker are not supported; type `export DOCKER_HOST=unix://" + k.daemon.Socket() + "`")
 }
 
 // refuseOtherContainerd returns an error if dockerd is known to run its containers in a containerd that the agent

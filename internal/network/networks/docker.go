@@ -166,7 +166,7 @@ func (n Network) dockerObstacle() string {
 	case !n.Subnet.Prefix.IsValid() || n.Overlap.Prefix.IsValid():
 		return "this machine has no subnet in it"
 	case n.Project.Fixed:
-		return "it has an ipam subnet"
+		return "the compose file sets its subnet"
 	case n.Subnet.Prefix.Bits() > dockerstate.MaxSubnetBits:
 		return fmt.Sprintf("this machine's subnet is a /%d, and Docker needs half of a /%d", n.Subnet.Prefix.Bits(), dockerstate.MaxSubnetBits)
 	case !n.admits(dockerstate.Namespace):

@@ -118,16 +118,35 @@ func wireGuardRemedy() string {
 	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart
 }
 
-// JoinWarnings returns a warning for a newly joined node that has no WireGuard tunnel.
+// JoinWarnings warns the operator of a new member that lacks WireGuard, if the member needs a tunnel to another node.
 func (w *Ways) JoinWarnings() []string {
-	const consequence = "containers of this node reach only nodes on the same link or behind an infrastructure router: "
-	switch {
-	case w.lack == nil:
+	if w.lack == nil || !w.needsTunnel() {
 		return nil
-	case errors.Is(w.lack, tunnel.ErrUnsupported):
-		return []string{consequence + "the kernel has no WireGuard" + cause.FixSeparator + wireGuardRemedy()}
 	}
-	return []string{consequence + "WireGuard is not set up: " + w.lack.Error()}
+	return []string{"this node has no WireGuard, so its containers cannot reach all other nodes; `stellar check` shows the fix"}
+}
+
+// needsTunnel reports whether this node can reach some member only through WireGuard. It consults the host's routes,
+// because the paths of a new member are not settled yet.
+func (w *Ways) needsTunnel() bool {
+	var encrypt bool
+	var addresses []netip.Addr
+	w.cluster.View(func(s *ipam.State) {
+		encrypt = s.Setting(ipam.SettingEncrypt) == ipam.EncryptAlways
+		ownRouter, _ := s.RouterOf(w.cfg.Self)
+		for n := range s.Nodes() {
+			router, _ := s.RouterOf(n.ID)
+			isPeer := n.ID != w.cfg.Self && !n.Removed && n.Role != ipam.RoleRouter
+			isRouted := ownRouter.IsValid() && router.IsValid()
+			if isPeer && !isRouted {
+				addresses = append(addresses, s.LinkOf(n))
+			}
+		}
+	})
+	return encrypt || slices.ContainsFunc(addresses, func(a netip.Addr) bool {
+		_, onLink := w.onLink(a)
+		return !onLink && !connected(a)
+	})
 }
 
 // tunnels evaluates the paths that need WireGuard.

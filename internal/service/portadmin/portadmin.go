@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/firewall"
@@ -71,7 +72,9 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	for deadline := time.Now().Add(settleTime); ; {
 		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
 		if out.Problem != nil && out.Problem.Code == cause.PortForward && out.TargetNode == "" { // no container has the name
-			out.Problem.Mend += "; " + hintRelay
+			p.View(func(s *ipam.State) {
+				out.Problem.Mend = input.Suggest(f.Target, targetNames(feeder.HostsOf(s)), out.Problem.Mend)
+			})
 		}
 		if out.Problem == nil || out.Problem.Code != cause.PortSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
 			return out, nil
@@ -90,7 +93,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
 	listener := d.ByName(f.Node)
 	if listener.ID == "" {
-		return f, false, api.Errorf(api.CodeNotFound, "no node %.64q", f.Node).WithHint("`stellar node ls` lists the nodes")
+		return f, false, refuseUnknownNode(v.State, f.Node)
 	}
 	if f.Target, f.Network, err = findNetwork(v.State, hosts, f.Target, network); err != nil {
 		return f, false, err
@@ -123,7 +126,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, network string, err error) {
 	if given != "" {
 		if _, exists := s.Network(given); !exists {
-			return "", "", api.Errorf(api.CodeNotFound, "no network %.64q", given).WithHint("`stellar network ls` lists the networks; a compose project has them from its first `up`")
+			return "", "", api.Errorf(api.CodeNotFound, "no network %.64q", given).WithHint("`stellar network ls` lists the networks")
 		}
 		return strings.TrimSuffix(typed, "."+given), given, nil
 	}
@@ -149,7 +152,7 @@ func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, n
 			return typed[:dot], typed[dot+1:], nil
 		}
 	}
-	return "", "", refuseUnknownTarget(s, typed)
+	return "", "", refuseUnknownTarget(s, hosts, typed)
 }
 
 // checkListener asks the listener whether it has the address, and whether the ports are free.

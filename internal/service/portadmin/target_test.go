@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -39,14 +40,13 @@ func TestTargetOutsideTheNetworks(t *testing.T) {
 		"192.168.1.50:80":      "is an address",
 		"home:8123":            "is a node",
 		"printer:631":          "is a record",
-		"homeassistant":        "no running container",
 		"host.docker.internal": "no running container",
 	} {
 		f, err := parseForward("home", "8123", target)
 		if err == nil {
 			_, _, err = accept(replica.View{State: s}, f, "")
 		}
-		if refusal, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(err.Error(), want) || !strings.HasSuffix(refusal.Hint, hintRelay) {
+		if refusal, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(err.Error(), want) || refusal.Hint != hintRelay {
 			t.Errorf("%s: got %#v, want %q and the hint of the relay container", target, err, want)
 		}
 	}
@@ -60,5 +60,21 @@ func TestRelayHintNamesASection(t *testing.T) {
 	}
 	if page, err := os.ReadFile("../../../docs/" + m[2]); !strings.Contains(string(page), "\n## "+m[1]+"\n") {
 		t.Errorf("docs/%s has no section %q: %v", m[2], m[1], err)
+	}
+}
+
+func TestUnknownTargetGetsOneHint(t *testing.T) {
+	t.Parallel()
+	hosts := []zone.Host{{Name: "media-photos-1", Network: "proxy", Services: []string{"photos"}}}
+	for typed, want := range map[string]string{
+		"photo":        "did you mean photos?",
+		"photos.porxy": "did you mean photos.proxy?",
+		"wiki":         hintConnect,
+		"printer.lan":  hintRelay,
+	} {
+		_, _, err := findNetwork(ipam.New(), hosts, typed, "")
+		if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Hint != want {
+			t.Errorf("%s: got %#v, want the hint %q", typed, err, want)
+		}
 	}
 }
