@@ -23,7 +23,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 )
 
-// maxConfigFile is what the agent reads at most.
+// maxConfigFile is the size in bytes of the largest configuration file that the agent accepts.
 const maxConfigFile = 1 << 20
 
 func (a *app) configSetCommand() *cobra.Command {
@@ -58,7 +58,8 @@ func (a *app) configSetCommand() *cobra.Command {
 	})
 }
 
-// setConfig replaces the file as a whole. It keeps its owner and mode, and a symbolic link to it.
+// setConfig changes one key and replaces the file atomically. It preserves the file's owner and mode. If path is a
+// symbolic link, setConfig replaces the link's target.
 func setConfig(path, key, value string) error {
 	defaultFile := filepath.Clean(path) == config.DefaultPath
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -89,7 +90,7 @@ func setConfig(path, key, value string) error {
 	if info, err := os.Stat(path); err == nil {
 		owner := info.Sys().(*syscall.Stat_t)
 		if mode = info.Mode().Perm(); os.Geteuid() == 0 {
-			_ = f.Chown(int(owner.Uid), int(owner.Gid)) // some file systems have no owners
+			_ = f.Chown(int(owner.Uid), int(owner.Gid)) // The error is ignored, because some file systems do not support owners.
 		}
 	}
 	if _, err := f.WriteString(text); err != nil {
@@ -101,9 +102,9 @@ func setConfig(path, key, value string) error {
 	return f.Commit()
 }
 
-// checkConfigChange refuses a change after which this machine's agent would not start, or not as the
-// same member. Another file than the default one may be meant for another machine, or for an agent whose
-// flags override it, so such a file is checked only if it sets a data-dir other than the default.
+// checkConfigChange returns an error if the change would keep this machine's agent from starting, or would change the
+// node's identity. A file at a custom path is checked only if it sets a custom data-dir, because the file may be meant
+// for another machine, or for an agent whose flags override it.
 func checkConfigChange(oldText, newText []byte, defaultFile bool) error {
 	defaults := config.DefaultConfig()
 	old, next := config.DefaultConfig(), config.DefaultConfig()
@@ -111,7 +112,7 @@ func checkConfigChange(oldText, newText []byte, defaultFile bool) error {
 		return err
 	}
 	if config.Decode("the file", oldText, &old) != nil {
-		return nil // the change repairs a file that no agent could read
+		return nil // The old file was invalid, so there is no working configuration to protect.
 	}
 	if !defaultFile && old.DataDir == defaults.DataDir {
 		return nil
@@ -124,7 +125,8 @@ func checkConfigChange(oldText, newText []byte, defaultFile bool) error {
 	return cmp.Or(membership.CheckConfigChange(old, next), check.ConfigChange(old, next))
 }
 
-// checkUsableDataDir refuses a directory with other programs' files, as openDataDir does.
+// checkUsableDataDir returns an error if the directory contains files of other programs. The agent would refuse to
+// start in such a directory.
 func checkUsableDataDir(path string) error {
 	root, err := os.OpenRoot(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -143,7 +145,8 @@ func checkUsableDataDir(path string) error {
 	return nil
 }
 
-// unitWarning returns a warning for a key whose new path the packaged systemd units cannot write to, or "".
+// unitWarning returns a warning if the key sets a path that Stellar's systemd units may not write to. Otherwise it
+// returns "".
 func unitWarning(key, value string) string {
 	path := strings.TrimPrefix(strings.TrimSpace(value), "unix://")
 	switch strings.ToLower(strings.TrimSpace(key)) {

@@ -50,8 +50,8 @@ func (a *app) agentResetCommand() *cobra.Command {
 	})
 }
 
-// reset asks the agent, or does the work if none runs. With --data-dir it never asks: the agent at
-// the socket may have another directory.
+// reset asks the agent to delete the node's state. If no agent runs, reset deletes the state itself. With --data-dir it
+// never calls the agent, because the running agent may use a different directory.
 func (a *app) reset(ctx context.Context, flags *agentFlags) error {
 	cfg, err := flags.resolve(a)
 	if err != nil {
@@ -81,8 +81,9 @@ func (a *app) reset(ctx context.Context, flags *agentFlags) error {
 	return errors.Join(err, dir.Close())
 }
 
-// finishReset removes everything of the former cluster from the host, if the node has asked for
-// that, and reports whether it has. The marker goes last, so it may be killed and called again.
+// finishReset removes the former cluster's files and network configuration if the data directory contains the reset
+// marker. It reports whether the marker was present. The marker is deleted last, so that the next call completes an
+// interrupted reset.
 func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	marker := filepath.Join(cfg.DataDir, recovery.ResetFile)
 	if _, err := os.Lstat(marker); errors.Is(err, fs.ErrNotExist) {
@@ -104,8 +105,8 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	return true, errors.Join(os.Remove(marker), atomicfile.SyncDir(cfg.DataDir))
 }
 
-// resettingRemoved runs enter, which needs a node without a cluster. If that is refused because
-// the node has left a cluster or was removed, it resets the node and runs enter again.
+// resettingRemoved calls enter, which creates, joins or restores a cluster. If enter fails because the node still has
+// the state of a cluster that it no longer belongs to, resettingRemoved resets the node and calls enter again.
 func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter func() error) error {
 	refusal := enter()
 	if api.CodeOf(refusal) != api.CodeConflict {

@@ -16,18 +16,19 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 )
 
-// runningSuffix names the file beside the socket that an agent keeps locked while its process runs.
-// The lock tells an agent that has not opened its socket yet from one that is not there.
+// runningSuffix is appended to the socket's path to name a lock file. The agent holds the lock while it runs, so that
+// commands can tell a starting agent from a stopped agent.
 const runningSuffix = ".running"
 
-// markRunning takes that lock. Without it, commands only do not wait, so errors are ignored.
+// markRunning locks the file that shows that the agent is running. It ignores errors, because their only effect is that
+// commands do not wait for the agent to start.
 func markRunning(socket string) (unmark func()) {
 	_ = os.MkdirAll(filepath.Dir(socket), 0o755)
 	f, err := os.OpenFile(socket+runningSuffix, os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o644)
 	if err != nil {
 		return func() {}
 	}
-	_ = f.Chmod(0o644) // whatever the umask is
+	_ = f.Chmod(0o644) // All users must be able to read the file, regardless of the umask.
 	if unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}) != nil {
 		return func() { _ = f.Close() }
 	}
@@ -37,13 +38,13 @@ func markRunning(socket string) (unmark func()) {
 	}
 }
 
-// socketPending reports whether an agent runs but does not listen at socket.
+// socketPending reports whether the agent is running but has not opened its socket yet.
 func socketPending(socket string) bool {
 	f, err := os.OpenFile(socket+runningSuffix, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // The file was only read.
 	lock := unix.Flock_t{Type: unix.F_RDLCK}
 	if unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock) != nil || lock.Type == unix.F_UNLCK {
 		return false
@@ -55,23 +56,23 @@ func socketPending(socket string) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ECONNREFUSED)
 }
 
-// stage is how far an agent must have started for a command.
+// stage is the point in the agent's startup that a command waits for.
 type stage int
 
 const (
-	stageNone   stage = iota // the command waits by itself
-	stageSocket              // it answers
-	stageNode                // its node is up, or has no cluster
+	stageNone   stage = iota // do not wait for the agent
+	stageSocket              // the agent accepts connections
+	stageNode                // the node has started, or is not a member of a cluster
 )
 
-// connect returns a client once a starting agent has reached the stage. It waits within --timeout, and
-// leaves all other failures to the command's first call.
+// connect returns a client for the agent. If the agent is still starting, connect waits until it reaches the given
+// stage, or until --timeout expires. If the agent is not running, connect succeeds, and the command's first call fails.
 func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	cl, err := a.dial()
 	if err != nil {
 		return nil, err
 	}
-	address, _ := a.agentAddress() // dial has checked it
+	address, _ := a.agentAddress() // a.dial has already validated the address.
 	socket, _ := api.SocketPath(address)
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(a.timeout, callTimeout))
 	defer cancel()
@@ -95,16 +96,18 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	}
 }
 
-// stillStarting says what a starting agent is doing; nil if it has reached the stage, or is not starting.
+// stillStarting returns an error that describes what a starting agent is doing. It returns nil if the agent has reached
+// the stage, or is not running.
 func stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
 	var err error
 	if need == stageNode {
-		// RaftStats needs no leader, so that code can only mean that the node is not up.
+		// RaftStats works without a leader, so CodeNoLeader here means that the node is still starting.
 		if _, err = cl.RaftStats(ctx); api.CodeOf(err) == api.CodeNoLeader {
 			return err
 		}
 	}
-	if (need == stageSocket || api.CodeOf(err) == api.CodeUnreachable) && socketPending(socket) {
+	mayLackSocket := need == stageSocket || api.CodeOf(err) == api.CodeUnreachable
+	if mayLackSocket && socketPending(socket) {
 		return api.Errorf(api.CodeUnreachable, "the agent runs, but has not opened %s", socket).WithHint("`journalctl -u stellar -n 50` shows what it is doing")
 	}
 	return nil

@@ -8,8 +8,8 @@ import (
 
 const allowFromUsage = "sources outside the cluster that may connect to container addresses: none, private, any or PREFIX,..."
 
-// allowFromFlag is the value of --allow-from. A repeated flag adds to the list. The target stays
-// empty if the flag is not given, which leaves the default to the agent.
+// allowFromFlag parses --allow-from. Repeating the flag appends to the list. Without the flag the list stays empty, and
+// the agent chooses the default.
 type allowFromFlag struct{ target *ipam.AllowFrom }
 
 // addAllowFromFlag defines --allow-from on cmd.

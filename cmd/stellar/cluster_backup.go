@@ -59,7 +59,8 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 	})
 }
 
-// checkBackupTarget refuses a terminal, and a path that the rename would destroy, such as a device.
+// checkBackupTarget returns an error if the backup would be written to a terminal, or would replace a special file such
+// as a device.
 func checkBackupTarget(path string, stdout io.Writer) error {
 	if path == "-" {
 		if isTerminal(stdout) {
@@ -89,7 +90,7 @@ func printBackup(a *app, stdout io.Writer, path string, size int, b *recovery.Ba
 	})
 }
 
-// snapshotIn returns the snapshot in a file: that of a cluster backup, or the file itself.
+// snapshotIn returns a reader for the Raft snapshot in f. The file can be a cluster backup or a bare snapshot.
 func snapshotIn(f *os.File) (io.ReadSeeker, error) {
 	magic := make([]byte, len(backup.Magic))
 	if _, err := f.ReadAt(magic, 0); err != nil || string(magic) != backup.Magic {

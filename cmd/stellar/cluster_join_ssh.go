@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/internal/cluster/provision"
 )
 
-// overSSH joins with a token that it creates on a server. address is "" unless the user gave one.
+// overSSH logs in to a server by SSH, creates a token there, and joins the cluster with it. If address is empty,
+// overSSH tries the server's known addresses.
 func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address string, stdout, stderr io.Writer) error {
 	if err := c.validate(); err != nil {
 		return err
@@ -35,8 +36,8 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	}
 	addresses := []string{address}
 	if address == "" {
-		// The name that ssh uses comes first: it reaches a server behind a NAT, and outlasts an address.
-		_, port, _ := net.SplitHostPort(node.Address) // without one, the guesses are invalid and left out
+		// Try the SSH host name first, because it also works if the server is behind a NAT or changes its address.
+		_, port, _ := net.SplitHostPort(node.Address) // Without a port, guessedAddress returns "", which is skipped.
 		addresses = []string{guessedAddress(server.HostName(ctx), port), node.Address, guessedAddress(addrCell(server.Server), port)}
 	}
 	joined, err := c.joinWithNewToken(ctx, cl, server, addresses)
@@ -57,8 +58,9 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	return c.finish(ctx, cl, stdout, joined, node.Name)
 }
 
-// inspectServer returns the node at the other end, if this one, whose status is own, can join
-// through it. A user in the group stellar needs no sudo there.
+// inspectServer returns the node that runs on the remote machine. It fails if the local node cannot join through that
+// node. own is the local node's status. inspectServer uses sudo only if the remote user has no access to the agent's
+// socket.
 func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machine, own api.StatusReport) (node api.Node, err error) {
 	var status api.StatusReport
 	if err = server.Call(ctx, &status, "status"); api.CodeOf(err) == api.CodeDenied {
@@ -69,7 +71,7 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 	}
 	fence, _ := own.Check(membership.CheckName)
 	switch {
-	case status.Node == "" && err != nil: // an unhealthy agent prints its report and fails
+	case status.Node == "" && err != nil: // `stellar status` also fails for an unhealthy agent, but then it prints a report.
 		return node, err
 	case status.Cluster == "":
 		return node, api.Errorf(api.CodeNotInitialized, "%s is not a member of a cluster", c.destination).WithHint("on " + status.Node + ": `stellar cluster init --network auto`")
@@ -77,7 +79,7 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 	case own.Cluster != status.Cluster:
 		return node, api.Errorf(api.CodeConflict, "this node is a member of another cluster, %s", own.Cluster).WithHint("leave it first: `stellar cluster leave`")
 	default:
-		c.replace = "" // an earlier run has done that
+		c.replace = "" // This node has already joined, so there is no member left to replace.
 	}
 	if err := server.Call(ctx, &node, "node", "inspect", "--", status.Node); err != nil {
 		return node, err
@@ -99,7 +101,7 @@ func (c *clusterJoin) joinWithNewToken(ctx context.Context, cl *client.Client, s
 	}
 	defer func() {
 		if ctx.Err() != nil {
-			return // the server revokes it when the session ends
+			return // The server revokes the token when the SSH session ends.
 		}
 		if err := server.RevokeToken(ctx, token.ID); err != nil {
 			c.warnUnrevoked(token.ID, err)

@@ -38,30 +38,30 @@ func (a *app) clusterEndReclaimCommand() *cobra.Command {
 		}
 		body := struct {
 			Generation uint64 `json:"generation"`
-			accessInForce
+			activeAccess
 		}{g, access}
 		return printObject(a, stdout, "Generation", body, strconv.FormatUint(g, 10), []field{{"Generation", strconv.FormatUint(g, 10)}})
 	})
 }
 
-// accessInForce is who is let in, and what is let through between networks.
-type accessInForce struct {
+// activeAccess lists the cluster's WireGuard clients, and the grants that allow traffic between networks.
+type activeAccess struct {
 	Clients []api.Client       `json:"clients"`
 	Grants  []api.NetworkGrant `json:"grants"`
 }
 
-// reportAccess lists the clients and grants in force on stderr, unless the output is JSON. An old
-// backup may have brought back some that were revoked.
-func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Writer) (accessInForce, error) {
+// reportAccess returns the active clients and grants, and prints them on stderr unless the output is JSON. The user
+// should review them, because restoring an old backup can bring back revoked access.
+func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Writer) (activeAccess, error) {
 	clients, err := cl.Clients(ctx)
 	if err != nil {
-		return accessInForce{}, err
+		return activeAccess{}, err
 	}
 	_, grants, err := cl.Networks(ctx)
 	if err != nil {
-		return accessInForce{}, err
+		return activeAccess{}, err
 	}
-	access := accessInForce{nonNil(clients), nonNil(grants)}
+	access := activeAccess{nonNil(clients), nonNil(grants)}
 	if a.output == formatJSON {
 		return access, nil
 	}
@@ -83,8 +83,8 @@ func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Wri
 	return access, nil
 }
 
-// warnOfClients names the clients that call a node, before a command cuts them off. A failure to
-// list them is no reason to keep a node.
+// warnOfClients prints a warning with the WireGuard clients that connect through the node. If the clients cannot be
+// listed, it prints a warning too, because that must not prevent the node's removal.
 func warnOfClients(ctx context.Context, cl *client.Client, stderr io.Writer, node, fate string) {
 	all, err := cl.Clients(ctx)
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 	"stellar.io/stellar/internal/node"
 )
 
-// defaultMemberWait is longer than the agent waits for nodes that joined after the backup.
+// defaultMemberWait is the default for --wait. It exceeds the time for which the agent waits for nodes that joined
+// after the backup was taken.
 const defaultMemberWait = 25 * time.Second
 
 type clusterRestore struct {
@@ -94,7 +95,7 @@ func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr 
 	return c.print(stdout, got, pending)
 }
 
-// read checks the whole file before anything is changed.
+// read loads and validates the whole backup file, so that a damaged file is rejected before anything changes.
 func (c *clusterRestore) read(path string) error {
 	var file bytes.Buffer
 	b, err := input.Interruptible(func() (*recovery.Backup, error) {
@@ -117,7 +118,7 @@ func (c *clusterRestore) read(path string) error {
 	return err
 }
 
-// restore has the agent restore, or does it here if none runs.
+// restore asks the agent to restore the backup. If no agent is running, restore writes to the data directory itself.
 func (c *clusterRestore) restore(ctx context.Context, cl *client.Client, cfg config.Config, force bool) (got api.RestoredServer, running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
@@ -126,9 +127,11 @@ func (c *clusterRestore) restore(ctx context.Context, cl *client.Client, cfg con
 	if *c.set["data-dir"] != "" {
 		spec.DataDir = cfg.DataDir
 	}
-	// Whoever names an agent and no directory does not mean the default directory.
+	// If the user has selected an agent by address, do not fall back to the default data directory, which may belong to
+	// a different agent.
 	named := c.app.address != "" || c.app.getenv("STELLAR_ADDRESS") != ""
-	if spec.DataDir != "" || api.CodeOf(unreachable) == api.CodeUnreachable && !named {
+	defaultAgentIsDown := api.CodeOf(unreachable) == api.CodeUnreachable && !named
+	if spec.DataDir != "" || defaultAgentIsDown {
 		dir, err := openDataDir(cfg.DataDir)
 		if err == nil {
 			if _, err = finishReset(ctx, cfg); err == nil {
@@ -153,15 +156,15 @@ func (c *clusterRestore) restore(ctx context.Context, cl *client.Client, cfg con
 	return got, true, err
 }
 
-// awaitMembers waits until the restarted agent has ended the re-claim. If that takes longer than
-// --wait, it returns what the agent says is pending.
+// awaitMembers waits until the other nodes have reclaimed their subnets from the restored server. If that takes longer
+// than --wait, it returns the agent's description of the remaining work.
 func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, got *api.RestoredServer) (pending string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout+c.wait)
 	defer cancel()
 	var deadline time.Time
 	err = c.app.poll(ctx, "the server is restored, but its agent is not up", func(ctx context.Context) error {
 		stats, err := cl.RaftStats(ctx)
-		if api.CodeOf(err) == api.CodeConflict { // the agent with the damaged store has not ended yet
+		if api.CodeOf(err) == api.CodeConflict { // The old agent, whose store is damaged, has not exited yet.
 			return notYet{err.Error()}
 		}
 		if err != nil {

@@ -19,8 +19,8 @@ func opensToIPv6(p api.PublishedPort) bool {
 	return !p.HostAddress.IsValid() || p.HostAddress.Is6() && !p.HostAddress.IsLoopback()
 }
 
-// confirmIPv6 lists the published ports of all nodes that ipv6=on opens to IPv6 clients, and asks
-// if there are any, or if a node does not answer.
+// confirmIPv6 prints the published ports that ipv6=on would open to IPv6 clients. It asks for confirmation if there is
+// such a port, or if a node does not report its ports.
 func (a *app) confirmIPv6(ctx context.Context, cl *client.Client, stderr io.Writer) error {
 	settings, err := cl.Settings(ctx)
 	if err != nil || slices.Contains(settings, ipv6On) {

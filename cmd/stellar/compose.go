@@ -61,7 +61,7 @@ func (a *app) composeCommand() *cobra.Command {
 	})
 }
 
-// engineEnv returns the part of this invocation that Docker and nerdctl are run with.
+// engineEnv returns the streams and callbacks that the Docker and nerdctl packages need from the CLI.
 func (a *app) engineEnv() *engine.Env {
 	return &engine.Env{
 		Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdin) && isTerminal(a.stdout), Getenv: a.getenv,
@@ -74,7 +74,7 @@ func (a *app) engineEnv() *engine.Env {
 			return a.confirm(action)
 		},
 		DataDir: func() string {
-			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // the agent reports a bad file
+			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // If the file is invalid, the agent reports the error.
 			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)
 		},
 		Progress:         a.progress(),

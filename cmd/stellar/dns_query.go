@@ -22,7 +22,7 @@ type dnsQuery struct {
 	app       *app
 	network   string
 	container string
-	asker     zone.Asker // of container
+	asker     zone.Asker // the container that --container selects
 }
 
 func (a *app) dnsQueryCommand() *cobra.Command {
@@ -57,23 +57,27 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	}
 	var reply *dns.Msg
 	typed := question.Question[0].Name
+	isQualified := dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed)
+	isSingleLabel := strings.Count(typed, ".") == 1
 	for _, domain := range append(zone.Search(c.network), "") {
-		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && (dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed)) {
+		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && isQualified {
 			continue
 		}
 		if reply, err = c.ask(ctx, cl, question); err != nil {
 			return err
 		}
-		if reply.Rcode != dns.RcodeNameError || domain+"." == zone.Domain && strings.Count(typed, ".") == 1 {
-			break // nobody else has a name of one word
+		// Single-label names exist only in the cluster, so do not ask the upstream servers.
+		isLastDomain := isSingleLabel && domain+"." == zone.Domain
+		if reply.Rcode != dns.RcodeNameError || isLastDomain {
+			break
 		}
 	}
 	if reply.Rcode == dns.RcodeNameError {
-		if err := c.elsewhere(ctx, cl, args[0]); err != nil {
+		if err := c.explainMissing(ctx, cl, args[0]); err != nil {
 			return err
 		}
 	}
-	if err := refusal(args[0], reply); err != nil {
+	if err := replyError(args[0], reply); err != nil {
 		return err
 	}
 	var items []dnsAnswer
@@ -86,7 +90,7 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	return answerList.print(c.app, stdout, items)
 }
 
-// findAsker resolves --container, and takes its first network for the search domain.
+// findAsker looks up the container that --container names. The container's first network determines the search domain.
 func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 	if c.container == "" {
 		return nil
@@ -109,8 +113,9 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 	return api.Errorf(api.CodeInvalid, "%q is ambiguous, it matches these containers: %s", c.container, strings.Join(all, ", ")).WithHint("give the container's IP address instead")
 }
 
-// elsewhere returns an error if the name exists only in a network that the asker is not in, or if it is misspelt.
-func (c *dnsQuery) elsewhere(ctx context.Context, cl *control.Client, typed string) error {
+// explainMissing returns a specific error for a name that did not resolve, if the name exists in another network or
+// looks misspelt. Otherwise it returns nil.
+func (c *dnsQuery) explainMissing(ctx context.Context, cl *control.Client, typed string) error {
 	switch other := c.otherNetwork(ctx, cl, typed); {
 	case other == "":
 		return c.misspelt(ctx, cl, typed)
@@ -160,21 +165,23 @@ func (c *dnsQuery) ask(ctx context.Context, cl *control.Client, question *dns.Ms
 	return reply, nil
 }
 
-// otherNetwork returns another network in which a container has the name or address; "" if none.
+// otherNetwork searches the other networks for a container with the given name or address. It returns that container's
+// network, or "" if there is no match.
 func (c *dnsQuery) otherNetwork(ctx context.Context, cl *control.Client, typed string) string {
 	typed = strings.TrimSuffix(strings.ToLower(typed), ".")
-	entries, _ := cl.Entries(ctx) // only for a hint
+	entries, _ := cl.Entries(ctx) // An error is ignored, because the result is only used for a hint.
 	for _, e := range entries {
 		short := strings.TrimSuffix(e.Name+".", "."+zone.Domain)
 		network := short[strings.LastIndexByte(short, '.')+1:]
-		if e.Container != "" && network != c.network && (typed == e.Name || typed == e.Value || typed == short || typed+"."+network == short) {
+		matches := typed == e.Name || typed == e.Value || typed == short || typed+"."+network == short
+		if matches && e.Container != "" && network != c.network {
 			return network
 		}
 	}
 	return ""
 }
 
-// questionOf makes the question that was typed.
+// questionOf builds a DNS query from the command's arguments.
 func questionOf(args []string) (*dns.Msg, error) {
 	name, kind := dns.Fqdn(args[0]), dns.TypeA
 	if a, err := netip.ParseAddr(args[0]); err == nil {
@@ -192,8 +199,8 @@ func questionOf(args []string) (*dns.Msg, error) {
 	return new(dns.Msg).SetQuestion(name, kind), nil
 }
 
-// refusal says what an answer without records means.
-func refusal(name string, reply *dns.Msg) error {
+// replyError converts a failed or empty DNS reply into an error for the user. It returns nil if the reply has records.
+func replyError(name string, reply *dns.Msg) error {
 	switch {
 	case reply.Rcode == dns.RcodeNameError:
 		return api.Errorf(api.CodeNotFound, "no name %q", name).WithHint("`stellar dns ls` lists the cluster's names")

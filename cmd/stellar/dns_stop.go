@@ -28,22 +28,21 @@ const (
 	dnsExitInterval = 5 * time.Millisecond
 )
 
-// stopDNS ends the node's DNS server, waits for its exit and deletes the saved zone. systemd
-// restarts a server of its own, which then has no names.
+// stopDNS stops the node's DNS server, waits for it to exit, and deletes the saved zone. If systemd manages the server,
+// systemd restarts it with an empty zone.
 func stopDNS(ctx context.Context, cfg config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsExitTimeout)
 	defer cancel()
 	zone, socket := filepath.Join(cfg.DataDir, dnsDir, dnsZone), control.SocketOf(cfg.SocketPath())
-	// The agent may have been given another socket than this command, so its server is found by
-	// the data directory.
+	// Find the server by its zone file, because the agent may use a different socket path than this command.
 	pids := dnsServersOf(zone)
 	for _, pid := range pids {
-		_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
+		_ = syscall.Kill(pid, syscall.SIGTERM) // The process may have exited already.
 	}
 	if pid := listenerOf(socket); pid > 0 && !slices.Contains(pids, pid) {
 		server := control.NewClient(socket)
 		defer server.Close()
-		_ = server.Stop(ctx) // it may end before it answers
+		_ = server.Stop(ctx) // The server may exit before it answers.
 		pids = append(pids, pid)
 	}
 	for _, pid := range pids {
@@ -61,17 +60,17 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 	return nil
 }
 
-// dnsServersOf returns the processes that startDNS has started for a zone file, and their
-// successors.
+// dnsServersOf returns the PIDs of the `stellar dns serve` processes that use the given zone file.
 func dnsServersOf(zone string) (pids []int) {
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, file := range files {
 		cmdline, _ := os.ReadFile(file) // empty if the process has ended
 		args := strings.Split(string(cmdline), "\x00")
-		if len(args) < 7 || args[1] != "dns" || args[2] != "serve" || args[5] != "--state" || args[6] != zone {
+		isDNSServer := len(args) >= 7 && args[1] == "dns" && args[2] == "serve"
+		if !isDNSServer || args[5] != "--state" || args[6] != zone {
 			continue
 		}
-		// In a container the same path is another directory.
+		// Compare the directories, because a process in a container sees a different directory at the same path.
 		proc := filepath.Dir(file)
 		theirs, errTheirs := os.Stat(filepath.Join(proc, "root", filepath.Dir(zone)))
 		ours, errOurs := os.Stat(filepath.Dir(zone))
@@ -82,7 +81,7 @@ func dnsServersOf(zone string) (pids []int) {
 	return pids
 }
 
-// listenerOf returns the process that listens on a socket, 0 if none does.
+// listenerOf returns the PID of the process that listens on a Unix socket, or 0 if no process listens.
 func listenerOf(socket string) (pid int) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket})
 	if err != nil {

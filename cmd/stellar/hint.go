@@ -18,9 +18,9 @@ var (
 	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )
 
-// renderHint makes the commands of a hint ready to paste: it spells out api.HintRepeat, and adds sudo
-// for a person who has used it. JSON keeps the hint as it is, so that `node add` can render that of
-// another machine with its own arguments.
+// renderHint makes the commands in a hint ready to paste. It replaces api.HintRepeat with the full command line, and
+// adds sudo if the user has used sudo. JSON output skips this step, so that `node add` can render a remote machine's
+// hint with the local arguments.
 func (a *app) renderHint(hint string) string {
 	hint = repeatHint.ReplaceAllStringFunc(hint, func(match string) string {
 		flags := slices.DeleteFunc(strings.Fields(repeatHint.FindStringSubmatch(match)[1]), func(word string) bool {
@@ -39,7 +39,7 @@ func (a *app) renderHint(hint string) string {
 	return hint
 }
 
-// commandLine quotes arguments of stellar for a shell. It repeats no token.
+// commandLine returns the shell command that runs stellar with args. It replaces join tokens with a placeholder.
 func commandLine(args []string) string {
 	words := []string{"stellar"}
 	for _, arg := range args {

@@ -23,7 +23,7 @@ type nodeAdd struct {
 	sshJoin
 	file, name, advertise, server string
 
-	pkg     *provision.Package // to install; nil: none
+	pkg     *provision.Package // the package to install, or nil if none is needed
 	cluster string
 	nodes   []api.Node
 	self    api.Node
@@ -51,7 +51,7 @@ func (a *app) nodeAddCommand() *cobra.Command {
 	f.StringVar(&c.advertise, "advertise", "", "address or DNS name at which other nodes reach the new one (default detected)")
 	f.StringVar(&c.server, "server", "", "HOST[:PORT] at which the machine reaches a server (default try the known addresses)")
 	c.addFlags(cmd, "")
-	return a.call(cmd, noTimeout, c.run) // passwords and uploads take their time
+	return a.call(cmd, noTimeout, c.run) // There is no timeout, because password prompts and uploads can be slow.
 }
 
 func (c *nodeAdd) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -117,7 +117,8 @@ func (c *nodeAdd) validateFlags() (err error) {
 	return err
 }
 
-// readCluster fails if this node could not create a token, before the other machine is touched.
+// readCluster reads the cluster's ID and nodes. It fails if this node cannot create join tokens, so that the command
+// stops before it changes the remote machine.
 func (c *nodeAdd) readCluster(ctx context.Context, cl *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -137,9 +138,9 @@ func (c *nodeAdd) readCluster(ctx context.Context, cl *client.Client) error {
 	return nil
 }
 
-// check decides what to install, and refuses all that it can before anything changes.
+// check verifies that the remote machine can join, and chooses the package to install. It changes nothing.
 func (c *nodeAdd) check(ctx context.Context) error {
-	program, _ := os.Executable() // "" belongs to no installation
+	program, _ := os.Executable() // After an error the path is empty, and no installation is found.
 	local := provision.FindInstallation(program)
 	var err error
 	if c.facts, err = c.machine.Inspect(ctx, local.Release); err != nil {
@@ -164,7 +165,8 @@ func (c *nodeAdd) check(ctx context.Context) error {
 	return err
 }
 
-// installMissing offers the distribution's packages. The node can do without nftables.
+// installMissing offers to install containerd and nftables from the machine's distribution. If the user declines, only
+// a missing containerd is an error.
 func (c *nodeAdd) installMissing(ctx context.Context) error {
 	missing := c.facts.MissingPackages()
 	if len(missing) == 0 {
@@ -191,7 +193,7 @@ func (c *nodeAdd) installMissing(ctx context.Context) error {
 
 func (c *nodeAdd) reportLock(lock string) { c.steps.say("Waiting for apt's lock " + lock) }
 
-// install leaves the machine with a configured agent that runs.
+// install installs Stellar on the remote machine if necessary, and then configures and starts the agent.
 func (c *nodeAdd) install(ctx context.Context) error {
 	switch {
 	case c.pkg != nil:
@@ -220,9 +222,10 @@ func (c *nodeAdd) install(ctx context.Context) error {
 	return c.steps.run("Starting the agent", func() error { return c.machine.StartAgent(ctx) })
 }
 
-// join gives a member a token too, which renews an expired certificate. No token stays valid.
+// join creates a token, joins the remote machine with it, and revokes it afterwards. It does so even if the machine is
+// already a member, because that renews an expired certificate.
 func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, error) {
-	// An interrupt must not lose the id of a token that the agent has created.
+	// Ignore Ctrl-C during this call, because the token's ID is needed to revoke the token.
 	uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	token, err := cl.CreateToken(uninterrupted, api.TokenSpec{Role: c.role, TTL: provision.TokenTTL})
@@ -231,7 +234,7 @@ func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, erro
 	}
 	defer c.revoke(ctx, cl, token.ID)
 	if c.facts.Cluster == c.cluster && !c.facts.Fenced {
-		c.replace = "" // an earlier run has done that
+		c.replace = "" // The machine has already joined, so there is no member left to replace.
 	}
 	if closed := closedPortWarning(ctx, cl); closed != "" {
 		c.steps.say("warning: " + closed)
@@ -251,13 +254,13 @@ func (c *nodeAdd) revoke(ctx context.Context, cl *client.Client, id string) {
 	}
 }
 
-// addresses returns where the machine may reach a server. Behind a NAT with a forwarded port, this
-// node's address is the one from which the machine sees the ssh connection come.
+// addresses returns the server addresses that the remote machine should try. They include the source address of the SSH
+// connection, which is this node's public address if this node is behind a NAT.
 func (c *nodeAdd) addresses() []string {
 	if c.server != "" {
 		return []string{c.server}
 	}
-	_, port, _ := net.SplitHostPort(c.self.Address) // without one, the addresses below are invalid and left out
+	_, port, _ := net.SplitHostPort(c.self.Address) // Without a port, guessedAddress returns "", which is skipped.
 	all := []string{c.self.Address, guessedAddress(addrCell(c.machine.Client), port), guessedAddress(addrCell(c.self.Link), port)}
 	for _, n := range c.nodes {
 		if isServer(n) && n.Status == api.NodeReady {

@@ -13,9 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// provenPath is the path between the new node and the server at the other end of ssh.
-type provenPath struct {
-	Peer      string     `json:"peer"` // the node at its far end
+// testedPath describes a working network path between the new node and the server that it has joined through.
+type testedPath struct {
+	Peer      string     `json:"peer"` // the name of the remote node
 	Path      string     `json:"path"`
 	RoundTrip api.Millis `json:"roundTripMs"`
 }
@@ -27,7 +27,7 @@ func (j *sshJoin) finish(ctx context.Context, cl *client.Client, stdout io.Write
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	var proof provenPath
+	var proof testedPath
 	begun := time.Now()
 	err := j.steps.run("Testing the path to "+peer, func() error {
 		return j.app.poll(ctx, joined.Node+" has joined, but the path to "+peer+" does not work", func(ctx context.Context) (err error) {
@@ -46,40 +46,41 @@ func (j *sshJoin) finish(ctx context.Context, cl *client.Client, stdout io.Write
 	joined.Warnings = nonNil(joined.Warnings)
 	result := struct {
 		api.Joined
-		Path provenPath `json:"path"`
+		Path testedPath `json:"path"`
 	}{joined, proof}
 	path := fmt.Sprintf("%s to %s, %s ms", proof.Path, peer, milliseconds(time.Duration(proof.RoundTrip)))
 	return printObject(j.app, stdout, "Membership", result, joined.Node, append(membershipFields(joined), field{"Path", path}))
 }
 
-// probePath pings the peer's address in its own subnet, which takes the containers' route. Where a
-// firewall drops pings, an answer to the peer monitor since the given time counts as well.
-func probePath(ctx context.Context, cl *client.Client, peer string, since time.Time) (provenPath, error) {
+// probePath tests the route that containers use, by pinging the peer's own address in its container subnet. Because a
+// firewall may drop pings, the test also passes if the agent's peer monitor has had a reply after the time since.
+func probePath(ctx context.Context, cl *client.Client, peer string, since time.Time) (testedPath, error) {
 	n, err := cl.Node(ctx, peer)
 	if api.CodeOf(err) == api.CodeNotFound || err == nil && !n.Subnet.IsValid() {
-		return provenPath{}, notYet{"its subnet is not known yet"}
+		return testedPath{}, notYet{"its subnet is not known yet"}
 	}
 	if err != nil {
-		return provenPath{}, err
+		return testedPath{}, err
 	}
 	answered := n.RoundTripMs > 0 && n.LastAnswerMs > 0 && n.LastAnswerMs < float64(time.Since(since).Milliseconds())
 	routes, err := cl.Routes(ctx)
 	if err != nil {
-		return provenPath{}, err
+		return testedPath{}, err
 	}
 	i := slices.IndexFunc(routes, func(r api.Route) bool { return r.Destination == n.Subnet })
 	if i < 0 {
-		return provenPath{}, notYet{"no route to " + n.Subnet.String()}
+		return testedPath{}, notYet{"no route to " + n.Subnet.String()}
 	}
 	if r := routes[i]; r.State != api.RouteOK {
-		return provenPath{}, notYet{fmt.Sprintf("the route to %s is %s: %s", n.Subnet, r.State, orNone(r.Reason))}
+		return testedPath{}, notYet{fmt.Sprintf("the route to %s is %s: %s", n.Subnet, r.State, orNone(r.Reason))}
 	}
 	subnet := ipam.Subnet{Mode: ipam.ModeBridge}
 	if subnet.Prefix = n.Subnet; n.Mode == ipam.ModeRouted.String() {
 		subnet.Mode = ipam.ModeRouted
 	}
 	target := reach.HostAddress(subnet).String()
-	// A routed node has that address only for tunnels. The link proof has tested a direct path.
+	// In routed mode, a node uses its subnet address only for tunnels. On a direct path, ping the node's LAN address
+	// instead. The agents have already verified that container traffic passes there.
 	if subnet.Mode == ipam.ModeRouted && routes[i].Via.IsValid() && n.Link.IsValid() {
 		target = n.Link.String()
 	}
@@ -90,7 +91,7 @@ func probePath(ctx context.Context, cl *client.Client, peer string, since time.T
 		}
 		return nil
 	})
-	proof := provenPath{Peer: peer, Path: routes[i].Path, RoundTrip: api.Millis(pings.min)}
+	proof := testedPath{Peer: peer, Path: routes[i].Path, RoundTrip: api.Millis(pings.min)}
 	switch {
 	case err != nil || pings.received > 0:
 		return proof, err

@@ -27,7 +27,7 @@ import (
 const aboutDestination = "DESTINATION is user@host, ssh://user@host:port or a Host of ~/.ssh/config. The user is root\n" +
 	"or may use sudo. Under sudo, ssh runs as you, with your configuration, keys and agent."
 
-// sshJoin is what `node add` and `cluster join --ssh` share.
+// sshJoin holds the flags and the logic that `node add` and `cluster join --ssh` have in common.
 type sshJoin struct {
 	app         *app
 	destination string
@@ -39,7 +39,8 @@ type sshJoin struct {
 	steps *steps // set by connect
 }
 
-// addFlags adds the shared flags. sshOnly begins the help of those that need ssh.
+// addFlags defines the shared flags on cmd. sshOnly is a prefix for the help text of the flags that apply only with
+// SSH.
 func (j *sshJoin) addFlags(cmd *cobra.Command, sshOnly string) {
 	f := cmd.Flags()
 	f.StringVar(&j.replace, "replace", "", "name of the member that the joining node replaces")
@@ -73,7 +74,7 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
-// connect shows no elapsed time, which would overwrite ssh's prompts.
+// connect opens the SSH session. It shows no progress line, because that line would overwrite ssh's prompts.
 func (j *sshJoin) connect(ctx context.Context, stderr io.Writer) (provision.Machine, error) {
 	j.steps = &steps{line: progress.New(stderr)}
 	j.steps.say("Connecting to " + j.destination)
@@ -111,8 +112,8 @@ func (j *sshJoin) askPassword(retry bool) (string, error) {
 	return input.Line(tty)
 }
 
-// tryAddresses joins at the first address at which a server answers; it skips "" and repetitions.
-// A wrong guess is harmless: the agent sends the token only to a server of the token's cluster.
+// tryAddresses tries to join at each address in turn, until a server answers. It skips empty and duplicate addresses. A
+// wrong address is harmless, because the agent verifies the server's cluster before it sends the token.
 func (j *sshJoin) tryAddresses(ctx context.Context, addresses []string, token api.Secret, join func(context.Context, api.JoinSpec) (api.Joined, error)) (joined api.Joined, err error) {
 	var failures []string
 	for i, address := range addresses {
@@ -134,7 +135,8 @@ func (j *sshJoin) tryAddresses(ctx context.Context, addresses []string, token ap
 	return joined, api.Errorf(api.CodeUnreachable, "%s", strings.Join(failures, "; "))
 }
 
-// guessedAddress returns HOST:PORT, or "" if that is invalid or could not mean another machine.
+// guessedAddress returns HOST:PORT. It returns "" if the address is invalid, or is not usable from another machine,
+// like localhost.
 func guessedAddress(host, port string) string {
 	ip, err := netip.ParseAddr(host)
 	if err == nil && !ip.IsGlobalUnicast() || host == "localhost" {

@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// departure is a node that is about to leave or to be removed. Its methods predict what ipam.RemoveNode deletes.
+// departure describes a node that is about to leave or to be removed. Its methods predict which objects ipam.RemoveNode
+// will delete.
 type departure struct {
 	node        api.Node
 	force, dead bool

@@ -91,13 +91,14 @@ func (c *snapshotRestore) run(ctx context.Context, cl *client.Client, args []str
 	return c.print(stdout, stderr, got)
 }
 
-// optionsUnknown recognises the answer of a released agent, which takes the message with the
-// options for a broken stream.
+// optionsUnknown reports whether err comes from an older agent that does not support restore options. Such an agent
+// mistakes the options for an empty snapshot.
 func optionsUnknown(err error) bool {
 	return api.CodeOf(err) == api.CodeInvalid && strings.Contains(err.Error(), "the snapshot was not sent whole: 0 bytes")
 }
 
-// warnOfCutOff names the clients that a restore removes, or gives another key or address.
+// warnOfCutOff warns about the clients that lose access, because the restore removes them or changes their key or
+// address.
 func warnOfCutOff(stderr io.Writer, r api.RestoreReport) {
 	var names []string
 	for _, d := range r.Differences {
@@ -110,7 +111,7 @@ func warnOfCutOff(stderr io.Writer, r api.RestoreReport) {
 	}
 }
 
-// warnOfWiderAccess names each change by which a restore permits traffic that is refused now.
+// warnOfWiderAccess prints a warning for each change that would allow traffic that is currently blocked.
 func warnOfWiderAccess(stderr io.Writer, r api.RestoreReport) {
 	for _, d := range r.Differences {
 		var effect string
@@ -164,7 +165,7 @@ func printDifferences(w io.Writer, r api.RestoreReport) {
 			}
 			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\n", printable(d.Kind), printable(d.Name), cmp.Or(printable(from), none), cmp.Or(printable(to), none))
 		}
-		_ = tw.Flush() // as Fprintf above: the restore is not undone by a closed pipe
+		_ = tw.Flush() // A write error must not make a completed restore look failed.
 	}
 	table("Changes:", "BEFORE\tAFTER", func(d api.RestoreDifference) (string, string) { return d.Before, d.After })
 	stays := "Stays different from the snapshot:"

@@ -11,10 +11,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// minSharing is the number of commands from which the page describes a flag or a paragraph only once.
+// A flag or paragraph moves to the page's shared section if at least minSharing commands have it.
 const minSharing = 3
 
-// cliWriter writes the page of commands. It says once what the help repeats for several commands.
+// cliWriter generates the command reference in Markdown. Flags and paragraphs that many commands share appear only
+// once.
 type cliWriter struct {
 	strings.Builder
 	flagUses      map[flagRow]int
@@ -60,7 +61,8 @@ func commandTree(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// listedSections is sectionsOf without the completions for shells, which are cobra's own and which the package installs.
+// listedSections is like sectionsOf, but omits cobra's completion command. Users do not need that command, because the
+// package installs the shell completions.
 func listedSections(cmd *cobra.Command) []section {
 	sections := sectionsOf(cmd)
 	for i := range sections {
@@ -69,7 +71,8 @@ func listedSections(cmd *cobra.Command) []section {
 	return sections
 }
 
-// paragraphs returns the description of cmd. Its summary comes first, unless the root's table has it.
+// paragraphs returns the paragraphs that describe cmd. The one-line summary is the first paragraph, except for most
+// top-level commands, whose summaries are in the overview table.
 func paragraphs(cmd *cobra.Command) []string {
 	switch {
 	case cmd.Long == "" && cmd.HasSubCommands() && cmd.Parent() == cmd.Root():
@@ -82,7 +85,7 @@ func paragraphs(cmd *cobra.Command) []string {
 	return strings.Split(cmd.Short+".\n\n"+cmd.Long, "\n\n")
 }
 
-// shared adds the section of the paragraphs and flags that several commands have.
+// shared writes the section with the paragraphs and flags that several commands have in common.
 func (w *cliWriter) shared() {
 	w.WriteString("## Shared arguments and flags\n\n")
 	for _, paragraph := range slices.Sorted(maps.Keys(w.paragraphUses)) {
@@ -96,7 +99,7 @@ func (w *cliWriter) shared() {
 	w.flagTable(slices.DeleteFunc(rows, func(row flagRow) bool { return w.flagUses[row] < minSharing }))
 }
 
-// command adds the section of cmd.
+// command writes the section that documents cmd.
 func (w *cliWriter) command(cmd *cobra.Command) {
 	fmt.Fprintf(w, "## %s\n\n", cmd.CommandPath())
 	if _, arguments, ok := strings.Cut(cmd.Use, " "); ok {
@@ -129,8 +132,8 @@ func (w *cliWriter) command(cmd *cobra.Command) {
 	}
 }
 
-// examples returns the examples of cmd without those that only repeat its heading and arguments: the bare
-// command, and a sole example with one argument.
+// examples returns the example lines of cmd. It omits trivial examples: the command without arguments, and a lone
+// example with a single argument.
 func examples(cmd *cobra.Command) []string {
 	lines := slices.DeleteFunc(strings.Split(cmd.Example, "\n"), func(line string) bool {
 		return line == "" || strings.TrimSpace(line) == cmd.CommandPath()
@@ -141,7 +144,8 @@ func examples(cmd *cobra.Command) []string {
 	return lines
 }
 
-// subcommands adds links to the commands of cmd: for the root a table with their summaries, and otherwise a line.
+// subcommands writes links to the subcommands of cmd. The root command gets a table with summaries, and other commands
+// get a plain list.
 func (w *cliWriter) subcommands(cmd *cobra.Command) {
 	for _, s := range listedSections(cmd) {
 		title := cmp.Or(s.title, "Commands")
@@ -197,7 +201,7 @@ func flagRows(cmd *cobra.Command) (rows []flagRow) {
 		if f.Shorthand != "" {
 			syntax = "-" + f.Shorthand + ", " + syntax
 		}
-		// These are the defaults that cobra itself would print; those of the agent's flags stand in their usage.
+		// Like cobra, show only non-zero defaults. The agent's flags state their defaults in their usage text.
 		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
 			usage += " (default " + f.DefValue + ")"
 		}

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// exportFormat is the syntax of a router.
+// exportFormat describes how to write routes in the configuration language of one kind of router.
 type exportFormat struct {
 	header, footer string
 	add            func(exported) string
-	// withdraw returns a line that succeeds whether or not the router has the route. It is nil
-	// where loading an export replaces the whole of the last one.
+	// withdraw returns a command that removes the route, and that also succeeds if the route is missing. It is nil if
+	// the router replaces all earlier routes when it loads an export.
 	withdraw func(exported) string
 }
 
@@ -22,7 +22,7 @@ var exportFormats = map[string]exportFormat{
 			}
 			return fmt.Sprintf("route replace %s via %s", r.Destination, r.Via)
 		},
-		// "route del" would end the batch where the route is missing.
+		// Use "route flush", because "route del" would abort the batch if the route is missing.
 		withdraw: func(r exported) string {
 			if !r.Via.IsValid() {
 				return fmt.Sprintf("route flush exact %s type blackhole proto boot", r.Destination)
@@ -49,8 +49,8 @@ func frrRoute(r exported) string {
 	return fmt.Sprintf("ip route %s %s", r.Destination, r.Via)
 }
 
-// text adds before it withdraws, so that a moved subnet is never without a route. Uncertain
-// routes come last, because ip -batch stops at the first gateway that is off its links.
+// text formats an export. It adds new routes before it withdraws old routes, so that a moved subnet always has a route.
+// Routes whose gateway may be unreachable come last, because `ip -batch` stops at the first error.
 func (f exportFormat) text(e export) string {
 	var b strings.Builder
 	lines := func(line func(exported) string, list []exported) {

@@ -12,9 +12,10 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// record adds an export to its history and returns the routes to withdraw. FRR removes a route
-// only by its exact next hop, and the cluster forgets former addresses and networks. A default
-// history that cannot be used is a warning: the export is still right for a new router.
+// record saves the exported routes in a history file, and returns the earlier routes that must be withdrawn. The
+// history is needed because FRR deletes a route only by its exact next hop, which the cluster may have forgotten. If
+// the default history file is unusable, record only prints a warning, because the export is still correct for a new
+// router.
 func (c *routeExport) record(e export, stderr io.Writer) ([]exported, error) {
 	if c.history != "" {
 		withdrawn, err := updateHistory(c.history, e.current())
@@ -34,7 +35,7 @@ func (c *routeExport) record(e export, stderr io.Writer) ([]exported, error) {
 	return withdrawn, nil
 }
 
-// stateDir creates and returns the user's state directory for Stellar. It creates no home directory.
+// stateDir creates and returns the user's state directory for Stellar. It never creates a missing home directory.
 func (a *app) stateDir() (string, error) {
 	base := a.getenv("XDG_STATE_HOME")
 	if !filepath.IsAbs(base) {
@@ -48,8 +49,8 @@ func (a *app) stateDir() (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// updateHistory adds the current routes to the file and returns its other routes. These stay in
-// the file, because an export may never reach the router.
+// updateHistory adds the current routes to the history file, and returns the file's outdated routes. Outdated routes
+// stay in the file, because the user may never apply this export to the router.
 func updateHistory(path string, current []exported) (outdated []exported, err error) {
 	var history []exported
 	if err := atomicfile.ReadJSON(path, &history); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -58,7 +59,7 @@ func updateHistory(path string, current []exported) (outdated []exported, err er
 	var next []exported
 	valid := map[exported]bool{}
 	for _, r := range current {
-		r.Node = "" // a router does not know it
+		r.Node = "" // Routers do not know node names, so the comparison ignores them.
 		valid[r], next = true, append(next, r)
 	}
 	for _, r := range history {

@@ -22,23 +22,25 @@ import (
 	"stellar.io/stellar/internal/engine/startwatch"
 )
 
-// In the foreground, `stellar run` becomes nerdctl, so that the terminal and each signal reach
-// nerdctl exactly once. A second process, `stellar run-watch`, tells the reason of a rejection and
-// cleans up. It ends as soon as the container has its networks.
+// For a foreground container, `stellar run` replaces itself with Docker or nerdctl, so that the engine receives the
+// terminal and all signals directly. A separate watcher process, `stellar run-watch`, prints the reason and cleans up
+// if the agent rejects the container. The watcher exits once the container has its networks.
 const (
 	runWatchVerb = "run-watch"
-	// runWatchPidFD is the watcher's descriptor of the process that becomes nerdctl.
+	// runWatchPidFD is the file descriptor at which the watcher inherits a pidfd for the engine's process.
 	runWatchPidFD = 3
-	// runWatchInterval is how often the watcher looks for a container that the agent is silent about.
+	// runWatchInterval is how often the watcher asks the engine whether the container runs, while the agent has not
+	// reported the container.
 	runWatchInterval = 5 * time.Second
-	// runWatchExitTimeout is how long nerdctl gets to end by itself after a rejection.
+	// runWatchExitTimeout is how long the watcher waits for the engine to exit after the agent has rejected the
+	// container.
 	runWatchExitTimeout = 10 * time.Second
 )
 
-// cidFile is where nerdctl writes the ID of the container, before it creates it.
+// cidFile is the file to which the engine writes the container's ID (--cidfile).
 type cidFile struct {
 	path      string
-	temporary bool // its directory is ours
+	temporary bool // Stellar has created the file's directory, and must remove it.
 }
 
 // newCIDFile returns the user's file, or a temporary one if path is empty.
@@ -50,7 +52,7 @@ func newCIDFile(path string) (cidFile, error) {
 	return cidFile{filepath.Join(dir, "cid"), true}, err
 }
 
-// ids returns the container's ID, or nothing while nerdctl has not written it.
+// ids returns a slice with the container's ID. The slice is empty until the engine has written the file.
 func (f cidFile) ids() []string {
 	data, err := os.ReadFile(f.path)
 	if err != nil {
@@ -59,17 +61,17 @@ func (f cidFile) ids() []string {
 	return strings.Fields(string(data))
 }
 
-// matches reports whether an endpoint is the container's.
+// matches reports whether the endpoint belongs to the container.
 func (f cidFile) matches(e api.Endpoint) bool { return slices.Contains(f.ids(), e.Container) }
 
 func (f cidFile) remove() {
 	if f.temporary {
-		_ = os.Remove(f.path)               // nerdctl may not have written it
+		_ = os.Remove(f.path)               // The engine may not have written the file.
 		_ = os.Remove(filepath.Dir(f.path)) // a leftover in the temporary directory does no harm
 	}
 }
 
-// startRunWatch starts the watcher for this process, and returns when that watches.
+// startRunWatch starts the watcher process, and waits until the watcher is ready.
 func (a *app) startRunWatch(cli engine.Client, cid cidFile) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -81,11 +83,12 @@ func (a *app) startRunWatch(cli engine.Client, cid cidFile) error {
 	}
 	pidFD := os.NewFile(uintptr(fd), "pidfd")
 	defer func() { _ = pidFD.Close() }() // nothing is written
-	// The shell ends at once, so the watcher is no child of nerdctl, which would never reap it.
+	// Start the watcher through a shell that exits at once. Otherwise the watcher would become a child of the engine,
+	// which would never reap it.
 	args := []string{"-c", `"$@" &`, "sh", self, runWatchVerb, fmt.Sprint("--temporary=", cid.temporary), "--", cid.path}
 	cmd := exec.Command("/bin/sh", append(args, cli...)...)
 	cmd.Stderr, cmd.ExtraFiles = a.stderr, []*os.File{pidFD}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's signals
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // A new session does not receive the terminal's signals.
 	out, err := cmd.Output()                             // returns when the watcher closes its output
 	if err == nil && len(out) == 0 {
 		return errors.New("the watcher exited early")
@@ -100,7 +103,8 @@ func (a *app) runWatchCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&cid.temporary, "temporary", false, "remove CIDFILE and its directory at the end")
 	return a.attach(cmd, noTimeout, func(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-		// A closed stderr must not end the cleanup. Children would inherit signal.Ignore.
+		// Catch SIGPIPE, so that a closed stderr does not abort the cleanup. signal.Ignore is unsuitable, because child
+		// processes would inherit it.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		cid.path = args[0]
 		defer cid.remove()
@@ -122,18 +126,18 @@ func (a *app) runWatchCommand() *cobra.Command {
 	})
 }
 
-// signalReady lets startRunWatch return.
+// signalReady tells startRunWatch that the watcher is ready, by writing a line to stdout and closing it.
 func signalReady(stdout io.Writer) {
-	_, _ = io.WriteString(stdout, "\n") // if the reader is gone, the pidfd says so
+	_, _ = io.WriteString(stdout, "\n") // If the parent has exited, the watcher learns that from the pidfd.
 	if c, ok := stdout.(io.Closer); ok {
-		_ = c.Close() // the same
+		_ = c.Close() // The error is ignored for the same reason as the write error.
 	}
 }
 
 // watchForeground returns when the container has its networks, has ended, or is cleaned up.
 func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile) {
 	exited := make(chan struct{})
-	go func() { // ends with the process
+	go func() { // This goroutine runs until the engine or the watcher exits.
 		defer close(exited)
 		for {
 			if _, err := unix.Poll([]unix.PollFd{{Fd: runWatchPidFD, Events: unix.POLLIN}}, -1); !errors.Is(err, unix.EINTR) {
@@ -142,7 +146,7 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engi
 		}
 	}()
 	awaitContainer(ctx, w, cli, cid, exited)
-	// A failure is reported before nerdctl ends, and with it the user's command.
+	// Print a failure before the engine exits, so that the message appears before the user's next shell prompt.
 	reported := w.Err()
 	if reported != nil {
 		a.fail(reported)
@@ -158,8 +162,8 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engi
 	}
 }
 
-// awaitContainer returns when the agent has a verdict, the container runs, or nerdctl has ended.
-// Pulling the image may take any time.
+// awaitContainer blocks until the agent has attached or rejected the container, the container runs, or the engine
+// exits. It has no timeout, because pulling the image can take arbitrarily long.
 func awaitContainer(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile, exited <-chan struct{}) {
 	for tick := time.Tick(runWatchInterval); ; {
 		select {
@@ -180,16 +184,17 @@ func awaitContainer(ctx context.Context, w *startwatch.Watch, cli engine.Client,
 	}
 }
 
-// finishWatch is Finish for the container of a `stellar run`, with its warnings.
+// finishWatch calls w.Finish for the container, and prints the watch's warnings.
 func (a *app) finishWatch(ctx context.Context, w *startwatch.Watch, cid cidFile) error {
 	err := w.Finish(ctx, cid.ids()...)
 	for _, text := range w.Warnings() {
-		_, _ = fmt.Fprintf(a.stderr, "stellar: warning: %s\n", printable(text)) // nowhere else to say it
+		_, _ = fmt.Fprintf(a.stderr, "stellar: warning: %s\n", printable(text)) // A write error cannot be reported.
 	}
 	return err
 }
 
-// rawSafe returns a writer whose lines also end properly on a terminal that nerdctl has made raw.
+// rawSafe returns a writer that ends lines with CRLF if w is a terminal, because the engine may have put the terminal
+// into raw mode.
 func rawSafe(w io.Writer) io.Writer {
 	if f, ok := w.(*os.File); ok {
 		if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err == nil {

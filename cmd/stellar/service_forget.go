@@ -38,15 +38,15 @@ func (a *app) serviceForgetCommand() *cobra.Command {
 
 // noteAbsentProjects suggests `service forget` for each project that has no container on one of its nodes.
 func (a *app) noteAbsentProjects(stderr io.Writer, items []api.ServiceInstance) {
-	type share struct{ project, node string }
-	needsNoNote := map[share]bool{}
+	type placement struct{ project, node string }
+	needsNoNote := map[placement]bool{}
 	for _, s := range items {
 		if s.State != api.ServiceAbsent {
-			needsNoNote[share{s.Project, s.Node}] = true
+			needsNoNote[placement{s.Project, s.Node}] = true
 		}
 	}
 	for _, s := range items {
-		if key := (share{s.Project, s.Node}); !needsNoNote[key] {
+		if key := (placement{s.Project, s.Node}); !needsNoNote[key] {
 			needsNoNote[key] = true
 			fmt.Fprintln(stderr, printable(fmt.Sprintf("note: project %s has no container on %s; %s there", s.Project, s.Node, a.renderHint(compose.ForgetHint(s.Project)))))
 		}

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/base/progress"
 )
 
-// heldStderr keeps warnings and progress messages back until the command's outcome is known. With -o json, the
-// standard error of a failed command is then one JSON object, which includes those messages.
+// heldStderr buffers warnings and progress messages until the command ends. With -o json, a failed command can then
+// print a single JSON object that includes those messages.
 type heldStderr struct {
 	stderr io.Writer
 
@@ -30,7 +30,7 @@ func (h *heldStderr) Write(p []byte) (int, error) {
 	return h.stderr.Write(p)
 }
 
-// release returns the text that was kept back, and lets later writes pass.
+// release returns the buffered text, and turns buffering off.
 func (h *heldStderr) release() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -38,7 +38,7 @@ func (h *heldStderr) release() string {
 	return string(h.text.Next(h.text.Len()))
 }
 
-// holdStderr starts to keep messages back if a program reads JSON from standard error.
+// holdStderr starts to buffer standard error if the output is JSON and a program is likely to read it.
 func (a *app) holdStderr() {
 	personReads := a.debug || isTerminal(a.stderr)
 	if a.output == formatJSON && !personReads {

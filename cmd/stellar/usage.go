@@ -11,16 +11,16 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// habits are the commands that people know from other tools, and Stellar's for the same purpose.
-var habits = map[string]string{
+// familiarCommands maps commands that users know from other tools to the equivalent Stellar commands.
+var familiarCommands = map[string]string{
 	"init": "cluster init", "join": "cluster join", "leave": "cluster leave", "token": "cluster token", "swarm": "cluster",
 	"backup": "cluster backup", "restore": "cluster restore", "reset": "agent reset", "config": "agent config",
 	"up": "compose up", "down": "compose down", "nodes": "node ls", "networks": "network ls", "services": "service ls", "ls": "ps", "doctor": "check",
 }
 
-// usage turns an error that has come before cmd ran into one of the command line's form.
+// usage converts an error from parsing the command line into a usage error with a hint.
 func (a *app) usage(cmd *cobra.Command, err error) error {
-	words := cmd.Flags().Args() // up to the first wrong flag
+	words := cmd.Flags().Args() // the positional arguments before the first invalid flag
 	switch _, typed := errors.AsType[*api.Error](err); {
 	case cmd.Annotations[isGroup] != "" && len(words) > 0:
 		return a.unknownCommand(cmd, words[0])
@@ -33,16 +33,19 @@ func (a *app) usage(cmd *cobra.Command, err error) error {
 	return api.Errorf(api.CodeInvalid, "%w", err).WithHint("run `" + cmd.CommandPath() + " --help` for usage")
 }
 
-// wantsAll reports whether args have the -a of `docker ps`.
+// wantsAll reports whether args contain --all, or -a without a value, as in `docker ps -a`.
 func wantsAll(args []string) bool {
 	i := slices.Index(args, "-a")
-	return slices.Contains(args, "--all") || i >= 0 && (i == len(args)-1 || strings.HasPrefix(args[i+1], "-"))
+	hasValue := i+1 < len(args) && !strings.HasPrefix(args[i+1], "-")
+	hasBareFlag := i >= 0 && !hasValue
+	return hasBareFlag || slices.Contains(args, "--all")
 }
 
-// unknownCommand refuses a word that is no command of group, and suggests one.
+// unknownCommand returns the error for an unknown subcommand of group. If a similar command exists, the hint suggests
+// it.
 func (a *app) unknownCommand(group *cobra.Command, word string) error {
 	e := api.Errorf(api.CodeInvalid, "unknown command %q for %q", word, group.CommandPath())
-	if meant, ok := habits[word]; ok && !group.HasParent() {
+	if meant, ok := familiarCommands[word]; ok && !group.HasParent() {
 		i := slices.Index(a.args, word)
 		return e.WithHint("did you mean `" + commandLine(slices.Concat(a.args[:i], strings.Fields(meant), a.args[i+1:])) + "`?")
 	}
