@@ -194,6 +194,7 @@ test-kernels: ## The main job, published ports, networks apart and tunnels on De
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/job ./integration
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/netsetup.test ./netsetup
+	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/noderules.test ./internal/linux/noderules
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/tunnel.test ./routes/tunnel
 ifneq ($(filter arm64,$(or $(JOBS),arm64)),)
 	rm -f bin/kernels/arm64/*.deb

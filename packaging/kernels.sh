@@ -207,6 +207,9 @@ mkdir /run/programs
 ln -s /usr/bin/stellar "$STELLAR_TEST_PROGRAMS"/arm64/{job,netsetup.test,probe} /run/programs
 STELLAR_TEST_PROGRAMS=/run/programs
 '${job[main]}
+# The golden rulesets, and their updates in place.
+job[rules]='cd internal/linux/noderules
+exec "$STELLAR_TEST_PROGRAMS/noderules.test" -test.v -test.parallel 2 -test.timeout 10m'
 job[ipv6]='set -e
 modprobe br_netfilter
 cd integration
@@ -287,7 +290,7 @@ run() {
 
 failed=0
 for release; do
-  for name in ${JOBS:-main modules ipv6 no-ipv6 fast-path tunnel ports sites}; do run "$release" "$name"; done
+  for name in ${JOBS:-main rules modules ipv6 no-ipv6 fast-path tunnel ports sites}; do run "$release" "$name"; done
   # arm64 is always emulated, and so by default it runs on the newest kernel alone.
   if [ -z "${JOBS:-}" ] && [ "$release" = "${releases[-1]}" ]; then run "$release" arm64; fi
 done

@@ -57,8 +57,10 @@ func (s selector) match(option string) string {
 func (ipt Iptables) Exception(n Node) Exception {
 	selectors := ipt.selectors(n)
 	e := ipt.acceptContainers(selectors, n.Tunnel, n.Subnet)
+	var pools []netip.Prefix
 	if n.Docker != nil {
 		for _, bridge := range n.Docker.Bridges {
+			pools = append(pools, bridge.Pool)
 			e.Raw = append(e.Raw, "-d "+bridge.Pool.String()+" -j ACCEPT")
 		}
 	}
@@ -89,8 +91,12 @@ func (ipt Iptables) Exception(n Node) Exception {
 	if hasBridges {
 		// Exception.Docker and Docker's rules decide about the packets of managed bridges. Only the
 		// packets of WireGuard clients still need the following rules.
+		var managed selector
+		if wide := supernet(pools...); wide.Bits() > 0 {
+			managed.addrs = wide
+		}
 		clients := n.Subnet.String()
-		first = append(first, "! -d "+clients+" -i "+bridges+" -j RETURN", "! -s "+clients+" -o "+bridges+" -j RETURN")
+		first = append(first, managed.match("-s")+"! -d "+clients+" -i "+bridges+" -j RETURN", "! -s "+clients+" "+managed.match("-d")+"-o "+bridges+" -j RETURN")
 	}
 	e.Forward = append(first, e.Forward...)
 	if ipt.DNS {

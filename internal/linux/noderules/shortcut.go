@@ -53,23 +53,23 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 	if b.Docker != nil {
 		received = slices.Concat(received, rules.ForIPv4(slices.Concat(rules.InName.LacksPrefix(DockerBridgePrefix), notIn(DockerDefaultBridge))))
 	}
-	// Only the default network contains addresses of other nodes' agents.
-	list = append(list,
-		rule(shortcutPrefix+"sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
-		rule(shortcutPrefix+"received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
 	for _, m := range b.localNetworkMatches() {
 		list = append(list,
 			rule(shortcutPrefix+"sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
 			rule(shortcutPrefix+"received "+m.comment, m.comparison, received, m.search, rules.Accept()))
 	}
-	return list
+	// Only the default network contains addresses of other nodes' agents.
+	return append(list,
+		rule(shortcutPrefix+"sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
+		rule(shortcutPrefix+"received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
 }
 
 // localNetworkMatches matches packets inside the named networks in which this node can have containers.
 func (b *builder) localNetworkMatches() (matches []networkMatch) {
 	var local []netip.Prefix
+	bridged := b.bridgeNetworks() // acceptOnBridge covers the usual packets of these networks.
 	for _, w := range b.Networks.Named {
-		if w.Subnet.IsValid() {
+		if w.Subnet.IsValid() && !slices.Contains(bridged, w.Prefix) {
 			local = append(local, w.Prefix)
 		}
 	}
