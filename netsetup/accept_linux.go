@@ -12,7 +12,7 @@ func (ipt *iptables) accepting() exception {
 	return exception(settings.Exception(node))
 }
 
-// acceptingIPv6 returns the same for ip6tables.
+// acceptingIPv6 returns the rules of Stellar's chains for ip6tables.
 func (ipt *iptables) acceptingIPv6(p ula.Prefix) exception {
 	settings, node := ipt.describe()
 	settings.Uplinks = append(settings.Uplinks, uplinks.Names(loadOrZero(&ipt.v6.host).uplinks)...)

@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxQuickAudits is how many quick audits may follow each other. The full one after them finds
-// what the kernel has changed without a notification, such as accept_redirects of a host end.
+// maxQuickAudits is the maximum number of quick audits between two full audits. Only a full audit finds changes that
+// cause no netlink notification, such as a change of accept_redirects.
 const maxQuickAudits = 5
 
-// periodicAudit is a full audit, unless the kernel has announced nothing since the last one and
-// nothing is to be retried. Then links, addresses, routes, rules and neighbours are as they were,
-// and a quick audit does not list them.
+// periodicAudit runs a quick audit if no relevant notification has arrived and no retry is pending. Otherwise it runs a
+// full audit, which also lists links, addresses, routes, rules and neighbours.
 func (w *watcher) periodicAudit(ctx context.Context) error {
 	if w.needsAudit.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit() || !w.n.links.quickAudit() {
 		return w.audit(ctx)
@@ -42,8 +41,8 @@ func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 	return true
 }
 
-// needsFullAudit reports whether a failure that was only logged waits for a retry, or the host has
-// source routing, whose sysctls only a full audit reads.
+// needsFullAudit reports whether a failed operation needs a retry, or the host routes by source address. Only a full
+// audit checks the sysctls for source routing.
 func (n *Network) needsFullAudit() bool {
 	if s := n.v6.current(); s.Reason != "" && !s.Disabled || n.filters.isolation.Load().err != nil || n.filters.outdated() || n.fast.incomplete() || n.PortForwards().Err != nil {
 		return true
@@ -80,12 +79,12 @@ func (ls *endpointLinks) quickAudit() bool {
 	return true
 }
 
-// guestRight is compare for the container's end alone.
+// guestRight is like compare, but checks only the container's end of the link.
 func (e *endpoint6) guestRight() bool {
 	if want := e.links.v6.endpointPrefix().Addr(e.Addr); want.IsValid() && e.ipv6.addr == want && !e.ipv6.portsStale {
 		has, err := e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want)
 		return has && err == nil
 	}
-	right, _, err := e.compare() // it asks nothing about the host's end then
+	right, _, err := e.compare() // In the remaining cases, compare does not read the host's end.
 	return right && err == nil
 }

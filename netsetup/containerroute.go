@@ -33,7 +33,7 @@ var (
 	defaultRoute6 = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 )
 
-// routing is the part of a Spec from which the container's routes follow.
+// routing holds the fields of a Spec that determine the container's routes.
 type routing struct {
 	network                            localNetwork
 	defaultRoute, multihomed, ownTable bool
@@ -58,13 +58,13 @@ func sourceTable(index int) uint32 { return uint32(sourceTableBase + index) }
 // containerRoute is a route of one interface in a container.
 type containerRoute struct {
 	dst    netip.Prefix
-	via    netip.Addr // zero: on link
+	via    netip.Addr // the gateway, or zero for an on-link route
 	metric uint32
 	table  uint32
 }
 
-// containerRoutes returns the IPv4 routes of the interface with an index. The first is the one that no
-// other program's route may compete with: the default route, or else that to the network.
+// containerRoutes returns the IPv4 routes of a container's interface. The first is the default route, if the interface
+// has it, and otherwise the route to the network. No other program's route may conflict with that first route.
 func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute) {
 	w, table := r.network, r.table()
 	add := func(metric int, prefixes ...netip.Prefix) {
@@ -77,8 +77,8 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	if r.defaultRoute {
 		add(0, defaultRoute)
 	}
-	// Another network of the container may have a route to all of the cluster, and a routed interface's
-	// connected route must not win over the default route.
+	// Add explicit routes to the network. Otherwise another interface's route to the whole cluster, or a routed interface's
+	// connected route, would take the traffic.
 	if r.needsSourceRule() || w.routed {
 		add(0, w.Prefix)
 		add(0, n.networks.prefixesOf(w.Prefix)...)
@@ -92,7 +92,7 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 		routes = append(routes, containerRoute{dst: single(w.gateway), metric: uint32(metric), table: table})
 		add(metric, single(n.dns))
 	case w.routed:
-		if n.dns != w.gateway { // the bridge's address; another network may take the default route
+		if n.dns != w.gateway { // The DNS server is on the bridge. It needs a route in case another network takes the default route.
 			routes = append(routes, containerRoute{dst: single(n.dns), via: w.gateway, table: unix.RT_TABLE_MAIN})
 		}
 		// For replies to the host, and for programs that add routes through the gateway, as VPN clients do.
@@ -101,7 +101,7 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	if !r.needsSourceRule() {
 		return routes
 	}
-	for _, g := range n.networks.grants { // there is one for each pair of prefixes
+	for _, g := range n.networks.grants { // Each pair of prefixes has its own grant.
 		if g.From == w.Prefix {
 			add(outboundMetric+r.position, g.To)
 		}
@@ -111,7 +111,7 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 			add(inboundMetric+r.position, g.From)
 		}
 	}
-	if !w.routed && r.ownTable { // the address brings no route then
+	if !w.routed && r.ownTable { // With ownTable, the kernel adds no connected route for the address.
 		routes = append(routes, containerRoute{dst: w.Subnet, table: table})
 	}
 	if !w.routed {
@@ -120,9 +120,9 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	return append(routes, containerRoute{dst: defaultRoute, via: w.gateway, table: sourceTable(index)})
 }
 
-// containerRoutes6 returns the route to the cluster's prefix, and the images of the IPv4 routes to
-// networks. They are in the main table also with Spec.OwnTable: Docker's IPv6 pools do not overlap the
-// prefix, and no IPv6 rule selects packets without a source.
+// containerRoutes6 returns the route to the cluster's IPv6 prefix, and the IPv6 counterparts of the routes to networks.
+// They are in the main table even with Spec.OwnTable, because Docker's IPv6 pools do not overlap the prefix, and no IPv6
+// rule can select packets without a source.
 func containerRoutes6(ipv4 []containerRoute, r routing, p ula.Prefix, index int) (routes []containerRoute) {
 	add := func(dst netip.Prefix, metric, table uint32) {
 		routes = append(routes, containerRoute{dst, IPv6Gateway, metric6(metric, index), table})
@@ -143,7 +143,7 @@ func containerRoutes6(ipv4 []containerRoute, r routing, p ula.Prefix, index int)
 	return routes
 }
 
-// metric6 keeps the order of IPv4 metrics. The result is above 1024, so the default route of another
-// network of the container wins, and it differs between interfaces, because the kernel balances
+// metric6 converts an IPv4 route metric to an IPv6 metric, preserving the order. The result is above 1024, so the
+// default route of another network of the container wins, and it differs between interfaces, because the kernel balances
 // over IPv6 routes with equal metrics.
 func metric6(metric uint32, index int) uint32 { return (metric+2)*1000 + uint32(index%1000) }

@@ -26,8 +26,8 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 		if slices.Contains(have, r) {
 			continue
 		}
-		// A foreign route with metric 0 is left alone. Other metrics may be in use by another of our
-		// interfaces, until that gets its new position.
+		// Leave another program's route with metric 0 alone. Append routes with other metrics, because another Stellar interface
+		// may use the same metric until its position is updated.
 		request := addRoute(a.guest, r.ipv4(want.index), unix.EEXIST)
 		if r.metric > 0 {
 			request.Send = func() error { return a.guest.RouteAppend(r.ipv4(want.index)) }
@@ -51,8 +51,8 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 	return nil
 }
 
-// deletes reports whether an IPv4 route that is no longer wanted must go. One to a network with metric 0
-// stays: without it, another interface's route for a grant would win over the default route.
+// deletes reports whether an IPv4 route that is no longer wanted must be deleted. A network route with metric 0 stays,
+// because another interface's route for a grant would otherwise win over the default route.
 func (r routing) deletes(have containerRoute, index int) bool {
 	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
 		return true
@@ -91,7 +91,7 @@ func syncSourceRule(guest *nlx.Conn, addr netip.Addr, index int, needed bool) er
 	if addr.Is6() {
 		family = unix.AF_INET6
 	}
-	// Rules first: a concurrent attach adds its address before its rule.
+	// List the rules before the addresses. A concurrent attach adds its address first, so its rule never looks stale.
 	rules, err := policyRules(guest, family)
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ func (r ruleset) deniesAll(rule string) bool {
 
 func isLog(target string) bool { return target == "LOG" || target == "NFLOG" }
 
-// end returns the index of the first rule that no packet gets past; len(rules) if there is none.
+// end returns the index of the first rule that returns or denies all packets, or len(rules) if there is none.
 func (r ruleset) end(rules []string) int {
 	if i := slices.IndexFunc(rules, func(rule string) bool { return rule == "-j RETURN" || r.deniesAll(rule) }); i >= 0 {
 		return i
@@ -58,8 +58,8 @@ func (r ruleset) returnsEarly(chain string) bool {
 	})
 }
 
-// position returns the index for an exception: behind the user's rules, but before the end and before
-// the rules that log what is about to be denied.
+// position returns the index at which to insert Stellar's exception. That is after the user's rules, but before the
+// final deny rule and the rules that log denied packets.
 func (r ruleset) position(rules []string) int {
 	at := r.end(rules)
 	for i, rule := range slices.Backward(rules[:at]) {

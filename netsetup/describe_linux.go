@@ -53,7 +53,7 @@ func networkListOf(c Config, n noderules.Networks) (*networkList, error) {
 	for _, g := range n.Grants {
 		grants = append(grants, Grant(g))
 	}
-	return r.with(r.named(), grants), nil // Unlike newNetworkList, with does not extend a grant to a network's other prefixes.
+	return r.with(r.named(), grants), nil // Unlike newNetworkList, r.with does not extend a grant to a network's other prefixes.
 }
 
 func describeOpened(ipv4 []nlx.Link, ipv6 ipv6Transit) noderules.Opened {

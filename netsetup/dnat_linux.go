@@ -28,15 +28,15 @@ type natCache struct {
 	warned  string // the last failure that was logged
 }
 
-// natVersion changes whenever another program's NAT rules may have.
+// natVersion changes whenever another program's NAT rules may have changed.
 type natVersion struct {
 	nft       uint32 // rules.Keeper.Others
 	hasLegacy bool
 	legacy    uint64 // fingerprint of the legacy nat table
 }
 
-// takenByRule returns a *publish.TakenError if another program translates one of the ports. Those
-// that addr publishes already are not tested: a rule that came later takes nothing away.
+// takenByRule returns a *publish.TakenError if another program's NAT rule uses one of the ports. It skips the ports that
+// addr already publishes, so that a newer rule does not close them.
 func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
 	if len(list) == 0 {
 		return nil
@@ -68,8 +68,8 @@ func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip
 	return nil
 }
 
-// takenByIPv6Rules returns a function that names another program's rule which translates a port
-// for IPv6 clients; "" if there is none. The function is nil if there are no such rules at all.
+// takenByIPv6Rules returns a function that describes another program's IPv6 NAT rule for a port, or returns "" if the
+// port is free. The function is nil if other programs have no IPv6 NAT rules.
 func (pub *publishing) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) string, error) {
 	foreign, err := pub.foreignNAT(context.Background(), iptables6) // it has its own timeout
 	h := pub.forwarding.observed.Load()
@@ -86,7 +86,7 @@ func (pub *publishing) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) str
 		return nil, err
 	}
 	host.Addrs = slices.DeleteFunc(host.Addrs, func(a nlx.Addr) bool { return !a.Prefix.Addr().IsGlobalUnicast() })
-	holder, _ := pub.table.byAddress(addr) // unknown before its Attach
+	holder, _ := pub.table.byAddress(addr) // The endpoint is unknown until it has been attached.
 	own := firewall.Container{Addr: pub.v6.rulesPrefix().Addr(addr), Namespace: holder.Owner.Namespace, ID: holder.Owner.ID}
 	return func(p publish.Port) string {
 		if d, found := host.ForeignDNAT(foreign, h.uplinks, p, own); found {
@@ -96,9 +96,8 @@ func (pub *publishing) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) str
 	}, nil
 }
 
-// foreignNAT returns other programs' NAT rules. It runs a program only if there are such rules
-// and any rule has changed. Rules that cannot be listed are logged and left out, or a missing
-// nft(8) would close all ports.
+// foreignNAT returns other programs' NAT rules, which are cached until the ruleset changes. If some rules cannot be
+// listed, it logs that and omits them, so that a missing nft(8) does not close all ports.
 func (pub *publishing) foreignNAT(ctx context.Context, x xtables) (firewall.Ruleset, error) {
 	c := &pub.nat
 	if x == iptables6 {
@@ -149,8 +148,8 @@ func (pub *publishing) natVersion(x xtables) (v natVersion, err error) {
 	return v, err
 }
 
-// listNFT reads one nftables table. Only iptables can list the extensions in its own table, and
-// only nft the chains that somebody added to that table by hand.
+// listNFT reads one nftables table. The table "nat" may need two programs, because only iptables can list its
+// extensions, and only nft can list manually added chains.
 func (pub *publishing) listNFT(ctx context.Context, x xtables, t rules.TableName) (firewall.Ruleset, error) {
 	var saved firewall.Ruleset
 	if t.Name == "nat" && t.Family != "inet" {

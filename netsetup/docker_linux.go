@@ -16,15 +16,15 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// dockerBridges makes Docker's bridges parts of their networks. All that it writes follows from the host's
-// links: a bridge's name and address say which network it belongs to, and a port's alias which lease it has.
+// dockerBridges joins managed Docker bridges to their Stellar networks. It derives its state from the host's links. A
+// bridge's name and address identify its network, and a port's alias holds the container's lease.
 type dockerBridges struct {
 	*env
 	filters    *filters
 	forwarding *forwarding
 	state      atomic.Pointer[dockerState] // as last observed; never nil
-	changed    atomic.Bool                 // the bridges have changed, and Network.syncDocker has not followed yet
-	failed     atomic.Bool                 // the last write of the table has failed
+	changed    atomic.Bool                 // the bridges have changed since the last Network.syncDocker
+	failed     atomic.Bool                 // the last call of writeTable has failed
 
 	mu         sync.Mutex                // guards what follows, and one sync
 	translated map[netip.Addr]netip.Addr // Docker's address for each lease that the rules translate
@@ -37,8 +37,8 @@ func newDockerBridges(fw *forwarding) *dockerBridges {
 	return d
 }
 
-// DockerNetwork returns the name of the network of which Docker's network with this name is a part; "" for none.
-// An Attach there takes dockerstate.BridgeName as the owner's interface, and uses the link that Docker has made.
+// DockerNetwork returns the Stellar network to which a Docker network belongs, or "" if there is none. To attach a
+// container there, use dockerstate.BridgeName as the owner's interface. Attach then uses Docker's existing link.
 func (n *Network) DockerNetwork(ctx context.Context, name string) (network string, err error) {
 	bridge := dockerstate.BridgeName(name)
 	if s := n.docker.state.Load(); !slices.Contains(s.strangers, bridge) {
@@ -55,8 +55,8 @@ func (n *Network) DockerNetwork(ctx context.Context, name string) (network strin
 	return b.network.Name, err
 }
 
-// DockerBridges returns the host's bridges that have a name of dockerstate.BridgeName, each with the network of
-// which it is a part, or "". It makes no system call.
+// DockerBridges maps the name of each managed Docker bridge to its Stellar network, or to "" if the bridge is orphaned.
+// It makes no system call.
 func (n *Network) DockerBridges() map[string]string {
 	s, networks := n.docker.state.Load(), map[string]string{}
 	for _, name := range s.strangers {
@@ -74,7 +74,8 @@ func (n *Network) SetDiscoveryPins(pins []noderules.DiscoveryPin) error {
 	return n.filters.rules.Update(func(node *noderules.Node) { node.DiscoveryPins = pins })
 }
 
-// syncDocker is dockerBridges.sync, followed by the fast path, and by the routes and the rules of iptables that depend on the bridges.
+// syncDocker calls dockerBridges.sync and updates the fast path. If the bridges have changed, it also updates the routes
+// and iptables.
 func (n *Network) syncDocker(ctx context.Context) error {
 	err := n.docker.sync(ctx)
 	n.fast.syncDocker()
@@ -85,8 +86,8 @@ func (n *Network) syncDocker(ctx context.Context) error {
 	return errors.Join(err, n.node.sync(ctx), n.iptables.sync(ctx)) // the next audit repeats both
 }
 
-// sync observes the host, and makes the table, the routes and the bridges' settings follow. Until SetNetworks is
-// called it only observes, so that the rules of an earlier process hold.
+// sync reads the host's links, and updates the rules, routes and bridge settings to match. It writes nothing until
+// SetNetworks has been called, so that the previous agent's rules stay in force.
 func (d *dockerBridges) sync(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -119,7 +120,7 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 	return nil
 }
 
-// writeTable writes the table, and then ends the connections of the translations that it has no longer.
+// writeTable updates the rules for Docker's bridges, and then ends the connections of leases whose translation has changed.
 func (d *dockerBridges) writeTable(s *dockerState, networks *networkList) (err error) {
 	d.synced = true
 	docker := s.describe(networks, d.forwarding.uplinkNames())
@@ -145,7 +146,8 @@ func (d *dockerBridges) writeTable(s *dockerState, networks *networkList) (err e
 	return d.forgetTranslated(ended)
 }
 
-// forgetTranslated deletes the connections from and to leases. They would go on leading to Docker's former address.
+// forgetTranslated deletes the conntrack entries from and to the leases, because those entries still translate to the
+// old Docker addresses.
 func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
 	if len(leases) == 0 {
 		return nil
@@ -159,8 +161,9 @@ func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
 	return err
 }
 
-// syncLeaseRoutes keeps one route for each translated lease. No packet takes it, because the translation comes first. But
-// the host's own connections need a route before that, and the host answers ARP only for addresses behind another interface.
+// syncLeaseRoutes keeps a route on lo for each translated lease. No packet takes that route, because NAT changes the
+// destination. The route is needed because the host's own connections look up a route before NAT, and because proxy ARP
+// answers only for addresses behind another interface.
 func syncLeaseRoutes(c *nlx.Conn, s *dockerState) error {
 	wanted := map[netip.Prefix]nlx.Route{}
 	for _, p := range s.ports {
@@ -188,7 +191,8 @@ func syncLeaseRoutes(c *nlx.Conn, s *dockerState) error {
 	return nlx.Sequence(requests...)
 }
 
-// answerARP has the host answer, without delay, for the addresses of a network that are not on its bridge.
+// answerARP enables proxy ARP without delay on each managed bridge, so that the host answers for the network's addresses
+// that are not on that bridge.
 func (d *dockerBridges) answerARP(s *dockerState, links []nlx.Link) error {
 	var errs []error
 	for _, l := range links {
@@ -224,7 +228,7 @@ func (d *dockerBridges) setProxyARP(bridge, value string) error {
 	})
 }
 
-// cleanup leaves Docker's bridges as Docker has made them.
+// cleanup removes Stellar's routes, aliases and proxy ARP from Docker's bridges.
 func (d *dockerBridges) cleanup() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

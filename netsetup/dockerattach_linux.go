@@ -15,9 +15,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A container on a bridge of Docker has a route to its network's prefix, and at most one default route. Where that
-// does not cover the other prefixes of the network and the granted ones, they get routes outside the main table,
-// since Docker refuses an address that a route there covers:
+// Docker gives a container a route to its network's prefix, and at most one default route. Stellar adds routes to the
+// network's other prefixes and to granted networks where necessary. They are outside the main table, because Docker
+// refuses to assign an address that a route in that table covers:
 //
 //	32000: from ADDR lookup 1000+IFINDEX   see dockerReplyRoutes
 //	32001: lookup main suppress_prefixlength 1
@@ -30,8 +30,8 @@ const (
 
 var dockerRouteRules = []nlx.PolicyRule{ownTableRules[0], {Priority: dockerReplyPriority + 1, Protocol: protocol, Lookup: true, Table: dockerRouteTable}}
 
-// attachDocker makes an endpoint of the link that Docker has made for the namespace: it writes the lease into
-// the alias of the host's end, from which syncDocker derives the rest.
+// attachDocker turns the container's existing Docker link into an endpoint. It stores the lease in the alias of the
+// host-side interface, from which syncDocker derives the rules and routes.
 func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpoint, error) {
 	network, err := n.links.placementOf(spec.Addr)
 	if err != nil {
@@ -76,7 +76,7 @@ func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpo
 	return ep, err
 }
 
-// dockerLink is the pair that Docker has made for a container.
+// dockerLink is the veth pair that Docker has created for a container.
 type dockerLink struct {
 	host, guest nlx.Link
 	addr        netip.Addr
@@ -111,8 +111,8 @@ func findDockerLink(host, guest *nlx.Conn, ns *Namespace, b dockerBridge) (docke
 	return dockerLink{}, fmt.Errorf("%w in %s", ErrNoDockerInterface, half)
 }
 
-// syncRouting gives the container the routes and rules of this link. Of several links, only that with the default
-// route needs rules for its replies: the host masquerades the connections that the others have no route back for.
+// syncRouting gives the container the routes and routing rules for this link. Only the link with the default route needs
+// rules for replies. On the other links, the host masquerades clients to which the container has no route.
 func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b dockerBridge, spec Spec) error {
 	var replies []containerRoute
 	keepsReplies := spec.Multihomed && !l.side
@@ -125,9 +125,9 @@ func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b docker
 		syncSourceRule(guest, l.addr, l.guest.Index, len(replies) > 0))
 }
 
-// dockerReplyRoutes returns the routes for replies to the networks that have a grant to the bridge's. If the container
-// is in such a network too, the reply would leave by that link, and the host would drop it for its source. Docker's
-// routing stays as it is for all other destinations, so a prefix around the bridge's own is left out.
+// dockerReplyRoutes returns the routes for replies to networks that may connect to the bridge's network. If the
+// container is also in the client's network, a reply would otherwise leave through the wrong link and be dropped as
+// spoofed. Prefixes that overlap the bridge's network are omitted, so that Docker's other routes still apply.
 func dockerReplyRoutes(networks *networkList, b dockerBridge, index int) (routes []containerRoute) {
 	for _, g := range networks.grants {
 		r := containerRoute{dst: g.From, via: b.gateway(), table: sourceTable(index)}
@@ -159,7 +159,7 @@ func dockerRoutes(networks *networkList, b dockerBridge, spec Spec, side bool) (
 	return routes
 }
 
-// syncDockerRoutes makes these the routes of a link in dockerRouteTable and in its source table.
+// syncDockerRoutes replaces a link's routes in dockerRouteTable and in its source table with want.
 func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
 	have, err := routesOf(guest, unix.AF_INET, index)
 	if err != nil {
@@ -195,14 +195,14 @@ func syncDockerReplyRule(guest *nlx.Conn, addr netip.Addr, needed bool) error {
 	return ignoreErrno(guest.PolicyRuleDel(rule), unix.ENOENT)
 }
 
-// translates reports whether the table has the endpoint's translation.
+// translates reports whether the rules translate the endpoint's lease to its Docker address.
 func (d *dockerBridges) translates(ep Endpoint) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.translated[ep.Addr] == ep.DockerAddr
 }
 
-// clearAliases takes the owner's endpoint from the links that have it. The links are Docker's, and stay.
+// clearAliases removes the alias that marks a link as the owner's endpoint. The link stays, because it belongs to Docker.
 func (d *dockerBridges) clearAliases(c *nlx.Conn, o ipam.Owner) error {
 	known, ok := d.state.Load().port(o)
 	if !ok {

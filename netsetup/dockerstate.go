@@ -12,12 +12,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// dockerAliasMark begins the alias of a port of Docker's bridge that is an endpoint:
+// dockerAliasMark is the first word of the alias that marks a Docker bridge port as an endpoint. The format is:
 //
 //	stellar1-docker <Docker's address> <default|side> <the alias of an endpoint>
 const dockerAliasMark = "stellar1-docker"
 
-// dockerBridge is a bridge of Docker that is this node's part of a named network.
+// dockerBridge is a Docker bridge that holds this node's containers of a named network.
 type dockerBridge struct {
 	name    string
 	index   int
@@ -30,16 +30,16 @@ func (b dockerBridge) gateway() netip.Addr {
 	return half.Addr()
 }
 
-// dockerPort is an endpoint on such a bridge. Docker has made its link, and the alias of the host's end
-// is all that we keep of it.
+// dockerPort is an endpoint on a dockerBridge. Docker owns the link, and Stellar stores its own state only in the alias
+// of the host-side interface.
 type dockerPort struct {
 	Endpoint
-	bridge int  // index; 0: the bridge is no part of a network any more
+	bridge int  // the bridge's index, or 0 if the bridge no longer belongs to a network
 	side   bool // the container's default route does not lead to this bridge
 
 	guest      guestLink
 	mtu        int
-	gatewayMAC net.HardwareAddr // the bridge's
+	gatewayMAC net.HardwareAddr // the bridge's MAC address
 }
 
 // encodeDockerAlias returns the alias of a port.
@@ -65,11 +65,11 @@ func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
 	}}, ok && err == nil && docker.Is4()
 }
 
-// dockerState is what the host has of Docker at one moment. It is not changed.
+// dockerState is an immutable snapshot of the host's Docker bridges and their ports.
 type dockerState struct {
 	present bool           // the host has a bridge with a name like Docker's
-	bridges []dockerBridge // those that are parts of networks
-	// strangers have the name of such a bridge and other addresses: their network was removed, or this node has left it.
+	bridges []dockerBridge // the bridges that belong to Stellar networks
+	// strangers lists the managed bridges whose address matches no network, because the network was removed or this node has left it.
 	strangers []string
 	ports     []dockerPort
 }
@@ -101,7 +101,8 @@ func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *d
 	return s
 }
 
-// partOf returns the bridge with its network, if it has the gateway address of one of this node's subnets.
+// partOf finds the network of a bridge. It returns false unless the bridge has Docker's gateway address in one of this
+// node's subnets.
 func partOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, bool) {
 	for _, a := range addrs {
 		b := dockerBridge{l.Name, l.Index, networks.of(a.Prefix.Addr())}
@@ -112,7 +113,7 @@ func partOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, 
 	return dockerBridge{}, false
 }
 
-// halvable reports whether a bridge of Docker can have half of this node's subnet.
+// halvable reports whether this node's subnet can be split into a half for leases and a half for Docker's addresses.
 func (w localNetwork) halvable() bool {
 	return w.named && w.Subnet.IsValid() && w.Subnet.Bits() <= dockerstate.MaxSubnetBits
 }
@@ -142,8 +143,8 @@ func (s *dockerState) sameBridges(o *dockerState) bool {
 	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.strangers, o.strangers)
 }
 
-// withoutDockerHalves replaces each subnet that has a bridge by the half of its leases. Docker's own route covers
-// the other half, so that its containers need no route of ours, which a new bridge would lack without an agent.
+// withoutDockerHalves shrinks each subnet that has a Docker bridge to the half that holds the leases. The other half is
+// left to Docker's own route, so that a recreated bridge works while the agent is stopped.
 func (s *dockerState) withoutDockerHalves(subnets []netip.Prefix) []netip.Prefix {
 	for i, subnet := range subnets {
 		if slices.ContainsFunc(s.bridges, func(b dockerBridge) bool { return b.network.Subnet == subnet }) {

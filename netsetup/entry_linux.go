@@ -13,11 +13,11 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// maxLookups is the number of routed endpoints up to which their entries are looked up one by one; for
-// more, the host's tables are listed.
+// maxLookups is the maximum number of routed endpoints whose routes and neighbour entries are looked up individually.
+// With more endpoints, the kernel's tables are dumped instead.
 const maxLookups = 64
 
-// repairEntries reads the IPv4 entries of endpoints and repairs them. It goes on past a failure.
+// repairEntries repairs the host's IPv4 routes, neighbour entries and FDB entries for the endpoints. It continues after an error.
 func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) {
 	want, have := make([]hostEntries, len(eps)), make([]foundEntries, len(eps))
 	for i, ep := range eps {
@@ -42,7 +42,7 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) 
 	var errs []error
 	for i, ep := range eps {
 		if !ep.Routed && (ep.MAC == nil || want[i].link == 0) {
-			continue // the guard learns its MAC address first, and nodeLinks creates the bridge
+			continue // Wait until the guard has learned the MAC address and nodeLinks has created the bridge.
 		}
 		if ep.MAC == nil {
 			want[i].mac = ls.learnMAC(c, ep, have[i].neighbour)
@@ -60,7 +60,7 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) 
 			if ep.Routed {
 				ls.node.gateway.refused(err)
 			}
-			// With these errors the link goes, or somebody was faster: another notification follows.
+			// These errors mean that the link is going away or the entry was added concurrently. Another notification will follow.
 			if ignoreErrno(err, unix.ENODEV, unix.ENETDOWN, unix.EEXIST) != nil {
 				errs = append(errs, fmt.Errorf("%s of %s: %w", f.what, ep.HostIfname, err))
 			}
@@ -69,8 +69,8 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) 
 	return errors.Join(append(errs, ls.node.bridge.deleteNeighbours(c, stale))...)
 }
 
-// learnMAC finds the MAC address of a routed endpoint that an earlier process attached, in the
-// neighbour entry that it made or else at the container's end.
+// learnMAC finds the MAC address of a routed endpoint that an earlier process has attached. It uses the permanent
+// neighbour entry e if possible, and otherwise reads the container's interface.
 func (ls *endpointLinks) learnMAC(c *nlx.Conn, ep endpoint, e *netlink.Neigh) net.HardwareAddr {
 	var mac net.HardwareAddr
 	if e != nil && e.State == unix.NUD_PERMANENT && validMAC(e.HardwareAddr) {
@@ -99,9 +99,9 @@ func lookupEntries(c *nlx.Conn, want hostEntries) (have foundEntries, err error)
 	return have, ignoreErrno(err, unix.ENOENT, unix.ENODEV)
 }
 
-// listEntries dumps the tables that have the wanted entries; bridged: some are on the bridge.
-// stale are the bridge's neighbours that we made for endpoints that are gone: an Attach is
-// admitted before it makes its own.
+// listEntries finds the wanted entries by dumping the kernel's tables. bridged must be true if any endpoint is on the
+// bridge. stale lists Stellar's neighbour entries on the bridge whose endpoints are gone. The entry of an Attach in
+// progress is never stale, because the guard admits its address first.
 func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bool) (have []foundEntries, stale []netip.Addr, err error) {
 	var routes []nlx.Route
 	var fdb []netlink.Neigh

@@ -24,14 +24,14 @@ type env struct {
 	cfg     Config
 	log     *slog.Logger
 	ns      *os.File // the host namespace
-	nsIsOwn bool     // it is the process's own: no switch needed
-	hasIPv6 bool     // the kernel has it
+	nsIsOwn bool     // the process already runs in the host namespace
+	hasIPv6 bool     // the kernel supports IPv6
 
 	conns chan *nlx.Conn // idle sockets in the host namespace
 	proc  procFiles
 
 	syncMu  sync.Mutex  // serializes changes of what endpoints share: bridge, sysctls, forwarding, iptables
-	ensured atomic.Bool // Ensure has succeeded: later changes are repairs
+	ensured atomic.Bool // Ensure has succeeded, so later changes count as repairs
 }
 
 func newEnv(cfg Config) (*env, error) {
@@ -55,7 +55,7 @@ func (env *env) close() error {
 	return env.ns.Close()
 }
 
-// openHost returns a descriptor of its own of the host namespace.
+// openHost opens a new descriptor for the host's network namespace. isOwn is true if the process runs in that namespace.
 func openHost(given *os.File) (host *os.File, isOwn bool, err error) {
 	own, err := nsx.Current()
 	if err != nil {
@@ -96,7 +96,7 @@ func (env *env) release(c *nlx.Conn) {
 	}
 }
 
-// hostNS is the namespace to open sockets in; netns.None() needs no switch.
+// hostNS returns the namespace in which to open sockets, or netns.None() if the process already runs there.
 func (env *env) hostNS() netns.NsHandle {
 	if env.nsIsOwn {
 		return netns.None()
@@ -104,8 +104,8 @@ func (env *env) hostNS() netns.NsHandle {
 	return netns.NsHandle(env.ns.Fd())
 }
 
-// inHost runs fn in the host namespace. Only for what sockets cannot do: sysctls
-// and the iptables programs. An attach needs it only for a routed endpoint with IPv6.
+// inHost runs fn in the host namespace. Use it only where a netlink socket is not enough, as for sysctls and the
+// iptables programs. An attach needs it only for a routed endpoint with IPv6.
 func (env *env) inHost(fn func() error) error {
 	if env.nsIsOwn {
 		return fn()
@@ -123,7 +123,7 @@ func (env *env) withConn(fn func(c *nlx.Conn) error) error {
 	return fn(c)
 }
 
-// shared is withConn under syncMu.
+// shared is like withConn, but holds syncMu while fn runs.
 func (env *env) shared(ctx context.Context, fn func(c *nlx.Conn) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -9,25 +9,25 @@ import (
 type PlainSubnet struct {
 	Prefix netip.Prefix
 	Via    netip.Addr // the route's next hop
-	// Router: Via is not that node. A router's ICMP errors then come from outside the cluster.
+	// Router is true if Via is a router instead of the node itself. ICMP errors then come from outside the cluster.
 	Router bool
 }
 
-// FastPathStatus says how far the fast path works; zero: it is off.
+// FastPathStatus describes the state of the fast path. The zero value means that it is off.
 type FastPathStatus struct {
 	Enabled bool
-	// Loaded: the kernel has accepted the programs.
+	// Loaded is true if the kernel has accepted the BPF programs.
 	Loaded bool
-	// Reason says why some or all traffic takes the ordinary path; "": nothing has failed.
+	// Reason describes a failure that keeps some or all traffic on the ordinary path. It is empty if nothing has failed.
 	Reason string
-	// Excluded names what other programs do with some packets, which therefore take the ordinary path; "": nothing.
+	// Excluded describes other programs' rules or filters that keep some traffic on the ordinary path. It is empty if there are none.
 	Excluded           string
 	Endpoints, Subnets int
 	Packets            uint64
 }
 
-// fastNetwork identifies the network of an address for the fast path. ok is false unless the kernel's
-// rules have that network as it is wanted.
+// fastNetwork returns the fast path's ID for the network that contains an address. ok is false unless the active rules
+// have the wanted prefixes for that network.
 func fastNetwork(wanted, active *networkList, a netip.Addr) (id netip.Addr, ok bool) {
 	w := wanted.of(a)
 	prefixes := wanted.prefixesOf(w.Prefix)
@@ -40,8 +40,8 @@ func fastNetwork(wanted, active *networkList, a netip.Addr) (id netip.Addr, ok b
 	return prefixes[0].Addr(), true
 }
 
-// admits reports whether a source reaches the containers of a network without a conntrack entry.
-// The fast path leaves none, so ICMP errors count only from such sources.
+// admits reports whether a source may reach a network's containers without a conntrack entry. The fast path creates no
+// such entries, so only these sources can deliver ICMP errors for its connections.
 func (in Ingress) admits(source netip.Addr, network netip.Prefix) bool {
 	contains := func(p netip.Prefix) bool { return p.Contains(source) }
 	return slices.ContainsFunc(in.Members, contains) || slices.ContainsFunc(in.Networks, func(n NetworkIngress) bool {

@@ -15,9 +15,9 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// fastPath keeps package fastpath's maps a subset of what the filters accept: an endpoint or a subnet
-// leaves them before its rules change, and enters them afterwards. On Stellar's own links, both directions of
-// a connection need the same entries, so conntrack sees all of it or nothing.
+// fastPath maintains the BPF maps of package fastpath. The maps must never allow more than the nftables rules do, so an
+// endpoint or subnet is removed from the maps before its rules change, and added again afterwards. On Stellar's own
+// links, both directions of a connection use the same entries, so conntrack sees both directions or neither.
 //
 // A failure never fails an attach. It is kept for the status, and the next audit tries again.
 type fastPath struct {
@@ -32,22 +32,23 @@ type fastPath struct {
 	uplinks atomic.Pointer[[]int] // the links to the next hops, for the watcher
 
 	mu       sync.Mutex         // guards what follows; taken before the locks of the parts above
-	path     *fastpath.Datapath // nil: off, refused, or not loaded yet
+	path     *fastpath.Datapath // nil unless the programs are loaded
 	removed  bool               // an earlier process's filters are gone
 	err      error
 	filtered map[int]bool // host ends that have the program
 	// dockerMACs has the ports of Docker's bridges that have the program, each with the MAC address of the container's end.
 	dockerMACs map[int]net.HardwareAddr
-	// published only grows while an endpoint lives: conntrack keeps translating a withdrawn port's connections.
+	// published lists each endpoint's published ports. Withdrawn ports stay in the list, because conntrack keeps translating
+	// their open connections.
 	published map[netip.Addr][]uint16
-	plain     []PlainSubnet // nil: those of an earlier process hold
+	plain     []PlainSubnet // nil until set or adopted from an earlier process
 	blocked   struct{ from, to []netip.Prefix }
 	nextHops  map[netip.Addr]nlx.Link // the uplinks that have the program
 	foreign   foreignUse
 }
 
-// SetPlainSubnets names the subnets that the fast path may cover. Call it before a route to one of
-// them changes. Until the first call, those of an earlier process hold.
+// SetPlainSubnets names the subnets that the fast path may cover. Call it before a route to one of them changes. Until
+// the first call, the previous agent's subnets stay in force.
 func (n *Network) SetPlainSubnets(subnets []PlainSubnet) {
 	f := n.fast
 	f.mu.Lock()
@@ -80,15 +81,15 @@ func (n *Network) FastPath() FastPathStatus {
 	return s
 }
 
-// OnFastPath reports whether TCP and UDP between an endpoint and another container take the fast path
-// on this node, apart from published ports. The addresses are IPv4 also for ipv6.
+// OnFastPath reports whether TCP and UDP between an endpoint and another container take the fast path on this node,
+// apart from published ports. Pass the IPv4 addresses even if ipv6 is true.
 func (n *Network) OnFastPath(local, remote netip.Addr, ipv6 bool) bool {
 	n.fast.mu.Lock()
 	defer n.fast.mu.Unlock()
 	return n.fast.path != nil && local.Is4() && remote.Is4() && n.fast.path.Connects(local, remote, ipv6)
 }
 
-// block takes subnets that are for the tunnel only out of the maps. list is one of f.blocked.
+// block removes subnets that require the tunnel from the BPF maps. list points to a field of f.blocked.
 func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -98,8 +99,8 @@ func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 	}
 }
 
-// sync loads and repairs the fast path, or removes that of an earlier process. The table and the
-// guard are loaded.
+// sync loads and repairs the fast path. If the fast path is off, sync removes an earlier process's programs. The
+// endpoint table and the guard must already be loaded.
 func (f *fastPath) sync() {
 	foreign, unread := f.readForeignRules()
 	f.mu.Lock()
@@ -120,7 +121,8 @@ func (f *fastPath) sync() {
 	f.err = err
 }
 
-// syncUplinks is the part of sync that follows the routes. It does not list the endpoints' filters.
+// syncUplinks updates the uplinks' programs and the maps after a route change. Unlike sync, it does not list the
+// endpoints' filters.
 func (f *fastPath) syncUplinks() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,7 +142,7 @@ func (f *fastPath) note(err error) {
 	f.err = err
 }
 
-// apply attaches what is missing before it fills the maps, and detaches what is left over afterwards.
+// apply attaches missing BPF programs, fills the maps, and then detaches the programs that are no longer needed.
 func (f *fastPath) apply(c *nlx.Conn) error {
 	attached, err := fastpath.Attached(c)
 	if err == nil {
@@ -164,7 +166,8 @@ func (f *fastPath) apply(c *nlx.Conn) error {
 	return errors.Join(errs...)
 }
 
-// detachFastPath removes a link's program, and leaves an uplink as it was. A host end keeps its qdisc for loopbackFilter.
+// detachFastPath removes a link's BPF program and its empty qdisc. A container's link keeps the qdisc, because
+// loopbackFilter uses it.
 func detachFastPath(c *nlx.Conn, index int) error {
 	if wasFilter, err := fastpath.Detach(c, index); err != nil || !wasFilter {
 		return err
@@ -222,8 +225,9 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 	return errs
 }
 
-// attachUplink returns the link if it has the program now. It leaves out all but Ethernet interfaces, and
-// those on which another program filters or shapes. wasExcluded: that was so the last time.
+// attachUplink attaches the BPF program to an uplink, and returns the link on success. It skips non-Ethernet interfaces,
+// and interfaces on which another program filters or shapes traffic. wasExcluded is true if the previous call has found
+// such a program.
 func (f *fastPath) attachUplink(c *nlx.Conn, index int, wasExcluded bool) (nlx.Link, error) {
 	l, err := c.LinkByIndex(index)
 	if err != nil || l.EncapType != "ether" || l.Group == linkGroup {
@@ -247,7 +251,7 @@ func (f *fastPath) attachUplink(c *nlx.Conn, index int, wasExcluded bool) (nlx.L
 	return l, nil
 }
 
-// incomplete reports whether a loaded fast path waits for a retry. A refused one is tried at each full audit.
+// incomplete reports whether the fast path is loaded but needs a retry. If loading itself has failed, each full audit tries again.
 func (f *fastPath) incomplete() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -269,7 +273,7 @@ func (f *fastPath) prepareLink(c *nlx.Conn, index int) {
 	f.note(err)
 }
 
-// remove detaches all filters, once. The programs and maps go with the last one.
+// remove detaches all of the fast path's filters, unless that is already done. The kernel then frees the programs and maps.
 func (f *fastPath) remove(c *nlx.Conn) error {
 	if f.removed {
 		return nil
@@ -285,7 +289,7 @@ func (f *fastPath) remove(c *nlx.Conn) error {
 	return err
 }
 
-// cleanup is remove for Cleanup.
+// cleanup closes the fast path and detaches its filters, for Network.Cleanup.
 func (f *fastPath) cleanup() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

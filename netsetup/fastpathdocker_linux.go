@@ -76,9 +76,9 @@ func (f *fastPath) attachDockerPort(c *nlx.Conn, p dockerPort) (net.HardwareAddr
 	return guest.HardwareAddr, f.path.AttachDockerPort(c, p.HostIndex)
 }
 
-// dockerPorts returns the Docker bridge ports that may use the fast path. A port must have the BPF program attached.
-// The nftables table stellar-docker must also be working. That table translates between a container's Docker-assigned
-// address and its Stellar address.
+// dockerPorts returns the Docker bridge ports that may use the fast path. A port must have the BPF program attached. The
+// nftables rules for Docker's bridges must also be in force, because they translate between a container's
+// Docker-assigned address and its Stellar address.
 func (f *fastPath) dockerPorts() (all []fastpath.DockerPort) {
 	if f.docker.failed.Load() {
 		return nil

@@ -17,13 +17,13 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// foreignUse is what other programs do with containers' packets on the host. The fast path would bypass it, often in
-// one direction only, so it leaves those packets to the ordinary path.
+// foreignUse describes other programs' NAT rules, IPsec policies and tc filters. The affected packets stay on the
+// ordinary path, because the fast path would bypass that processing, often in only one direction.
 type foreignUse struct {
 	nat     firewall.Ruleset
 	targets map[netip.Addr]firewall.DNAT
 	ipsec   []netlink.XfrmPolicy
-	// links says for host ends and bridges, and uplinks for those, which qdisc or filter another program has there.
+	// These maps describe other programs' qdiscs and filters, by interface index. links covers containers' links and bridges.
 	links, uplinks map[int]string
 }
 
@@ -47,7 +47,7 @@ func (f *fastPath) readForeignRules() (u foreignUse, err error) {
 	return u, nil
 }
 
-// readForeignLinks looks at the host ends and the bridges.
+// readForeignLinks finds other programs' qdiscs and filters on the containers' links and on the bridges.
 func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
 	names := map[int]string{f.bridge.ifindex(): f.cfg.Bridge}
 	for _, ep := range f.table.all() {
@@ -64,7 +64,7 @@ func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
 	return f.noteForeignLinks(c, names)
 }
 
-// noteForeignLinks adds what other programs have on some links, which are given by index and name.
+// noteForeignLinks records other programs' qdiscs and filters on the given links. names maps each link's index to its name.
 func (f *fastPath) noteForeignLinks(c *nlx.Conn, names map[int]string) error {
 	qdiscs, err := fastpath.ListQdiscs(c)
 	for index, name := range names {
@@ -76,8 +76,8 @@ func (f *fastPath) noteForeignLinks(c *nlx.Conn, names map[int]string) error {
 	return err
 }
 
-// ofEndpoint says why an endpoint must stay on the ordinary path; "": it need not. in is the interface on which the
-// host's rules see its packets.
+// ofEndpoint returns the reason why an endpoint cannot use the fast path, or "" if it can. The parameter in names the
+// interface on which the host's rules see the endpoint's packets.
 func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	if rule, found := u.targets[ep.Addr]; found {
 		return fmt.Sprintf("%s leads to %s", rule, ep.Addr)
@@ -97,7 +97,7 @@ func (u foreignUse) ofDockerPort(p dockerPort) string {
 	return cmp.Or(u.links[p.HostIndex], u.links[p.bridge])
 }
 
-// ofSubnet says why the traffic with another node's subnet must stay on the ordinary path; "": it need not.
+// ofSubnet returns the reason why traffic with another node's subnet cannot use the fast path, or "" if it can.
 func (u foreignUse) ofSubnet(subnet netip.Prefix, bridge int) string {
 	for _, a := range slices.SortedFunc(maps.Keys(u.targets), netip.Addr.Compare) {
 		if subnet.Contains(a) {

@@ -31,7 +31,7 @@ func (f *fastPath) fill() error {
 	return err
 }
 
-// refill has the maps follow a change of the rules.
+// refill updates the BPF maps after the rules have changed.
 func (f *fastPath) refill() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -40,7 +40,7 @@ func (f *fastPath) refill() {
 	}
 }
 
-// refresh updates or deletes the entry of one address. publishing are ports that it is about to publish.
+// refresh updates or deletes an endpoint's entry in the BPF map. publishing lists the ports that the endpoint is about to publish.
 func (f *fastPath) refresh(addr netip.Addr, publishing []publish.Port) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,9 +112,9 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 	return all
 }
 
-// forgetFlows deletes the conntrack entries of untranslated TCP connections within a network, when
-// some return from the fast path. Their sequence numbers are outdated, so a firewall would drop the
-// next packets as invalid. The kernel picks the connections up again.
+// forgetFlows deletes the conntrack entries of untranslated TCP connections within a network. Call it when traffic
+// returns from the fast path to the ordinary path. The entries' sequence numbers are outdated, so a firewall would drop
+// the next packets as invalid. The kernel picks the connections up again.
 //
 // It keeps the conntrack entries of connections to this node's Docker addresses. Without its entry, a reply would be translated to the lease.
 func (f *fastPath) forgetFlows() error {

@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// filters keeps the nftables tables, and the list of networks that they enforce.
+// filters maintains the node's ruleset, and the list of networks that it isolates.
 type filters struct {
 	*env
 	table *table
@@ -25,10 +25,10 @@ type filters struct {
 	guard   *guard
 	ingress ingress
 
-	networks    atomic.Pointer[networkList] // what SetNetworks was given last; never nil
-	isolation   atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
+	networks    atomic.Pointer[networkList] // the networks from the latest SetNetworks; never nil
+	isolation   atomic.Pointer[isolation]   // the networks that the kernel enforces; never nil
 	networksSet atomic.Bool                 // SetNetworks was called
-	ownDNS      atomic.Bool                 // what SetOwnDNS was told last
+	ownDNS      atomic.Bool                 // the argument of the latest SetOwnDNS
 
 	staleDNSFlows       atomic.Bool // forgetUntranslatedDNS has work to do.
 	staleForwardedFlows atomic.Bool // Connections to forwarded ports may lead elsewhere than the rules do.

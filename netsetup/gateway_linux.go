@@ -14,39 +14,37 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// lastResortMetric is the metric of the route that refuses the subnet's addresses
-// that nobody has. It is not the worst: that one is the whole network's, which
-// package routes keeps, and the network may be this one subnet.
+// lastResortMetric is the metric of the unreachable route for a subnet's unused addresses. The highest metric is
+// reserved for package routes, whose route for the whole network may have the same prefix.
 const lastResortMetric = 1<<32 - 2
 
-// gateway is the node's part of routed mode: the address RoutedGateway, and a last resort for each
-// routed subnet.
+// gateway maintains the address RoutedGateway, and an unreachable route (the "last resort") for each routed subnet.
 //
-// Neighbour entries alone would carry the packets. But without the address, packets to the gateway
-// would leave by the host's default route, and the host would send to containers from a changing
-// address, which a container with a second network would answer by that one. On lo the address depends
-// on no link, and link scope keeps it from being the source of other connections.
+// Forwarding would work without the address, but packets to the gateway itself would leave by the host's default route.
+// The host would also send to containers from varying addresses, which a container might answer through another network.
+// The address is on lo so that it depends on no link, and has link scope so that other connections do not use it as
+// their source.
 type gateway struct {
 	*env
 	table   *table
 	filters *filters
 	docker  *dockerBridges
 
-	known atomic.Bool  // sync has succeeded: what is wrong now is a repair
-	turns atomic.Int64 // counts what may have taken routes along
-	// unrouted are the subnets of named networks whose last resort the kernel has refused.
+	known atomic.Bool  // sync has succeeded, so later changes count as repairs
+	turns atomic.Int64 // counts how often the address was added
+	// unrouted holds the error for each subnet of a named network whose unreachable route the kernel has refused.
 	unrouted atomic.Pointer[map[netip.Prefix]error]
 
 	served []netip.Prefix // the subnets that have a last resort; guarded by syncMu
 }
 
-// needed reports whether the node has a routed subnet, or endpoints that are left of one.
+// needed reports whether the node has a routed subnet or any remaining routed endpoint.
 func (g *gateway) needed() bool {
 	return slices.ContainsFunc(g.filters.networks.Load().all, func(w localNetwork) bool { return w.routed && w.Subnet.IsValid() }) ||
 		g.table.any(func(ep *endpoint) bool { return ep.Routed })
 }
 
-// sync adds the gateway address and the last resorts. syncMu is held.
+// sync adds the gateway address and the subnets' unreachable routes. syncMu is held.
 func (g *gateway) sync(c *nlx.Conn) error {
 	known, subnets := g.known.Load(), g.docker.state.Load().withoutDockerHalves(g.filters.networks.Load().subnets(true))
 	if !slices.Equal(subnets, g.served) {
@@ -56,7 +54,7 @@ func (g *gateway) sync(c *nlx.Conn) error {
 	}
 	switch err := c.AddrAddMarked(loIndex, RoutedGateway, protocol); {
 	case err == nil:
-		g.turns.Add(1) // the routes that name it have gone with it
+		g.turns.Add(1) // If the address was deleted, the kernel has also deleted the routes with that source.
 		if known {
 			g.repaired("gateway", RoutedGateway.String())
 		}
@@ -77,7 +75,7 @@ func (g *gateway) sync(c *nlx.Conn) error {
 	}
 	err := unrouted[g.cfg.Subnet]
 	delete(unrouted, g.cfg.Subnet)
-	g.unrouted.Store(&unrouted) // a named network fails alone
+	g.unrouted.Store(&unrouted) // A named network's failure does not affect the other networks.
 	if err != nil {
 		return err
 	}
@@ -94,13 +92,13 @@ func (g *gateway) refused(err error) {
 	}
 }
 
-// lastResort refuses the subnet's addresses that no endpoint has: their packets
-// must neither leave by the default route nor go back to the node that sent them.
+// lastResort returns the unreachable route for a subnet's unused addresses. Without it, packets for those addresses
+// would leave by the default route or return to the sending node.
 func lastResort(subnet netip.Prefix) nlx.Route {
 	return nlx.Route{Dst: subnet, Metric: lastResortMetric, Protocol: protocol, Type: unix.RTN_UNREACHABLE}
 }
 
-// delLastResorts deletes the last resorts of all subnets but those to keep.
+// delLastResorts deletes the unreachable routes of all subnets that are not in keep.
 func delLastResorts(c *nlx.Conn, keep []netip.Prefix) error {
 	routes, err := c.Routes()
 	if err != nil {
@@ -115,7 +113,7 @@ func delLastResorts(c *nlx.Conn, keep []netip.Prefix) error {
 	return nlx.Sequence(requests...)
 }
 
-// removeRouted removes what the endpoints of routed mode share, of whatever subnet.
+// removeRouted removes the gateway address and the unreachable routes of all subnets.
 func removeRouted(c *nlx.Conn) error {
 	if err := delLastResorts(c, nil); err != nil {
 		return err

@@ -12,14 +12,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Guard is what the kernel lacks of the tables that keep containers from speaking
-// for others, and networks apart. The zero Guard lacks nothing.
+// Guard is what the kernel lacks of the rules that keep containers from speaking for others, and networks apart. The
+// zero Guard lacks nothing.
 type Guard struct {
 	// Missing are tables, chains and rules, as nft(8) names them. What is missing with
 	// its table, or its chain, is not listed.
 	Missing []string
 	// Dropped are the endpoints that are up and for which the set has no element:
-	// whatever they send is dropped. None while the table with the set is not complete.
+	// whatever they send is dropped. It is empty while the source filter is incomplete.
 	Dropped []Endpoint
 }
 

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// noIPv6 reports whether the kernel is to make no link-local addresses for the pair: it would
-// flood each new port's first packets to all others, and 1,000 ports take four times as long.
+// noIPv6 reports whether IPv6 link-local addresses must be disabled on the veth pair. With them, the bridge floods each
+// new port's first packets, and attaching 1,000 ports takes four times as long.
 func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv6MinMTU }
 
 // inside configures the container's end. It is idempotent, so it completes an end that an
@@ -21,7 +21,7 @@ func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv
 func (a *attachment) inside(want guestState) error {
 	mark := time.Now()
 	defer func() { a.t.Guest = time.Since(mark) }()
-	// The first interface ever made in a namespace cannot meet a route.
+	// A namespace's first interface needs no check for conflicting routes.
 	if a.peer != firstIndex {
 		if err := a.foreignRoute(want.routes[0]); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (a *attachment) inside(want guestState) error {
 	}
 	first := want.routes[0].ipv4(a.peer)
 	if want.addr.Contains(want.gateway) && want.addrFlags == 0 {
-		first.Flags = 0 // not onlink: the address brings a route to the gateway
+		first.Flags = 0 // The connected route covers the gateway, so onlink is unnecessary.
 	}
 	wasSingle := a.t.Adopted && a.routing.network.routed
 	if !wasSingle {
@@ -42,7 +42,7 @@ func (a *attachment) inside(want guestState) error {
 	requests = append(requests, setUp(a.guest, a.peer), setUp(a.guest, loIndex),
 		setNeighbour(a.guest, a.peer, want.gateway, want.gatewayMAC, false), addRoute(a.guest, first, nil))
 	switch err := nlx.Sequence(requests...); {
-	case errors.Is(err, unix.EEXIST): // only the route fails so
+	case errors.Is(err, unix.EEXIST): // Only addRoute returns this error.
 		if err := a.foreignRoute(want.routes[0]); err != nil {
 			return err
 		}
@@ -85,15 +85,14 @@ func (a *attachment) replaceSingleAddr(want guestState) error {
 	}})
 }
 
-// running waits until packets pass. "Up" is not enough: the kernel acts on a new
-// carrier later, on a work queue, and until then drops what is sent. If that is
-// the first address resolution, its sender waits a second before it tries again.
-// A bridge has its carrier from its first port.
+// running waits until the link can carry packets. The kernel processes a new carrier asynchronously, and drops packets
+// until then. A dropped ARP request would delay its sender by a second. The first port also waits for the bridge, which
+// gets its carrier from that port.
 func (a *attachment) running() error {
 	deadline := time.Now().Add(runningLimit)
 	bridge := a.master
 	if bridge != 0 && a.links.table.any(func(ep *endpoint) bool { return !ep.Routed }) {
-		bridge = 0 // another one has waited for it
+		bridge = 0 // An earlier endpoint has already waited for the bridge.
 	}
 	for _, end := range []struct {
 		c     *nlx.Conn
@@ -104,8 +103,8 @@ func (a *attachment) running() error {
 			if err != nil {
 				return fmt.Errorf("wait for carrier: %w", err)
 			}
-			if l.Running() || end.index == bridge && !l.Up() { // a bridge that somebody has set down is for Run
-				a.downs = l.CarrierDowns // the host's end is the last
+			if l.Running() || end.index == bridge && !l.Up() { // Run repairs a bridge that has been set down.
+				a.downs = l.CarrierDowns // The host's end is checked last, so its count is kept.
 				break
 			}
 			if time.Now().After(deadline) {

@@ -12,19 +12,18 @@ import (
 // containers and WireGuard clients, on this node or through it. Replies, published ports and
 // packets from the tunnel always pass.
 type Ingress struct {
-	// Networks are all networks. An address of no network accepts only members, unless every
-	// network accepts any source.
+	// Networks lists all networks. An address outside these networks accepts only Members, unless every network accepts any source.
 	Networks []NetworkIngress
 	// Members are the addresses and subnets of the other nodes and routers.
 	Members []netip.Prefix
-	// Partial: Members may be outdated, so those that the kernel already has stay.
+	// Partial is true if Members may be outdated. The members that the kernel already has are then kept.
 	Partial bool
 }
 
 // NetworkIngress is the part of an Ingress for one network.
 type NetworkIngress struct {
 	Prefix    netip.Prefix   // names the network, as in a Grant
-	AllowFrom []netip.Prefix // empty: no source; 0.0.0.0/0: any
+	AllowFrom []netip.Prefix // an empty list allows no source, and 0.0.0.0/0 allows all
 }
 
 func (n NetworkIngress) open() bool {
@@ -50,7 +49,8 @@ func (in Ingress) validate() error {
 	return nil
 }
 
-// describe returns nil if every network accepts any source. If in is partial, the members of current stay.
+// describe converts the Ingress for package noderules, or returns nil if every network accepts any source. If Partial is
+// set, the result also includes current.Members.
 func (in Ingress) describe(c Config, current *noderules.Ingress) *noderules.Ingress {
 	out := &noderules.Ingress{Members: in.Members, Remote: slices.DeleteFunc(slices.Clone(in.Members), netip.Prefix.IsSingleIP)}
 	if in.Partial && current != nil {

@@ -13,17 +13,17 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// ingress keeps the table that limits who may connect to container addresses.
+// ingress holds the state of the rules that limit who may connect to container addresses.
 type ingress struct {
-	// active: the table is needed. pending: the kernel lacks what SetIngress was given last.
+	// active is true if the node needs these rules. pending is true if the latest SetIngress has not been applied yet.
 	active, pending atomic.Bool
 
-	mu   sync.Mutex // guards want and one change of the table
+	mu   sync.Mutex // guards want, and serializes updates of the rules
 	want Ingress
 }
 
-// SetIngress replaces the limits on connections from outside the cluster, also for connections
-// that are open. It is idempotent. Until the first call, those of an earlier process hold.
+// SetIngress replaces the limits on connections from outside the cluster, also for connections that are open. It is
+// idempotent. Until the first call, the previous agent's limits stay in force.
 //
 // After an error other than ErrInvalid, Attach fails until the limits are applied; Attach and
 // the next call try again.
@@ -38,7 +38,7 @@ func (n *Network) SetIngress(ctx context.Context, in Ingress) error {
 	return n.filters.setIngress(ctx, in, n.checkMode(ctx))
 }
 
-// setIngress stores in and applies it. If notReady is an error, setIngress returns it and leaves the rest to retryIngress.
+// setIngress stores and applies the limits. If notReady is not nil, it only stores them for retryIngress, and returns notReady.
 func (fs *filters) setIngress(ctx context.Context, in Ingress, notReady error) error {
 	fs.ingress.mu.Lock()
 	defer fs.ingress.mu.Unlock()
@@ -78,7 +78,7 @@ func (fs *filters) syncIngressLocked(ctx context.Context) error {
 	return nil
 }
 
-// admits is Ingress.admits for the network with the prefixes.
+// admits reports whether Ingress.admits is true for any of a network's prefixes.
 func (i *ingress) admits(source netip.Addr, prefixes []netip.Prefix) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -94,8 +94,8 @@ func (i *ingress) reset() {
 	i.pending.Store(false)
 }
 
-// LookIngress returns the parts of the table of SetIngress that a namespace (-1: the calling
-// thread's) lacks, as nft(8) names them. It needs no Network and changes nothing.
+// LookIngress returns the parts of the rules for SetIngress that are missing from a network namespace, as nft(8) names
+// them. -1 selects the calling thread's namespace. It needs no Network and changes nothing.
 func LookIngress(namespace int) (missing []string, err error) {
 	k := rules.New(namespace)
 	defer k.Close()

@@ -149,8 +149,8 @@ func TestIngressOfMasqueradedGuests(t *testing.T) {
 	expect(map[string]bool{inDefault: false, inStaging: true, inProd: true, fromMember: true})
 }
 
-// TestIngressChanges: narrowing ends open connections, the limits outlive the process and a
-// flush of the rule set, and networks that accept any source need no table.
+// TestIngressChanges: narrowing ends open connections, the limits outlive the process and a flush of the rule set, and
+// networks that accept any source need no rules.
 func TestIngressChanges(t *testing.T) {
 	t.Parallel()
 	b := newIngressBed(t)

@@ -16,25 +16,25 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// IPv6Status says how far this node follows SetIPv6.
+// IPv6Status describes the result of SetIPv6 on this node.
 type IPv6Status struct {
-	// Prefix is the one in which endpoints get addresses; zero: they get none.
+	// Prefix is the range from which endpoints get IPv6 addresses. It is zero if they get none.
 	Prefix netip.Prefix
-	// Disabled: IPv6 is asked for, and the host has it disabled or its kernel lacks it.
+	// Disabled is true if IPv6 is requested, but is disabled on the host or unsupported by its kernel.
 	Disabled bool
-	// Reason says why IPv6 is asked for and not, or not completely, in force.
+	// Reason explains why IPv6 does not work, or works only partly, although it is requested.
 	Reason string
 	// Forwarding is the sysctl by which Stellar has made the host forward: "force_forwarding" or
 	// "all.forwarding". It is empty where the host forwards anyway.
 	Forwarding string
 }
 
-// ipv6State is what is asked for, and how far the kernel has it. It is set up in the order rules,
-// host, endpoints (status), and taken down in reverse.
+// ipv6State holds the requested and the applied IPv6 configuration. IPv6 is set up first in the rules, then on the host,
+// and last on the endpoints. It is removed in the reverse order.
 type ipv6State struct {
-	wanted atomic.Pointer[ula.Prefix] // nil: neither set nor read from the kernel yet
+	wanted atomic.Pointer[ula.Prefix] // nil until set or read from the kernel
 	rules  atomic.Pointer[ula.Prefix] // see rulesPrefix
-	host   atomic.Pointer[ipv6Host]   // nil: the host is not set up; changed under syncMu
+	host   atomic.Pointer[ipv6Host]   // nil until the host is set up; changed under syncMu
 	status atomic.Pointer[IPv6Status]
 
 	canForce bool // the kernel has force_forwarding
@@ -62,7 +62,7 @@ type ipv6Switch struct {
 
 	mu         sync.Mutex // one sync at a time; guards the rest
 	recalled   bool       // recall is done
-	rulesStale bool       // the tables may not be those for rulesPrefix
+	rulesStale bool       // the kernel's rules may not match rulesPrefix
 }
 
 func loadOrZero[T any](p *atomic.Pointer[T]) (v T) {
@@ -72,7 +72,7 @@ func loadOrZero[T any](p *atomic.Pointer[T]) (v T) {
 	return v
 }
 
-// rulesPrefix returns the prefix for which the tables are generated; zero: they drop containers' IPv6.
+// rulesPrefix returns the IPv6 prefix for which the rules are generated. If it is zero, the rules drop containers' IPv6 packets.
 func (v *ipv6State) rulesPrefix() ula.Prefix { return loadOrZero(&v.rules) }
 
 // endpointPrefix returns the prefix in which endpoints get addresses.
@@ -83,12 +83,12 @@ func (v *ipv6State) current() IPv6Status { return loadOrZero(&v.status) }
 // IPv6 returns the node's IPv6 status.
 func (n *Network) IPv6() IPv6Status { return n.v6.current() }
 
-// SetIPv6 gives the node and its endpoints addresses in a unique local /96, or with the zero
-// Prefix takes them away. IPv4 is not affected, also not by an error.
+// SetIPv6 gives the node and its endpoints addresses in a unique local /96. The zero prefix removes the addresses. IPv4
+// keeps working even if SetIPv6 fails.
 //
-// It is idempotent. What an earlier process has set up stays until the first call, which may
-// come before Ensure: then Ensure applies it. After an error that is not ErrInvalid, Run tries
-// again. A host that has IPv6 disabled is no error; IPv6 reports it.
+// It is idempotent. The previous agent's setup stays until the first call. If that call precedes Ensure, Ensure applies
+// the prefix. Run retries after any error except ErrInvalid. If the host has IPv6 disabled, SetIPv6 succeeds and
+// Network.IPv6 reports the reason.
 func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -105,7 +105,7 @@ func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 	return errors.Join(err, n.ipv6.sync(ctx))
 }
 
-// sync brings the kernel to what SetIPv6 was told, or repairs it. With IPv6 off it sends no request.
+// sync applies or repairs the configuration from SetIPv6. It sends no netlink request while IPv6 is off.
 func (sw *ipv6Switch) sync(ctx context.Context) error {
 	sw.mu.Lock()
 	defer sw.mu.Unlock()
@@ -134,7 +134,7 @@ func (sw *ipv6Switch) sync(ctx context.Context) error {
 		status.Forwarding = loadOrZero(&sw.v6.host).forwarding
 	}
 	if err != nil && want.IsValid() {
-		// An interrupted listing or a shutdown says nothing about a prefix that is in force.
+		// An interrupted netlink dump or a shutdown does not mean that a working prefix has failed.
 		if passing := errors.Is(err, netlink.ErrDumpInterrupted) || ctx.Err() != nil; !passing || status.Prefix != want.Prefix() {
 			status.Reason = "IPv6 setup failed: " + brief(err)
 		}
@@ -143,8 +143,8 @@ func (sw *ipv6Switch) sync(ctx context.Context) error {
 	return err
 }
 
-// setRulesPrefix makes the tables hold for a prefix. If the kernel refuses that, they are written
-// without IPv6 again. sw.mu is held.
+// setRulesPrefix regenerates the rules for an IPv6 prefix. If the kernel refuses them, it restores the rules without
+// IPv6. sw.mu is held.
 func (sw *ipv6Switch) setRulesPrefix(ctx context.Context, p ula.Prefix) error {
 	sw.v6.rules.Store(&p)
 	err := sw.syncRules(ctx)
@@ -155,8 +155,7 @@ func (sw *ipv6Switch) setRulesPrefix(ctx context.Context, p ula.Prefix) error {
 	return err
 }
 
-// start sets up the host and then the endpoints, or repairs the host. The tables hold for the
-// prefix. sw.mu is held.
+// start sets up the host and then the endpoints, or repairs the host. The rules must already use the prefix. sw.mu is held.
 func (sw *ipv6Switch) start(ctx context.Context, p ula.Prefix) error {
 	var changed bool
 	err := sw.shared(ctx, func(c *nlx.Conn) (err error) {
@@ -170,24 +169,24 @@ func (sw *ipv6Switch) start(ctx context.Context, p ula.Prefix) error {
 	return sw.links.repairAllIPv6(ctx)
 }
 
-// stop undoes start in reverse order, and then the tables. sw.mu is held.
+// stop undoes start in reverse order, and then removes the IPv6 rules. sw.mu is held.
 func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
 	sw.setStatus(IPv6Status{})
-	if err := sw.links.repairAllIPv6(ctx); err != nil { // no reason to keep the host open; the audit tries again
+	if err := sw.links.repairAllIPv6(ctx); err != nil { // Continue, so that the host stops forwarding. The audit retries.
 		sw.log.Warn("endpoints keep their IPv6 addresses, will retry", "err", brief(err))
 	}
 	if err := sw.shared(ctx, sw.removeHost); err != nil {
 		return err
 	}
-	// Forget does not cover IPv6 while it is off, and the addresses may come back with other owners.
+	// Delete the conntrack entries now, because Forget skips IPv6 while it is off, and other containers may get these addresses later.
 	if err := sw.forgetFlowsIn(p.Prefix()); err != nil {
 		sw.log.Warn("IPv6 connections may linger", "err", err)
 	}
 	return sw.setRulesPrefix(ctx, ula.Prefix{})
 }
 
-// setStatus publishes a status. When it returns, no Attach uses an earlier prefix any more, and
-// the table has the endpoints of those that did. sw.mu is held.
+// setStatus publishes a status. It waits for running Attach calls, so every endpoint that uses an earlier prefix is in
+// the endpoint table when it returns. sw.mu is held.
 func (sw *ipv6Switch) setStatus(s IPv6Status) {
 	before := sw.v6.current()
 	if s == before {
@@ -204,7 +203,7 @@ func (sw *ipv6Switch) setStatus(s IPv6Status) {
 	}
 	sw.cfg.OnIPv6Status()
 	if !s.Prefix.IsValid() && s.Reason != before.Reason || !before.Prefix.IsValid() && before.Reason != "" {
-		for _, ep := range sw.table.all() { // each shows the node's reason
+		for _, ep := range sw.table.all() { // Each endpoint's status includes the node's reason.
 			sw.cfg.OnIPv6Endpoint(ep.Owner)
 		}
 	}

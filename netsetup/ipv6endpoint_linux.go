@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// localPoll is the first pause of waitLocal, and what each later one adds. The usual wait is 20 µs.
+	// localPoll is waitLocal's first polling interval, and the step by which the interval grows. The usual wait is 20 µs.
 	localPoll = 10 * time.Microsecond
 
 	reasonNotAttached = "the endpoint gets its IPv6 address when it is attached again"
 )
 
-// endpointIPv6 is what an endpoint has of IPv6.
+// endpointIPv6 is an endpoint's IPv6 state.
 type endpointIPv6 struct {
-	addr       netip.Addr // on the container's end; it may be left over from an earlier prefix
-	reason     string     // why that is not the one that it should have
-	portsStale bool       // its published ports have failed to follow addr
+	addr       netip.Addr // the container's address, which may be from an earlier prefix
+	reason     string     // why the container lacks the wanted address
+	portsStale bool       // updating the published ports for addr has failed
 }
 
 // EndpointIPv6 returns the IPv6 address of an owner's interface, or why it has none although
@@ -48,7 +48,7 @@ func (ls *endpointLinks) ipv6Of(o ipam.Owner) (addr netip.Addr, reason string) {
 	return netip.Addr{}, ep.ipv6.reason
 }
 
-// endpoint6 changes the IPv6 of one endpoint. Its user holds ipv6State.endpoints.
+// endpoint6 configures IPv6 for one endpoint. The caller must hold ipv6State.endpoints.
 type endpoint6 struct {
 	links *endpointLinks
 	endpoint
@@ -57,8 +57,8 @@ type endpoint6 struct {
 	fresh       bool // the pair was just made, so there is nothing to remove
 }
 
-// sync gives the endpoint its address in the prefix in force, or none. An endpoint that cannot have
-// all of IPv6 gets nothing of it, so that no connection hangs.
+// sync gives the endpoint its address in the current prefix. If any step fails, it removes the endpoint's whole IPv6
+// setup, because a partial setup would make connections hang.
 func (e *endpoint6) sync() endpointIPv6 {
 	state := e.links.wantIPv6(e.endpoint)
 	want, reason := state.host.addr, ""
@@ -91,7 +91,7 @@ func (e *endpoint6) sync() endpointIPv6 {
 // obstacle returns why the host cannot give the endpoint an address; "" if it can.
 func (e *endpoint6) obstacle() string {
 	switch {
-	case e.NSID == NSID{}: // attached by an earlier process: its routes are not known
+	case e.NSID == NSID{}: // An earlier process has attached the endpoint, so its routes are unknown.
 		return reasonNotAttached
 	case !e.Routed:
 		return mtuObstacle(min(e.mtu, e.links.node.currentMTU()))
@@ -125,7 +125,7 @@ func (e *endpoint6) explain(err error) string {
 	return err.Error()
 }
 
-// add sets up both sides. When it returns nil, the first packet passes.
+// add configures both ends of the link. After it succeeds, the address is usable immediately.
 func (e *endpoint6) add(want familyState) error {
 	if err := e.addHostEntries(want.host); err != nil {
 		return err
@@ -180,8 +180,8 @@ func (e *endpoint6) prune(want guestState) error {
 	return syncSourceRule(e.guest, netip.IPv6Unspecified(), peer, false)
 }
 
-// waitLocal waits until the kernel accepts packets for a new address. Also without duplicate address
-// detection it adds the local route later, on a work queue, and a lost SYN-ACK costs a second.
+// waitLocal waits until the kernel accepts packets for a new address. The kernel adds the local route asynchronously
+// even without duplicate address detection, and a lost SYN-ACK would cost a second.
 func waitLocal(c *nlx.Conn, addr netip.Addr) error {
 	deadline := time.Now().Add(runningLimit)
 	for pause := localPoll; ; pause = min(pause+localPoll, runningPoll) {
@@ -243,7 +243,7 @@ func deleteHostEntries(c *nlx.Conn, index int, addrs ...netip.Addr) error {
 	return c.Batch(batch...)
 }
 
-// attachIPv6 returns what the attached endpoint has of IPv6. With IPv6 off it sends no request.
+// attachIPv6 configures IPv6 for the endpoint, and returns the resulting state. It sends no netlink request while IPv6 is off.
 func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 	if !a.links.hasIPv6 || !ep.ipv6.addr.IsValid() && !a.links.v6.endpointPrefix().IsValid() && !(a.t.Adopted && loadOrZero(&a.links.v6.wanted).IsValid()) {
 		return endpointIPv6{}
@@ -255,8 +255,8 @@ func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 	return a.links.applyIPv6(ep, result)
 }
 
-// applyIPv6 opens or closes an endpoint's published ports for IPv6 clients, and logs a new reason why it has
-// no address. It returns what the table is to have.
+// applyIPv6 opens or closes an endpoint's published ports for IPv6 clients, and logs any new reason for a missing
+// address. It returns the state to store in the endpoint table.
 func (ls *endpointLinks) applyIPv6(ep endpoint, now endpointIPv6) endpointIPv6 {
 	err := ls.ports.publisher().SetIPv6(ep.Addr, ls.v6.current().Prefix.Contains(now.addr))
 	if now.portsStale = err != nil; now.portsStale {

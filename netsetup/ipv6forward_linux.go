@@ -13,23 +13,23 @@ import (
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
-// The sysctls by which a host forwards IPv6. Linux 6.17 has the first, which works for one incoming
-// interface as IPv4's does. Otherwise there is only the switch for all interfaces.
+// These sysctls enable IPv6 forwarding. force_forwarding applies to one incoming interface, and needs Linux 6.17. Older
+// kernels have only all.forwarding, which applies to every interface.
 const (
 	forceForwarding = "force_forwarding"
 	allForwarding   = "all.forwarding"
 )
 
 const (
-	// allOpened is our value of all.forwarding; the kernel treats it as 1. It records who set it, as
-	// uplinks.Opened does. It is not 2, which old guides recommend to administrators.
+	// allOpened is the value that Stellar writes to all.forwarding, so that it can recognise its own change later. The
+	// kernel treats it as 1. The value 2 would be ambiguous, because old guides recommend it to administrators.
 	allOpened = 6
 )
 
-// ipv6Transit says which interfaces forward IPv6 by our doing, and so may forward only to containers.
+// ipv6Transit lists the interfaces on which Stellar has enabled IPv6 forwarding. They may forward only to containers.
 type ipv6Transit struct {
-	all    bool       // every interface does, also a later one
-	opened []nlx.Link // with all: the present ones
+	all    bool       // every interface forwards, including future ones
+	opened []nlx.Link // lists all current interfaces if all is true
 }
 
 // forced reports whether we have set force_forwarding of an interface.
@@ -39,8 +39,8 @@ func sameLinks(a, b []nlx.Link) bool {
 	return slices.EqualFunc(a, b, func(a, b nlx.Link) bool { return a.Index == b.Index && a.Name == b.Name })
 }
 
-// forwardingSysctl returns the sysctl that we have to use; "" if another program has made the
-// host forward.
+// forwardingSysctl returns the sysctl with which Stellar must enable IPv6 forwarding, or "" if another program has
+// already enabled it.
 func (fw *forwarding) forwardingSysctl() (name string, err error) {
 	all, err := fw.readHostFile(sysctlConf6("all", "forwarding"))
 	switch {
@@ -54,8 +54,8 @@ func (fw *forwarding) forwardingSysctl() (name string, err error) {
 	return "", nil
 }
 
-// planTransit returns the interfaces that forward by our doing, or must. One that another program
-// has made forward is not ours. Pure.
+// planTransit returns the interfaces on which Stellar has enabled or must enable IPv6 forwarding. It omits interfaces on
+// which another program has enabled forwarding. It is pure.
 func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit) {
 	t.all = sysctl == allForwarding
 	for _, l := range h.Links {
@@ -67,8 +67,9 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 	return t
 }
 
-// recallTransit reads what an earlier process has opened. on: it had IPv6 on. If the nftables set is
-// gone then, each interface with force_forwarding counts as ours: it stays restricted. syncMu is held.
+// recallTransit finds the interfaces on which the previous agent has enabled IPv6 forwarding. The parameter on is true
+// if that agent used IPv6. If its nftables set is gone, every interface with force_forwarding is attributed to Stellar,
+// so that it stays restricted. syncMu is held.
 func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	have, errSet := fw.filters.installed()
 	all, errAll := fw.readHostFile(sysctlConf6("all", "forwarding"))
@@ -87,8 +88,8 @@ func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	return nil
 }
 
-// syncTransit makes the uplinks forward by a sysctl, or with "" undoes that. The rule that restricts
-// an interface is in place for as long as it forwards. It reports whether it has switched anything on.
+// syncTransit enables IPv6 forwarding on the uplinks with the given sysctl, or undoes that if sysctl is empty. The rule
+// that restricts an interface is in place for as long as it forwards. It reports whether it has switched anything on.
 // syncMu is held.
 func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, err error) {
 	before := fw.state.ipv6
@@ -132,7 +133,7 @@ func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, er
 	return changed, err
 }
 
-// closeTransit switches off the forwarding that we have switched on, except what keep has. syncMu is held.
+// closeTransit disables the IPv6 forwarding that Stellar has enabled, except on the interfaces in keep. syncMu is held.
 func (fw *forwarding) closeTransit(links []nlx.Link, keep ipv6Transit) error {
 	err := fw.inHost(func() error {
 		var errs []error
@@ -144,7 +145,7 @@ func (fw *forwarding) closeTransit(links []nlx.Link, keep ipv6Transit) error {
 		}
 		if fw.state.ipv6.all && !keep.all {
 			all, err := readSysctl(sysctlConf6("all", "forwarding"))
-			if all == strconv.Itoa(allOpened) { // or else another program has taken it over
+			if all == strconv.Itoa(allOpened) { // Any other value means that another program has taken over.
 				err = setAllForwarding("0")
 			}
 			errs = append(errs, err)
@@ -157,13 +158,12 @@ func (fw *forwarding) closeTransit(links []nlx.Link, keep ipv6Transit) error {
 	return nil
 }
 
-// setAllForwarding changes all.forwarding and, in the end, nothing else. It runs in the host namespace.
+// setAllForwarding sets all.forwarding and undoes the side effects of that write. It must run in the host namespace.
 //
-// The kernel forwards by that value alone. But it copies the value to each interface and to
-// `default`, where it means "ignore router advertisements", and each write of a value other than 0
-// deletes the default routes that were learned on interfaces without accept_ra=2. So accept_ra is 2
-// during the writes, and the copies are undone. Then there is no old value to remember, and later
-// interfaces need no care.
+// The kernel copies the value to each interface and to `default`, where it only means "ignore router advertisements".
+// Writing a nonzero value also deletes the learned default routes of interfaces without accept_ra=2. The function
+// therefore sets accept_ra to 2 during the writes, and then restores the copied values. No old values need to be stored,
+// and future interfaces are unaffected.
 func setAllForwarding(value string) (err error) {
 	names, err := ipv6Interfaces()
 	if err != nil {
@@ -176,11 +176,11 @@ func setAllForwarding(value string) (err error) {
 		if old[name], err = readSysctl(sysctlConf6(name, "forwarding")); ignoreAbsent(err) != nil {
 			return err
 		}
-		if old[name] == strconv.Itoa(allOpened) { // an earlier process died in here
+		if old[name] == strconv.Itoa(allOpened) { // An earlier process crashed inside this function.
 			old[name] = "0"
 		}
 		path := sysctlConf6(name, "accept_ra")
-		if accept, _ := readSysctl(path); accept == "1" && old[name] == "0" && name != "default" { // an absent one needs nothing
+		if accept, _ := readSysctl(path); accept == "1" && old[name] == "0" && name != "default" { // A deleted interface is skipped.
 			raised = append(raised, [2]string{path, "1"})
 			if err := writeSysctls([][2]string{{path, "2"}}); err != nil {
 				return err
@@ -188,7 +188,7 @@ func setAllForwarding(value string) (err error) {
 		}
 	}
 	err = writeSysctls([][2]string{{sysctlConf6("all", "forwarding"), value}, {sysctlConf6("default", "forwarding"), old["default"]}})
-	names, errList := ipv6Interfaces() // with those that have come meanwhile
+	names, errList := ipv6Interfaces() // List again, because interfaces may have appeared meanwhile.
 	var copies [][2]string
 	for _, name := range names {
 		if old[name] == "" {

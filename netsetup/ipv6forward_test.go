@@ -203,7 +203,7 @@ func TestIPv6SourceRouting(t *testing.T) {
 		side := b.secondLAN6("eth1")
 		side.Run(t, "ip", "address", "add", client+"/128", "dev", "e")
 		b.host.Run(t, "sh", "-ec", "ip -6 route add default via 2001:db8:7::2 table 1007; ip -6 rule add pref 100 from 2001:db8:7::/64 lookup 1007")
-		wait.Until(t, "the table for replies", func() error { return b.hostSays("2001:db8:7::1", "nft", "list", "table", "ip6", "stellar") })
+		wait.Until(t, "the rules for replies", func() error { return b.hostSays("2001:db8:7::1", "nft", "list", "table", "ip6", "stellar") })
 		if err := errors.Join(connectTCP6(side.Do, client, "2001:db8:7::1", "8080"), connectTCP6(b.lan.Outside.Do, "", lanHost6, "8080")); err != nil {
 			t.Error(err)
 		}

@@ -278,7 +278,7 @@ func TestIPv6FailsClosed(t *testing.T) {
 	for _, from := range []flow{{in: h.peer.Do, from: image(peerStaged)}, {in: h.staged.in}} {
 		from.to = h.web.addrIn(prefixA)
 		if sendMarker(t, from); arrived.count() > 0 {
-			t.Errorf("a packet from %q arrives without the isolation table", from.from)
+			t.Errorf("a packet from %q arrives without the isolation rules", from.from)
 		}
 	}
 	if g, err := LookGuard(h.host.FD, h.n.cfg.Mode); err != nil || !slices.Contains(g.Missing, "chain ip6 stellar "+layout.Isolation) {

@@ -14,15 +14,15 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// ipv6Host is what the host is set up for. It is not changed once it is shared.
+// ipv6Host describes the host's IPv6 setup. It is immutable once it is shared.
 type ipv6Host struct {
 	prefix     ula.Prefix
 	forwarding string     // see forwardingSysctl
-	links      []nlx.Link // all but ours
+	links      []nlx.Link // all interfaces except Stellar's own
 	uplinks    []nlx.Link
 }
 
-// disabledReason returns why the host has no IPv6; "" if it has.
+// disabledReason returns the reason why the host cannot use IPv6, or "" if it can.
 func (sw *ipv6Switch) disabledReason() string {
 	if !sw.hasIPv6 {
 		return "the host's kernel has no IPv6"
@@ -35,9 +35,8 @@ func (sw *ipv6Switch) disabledReason() string {
 	return ""
 }
 
-// syncHost sets up what endpoints share, or repairs it. The host's address comes first, because
-// a later process recalls the prefix by it. It reports whether the endpoints may need a repair.
-// syncMu is held.
+// syncHost sets up or repairs the host's IPv6 address and forwarding. It adds the address first, because a restarted
+// agent recovers the prefix from it. It reports whether the endpoints may need a repair. syncMu is held.
 func (sw *ipv6Switch) syncHost(c *nlx.Conn, prefix ula.Prefix) (changed bool, err error) {
 	before := loadOrZero(&sw.v6.host)
 	added, err := syncHostAddr(c, sw.cfg.hostAddr6(prefix))
@@ -59,14 +58,14 @@ func (sw *ipv6Switch) syncHost(c *nlx.Conn, prefix ula.Prefix) (changed bool, er
 	}
 	sw.v6.host.Store(&ipv6Host{prefix: prefix, forwarding: sysctl, links: h.Links, uplinks: h.uplinks})
 	switched := prefix != before.prefix || sysctl != before.forwarding
-	if switched || opened { // otherwise nodeLinks.sync repairs them
+	if switched || opened { // Otherwise nodeLinks.sync repairs the bridge's sysctls.
 		err = sw.inHost(func() error { return writeSysctls(sw.bridge.ipv6Sysctls()) })
 	}
 	return added || opened || switched, errors.Join(err, sw.deleteStaleEntries(c, routes, prefix))
 }
 
-// syncHostAddr makes addr the only address of ours on lo; zero: none. It is deprecated, so the host's
-// own connections to other places do not use it.
+// syncHostAddr replaces Stellar's IPv6 addresses on lo with addr, or removes them if addr is zero. It marks addr as
+// deprecated, so that the host does not use it as the source for other destinations.
 func syncHostAddr(c *nlx.Conn, addr netip.Addr) (added bool, err error) {
 	have, err := c.MarkedAddrs(loIndex, protocol)
 	if err != nil {
@@ -93,8 +92,8 @@ func syncHostAddr(c *nlx.Conn, addr netip.Addr) (added bool, err error) {
 	return added, nil
 }
 
-// deleteStaleEntries deletes the bridge's entries of endpoints that went without a Detach. An Attach
-// is admitted before it makes its own.
+// deleteStaleEntries deletes the bridge's routes and neighbour entries for endpoints that have disappeared without a
+// Detach. An Attach in progress is safe, because the guard admits its address before it adds entries.
 func (sw *ipv6Switch) deleteStaleEntries(c *nlx.Conn, routes []nlx.Route, prefix ula.Prefix) error {
 	var stale []netip.Addr
 	for _, r := range routes {
@@ -109,7 +108,7 @@ func (sw *ipv6Switch) deleteStaleEntries(c *nlx.Conn, routes []nlx.Route, prefix
 	return deleteHostEntries(c, sw.bridge.ifindex(), stale...)
 }
 
-// removeHost undoes syncHost, but for the nftables rule that restricts forwarding. syncMu is held.
+// removeHost undoes syncHost, except for the nftables rule that restricts forwarding. syncMu is held.
 func (sw *ipv6Switch) removeHost(c *nlx.Conn) error {
 	links, errLinks := c.LinkList()
 	policy, errPolicy := policyRules(c, unix.AF_INET6)
@@ -135,7 +134,7 @@ func (sw *ipv6Switch) removeHost(c *nlx.Conn) error {
 	return err
 }
 
-// recall takes over what an earlier process has set up, once. links are the host's.
+// recall adopts the previous agent's IPv6 setup, unless that is already done. links lists the host's interfaces.
 func (sw *ipv6Switch) recall(ctx context.Context, links []nlx.Link) error {
 	sw.mu.Lock()
 	defer sw.mu.Unlock()
@@ -150,7 +149,7 @@ func (sw *ipv6Switch) recall(ctx context.Context, links []nlx.Link) error {
 		switch {
 		case err != nil, !prefix.IsValid() && !sw.forwarding.state.ipv6.all && len(sw.forwarding.state.ipv6.opened) == 0:
 			return err
-		case !prefix.IsValid(): // somebody has deleted the address: the tables will not restrict forwarding
+		case !prefix.IsValid(): // The address was deleted, so the rules would no longer restrict forwarding.
 			return sw.removeHost(c)
 		}
 		sysctl, err := sw.forwarding.forwardingSysctl()
@@ -166,7 +165,7 @@ func (sw *ipv6Switch) recall(ctx context.Context, links []nlx.Link) error {
 				sw.table.change(l.Index, func(ep *endpoint) { ep.ipv6.addr = prefix.Addr(ep.Addr) })
 			}
 		}
-		if err := sw.filters.keeper.SetIPv6(prefix); err != nil { // it has written no table yet
+		if err := sw.filters.keeper.SetIPv6(prefix); err != nil { // The keeper has written no table yet, so this only stores the prefix.
 			return err
 		}
 		sw.v6.wanted.CompareAndSwap(nil, &prefix)
@@ -193,7 +192,7 @@ func recallPrefix(c *nlx.Conn) (ula.Prefix, error) {
 	return ula.Prefix{}, err
 }
 
-// cleanup is Cleanup's part. Our links are gone. syncMu is held.
+// cleanup removes the host's IPv6 setup, after Network.Cleanup has deleted Stellar's links. syncMu is held.
 func (sw *ipv6Switch) cleanup(c *nlx.Conn) error {
 	if !sw.hasIPv6 {
 		return nil
@@ -211,7 +210,7 @@ func (sw *ipv6Switch) cleanup(c *nlx.Conn) error {
 	return sw.removeHost(c)
 }
 
-// inSync is the cheap check between audits, for the changes that nobody announces.
+// inSync is a cheap check that runs between audits. It detects IPv6 changes that cause no netlink notification.
 func (sw *ipv6Switch) inSync() bool {
 	if !loadOrZero(&sw.v6.wanted).IsValid() {
 		return true

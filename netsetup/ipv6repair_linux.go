@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// repairAllIPv6 brings all endpoints to the prefix in force.
+// repairAllIPv6 updates all endpoints to the current IPv6 prefix.
 func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
 	links, err := ls.scan(ctx)
 	if err != nil {
@@ -23,8 +23,8 @@ func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
 	return ls.withConn(func(c *nlx.Conn) error { return ls.repairIPv6(c, links) })
 }
 
-// repairIPv6 compares the IPv6 of the endpoints among links with the prefix in force, and changes what
-// differs. With IPv6 off it sends no request. It goes on past a failure.
+// repairIPv6 updates the endpoints among links to the current IPv6 prefix, and continues after an error. It sends no
+// netlink request while IPv6 is off.
 func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	paths := sync.OnceValues(func() (map[int]string, error) {
 		var err error
@@ -48,7 +48,7 @@ func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 		if err == nil && e.awaitsAttach() {
 			ls.cfg.OnIPv6Endpoint(ep.Owner)
 		}
-		// With these errors the link or its namespace goes.
+		// These errors mean that the link or its namespace is being deleted.
 		if ignoreErrno(err, unix.ENODEV, unix.EINVAL, unix.ENETDOWN) != nil {
 			errs = append(errs, fmt.Errorf("IPv6 of %s: %w", l.Name, err))
 		}
@@ -56,14 +56,14 @@ func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	return errors.Join(errs...)
 }
 
-// awaitsAttach reports whether only an Attach can bring the endpoint to the prefix in force.
+// awaitsAttach reports whether the endpoint needs another Attach before it can use the current IPv6 prefix.
 func (e *endpoint6) awaitsAttach() bool {
 	_, reason := e.links.ipv6Of(e.Owner)
 	ep, _ := e.links.table.at(e.HostIndex)
 	return reason == reasonNotAttached || ep.ipv6.reason == reasonNotAttached
 }
 
-// compare reports whether each side is as the table says and as it should be. It needs no socket
+// compare reports whether each end of the link matches both the recorded and the wanted IPv6 state. It needs no socket
 // in the container.
 func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 	switch want := e.links.v6.endpointPrefix().Addr(e.Addr); {
@@ -94,13 +94,13 @@ func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 func (e *endpoint6) hostEntriesRight() (bool, error) {
 	want := e.links.wantIPv6(e.endpoint).host
 	if want.mac == nil || want.link == 0 {
-		return true, nil // the guard learns its MAC address first, and nodeLinks creates the bridge
+		return true, nil // Wait until the guard has learned the MAC address and nodeLinks has created the bridge.
 	}
 	have, err := lookupEntries(e.host, want)
 	return have.route != nil && want.isRoute(*have.route) && want.isNeighbour(have.neighbour) && len(e.hostSysctls()) == 0, err
 }
 
-// repair compares once more, now that no Attach is at work, and changes what differs.
+// repair locks out Attach, repeats the comparison, and corrects the differences.
 func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	e.links.v6.endpoints.Lock()
 	defer e.links.v6.endpoints.Unlock()
@@ -137,7 +137,7 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	return nil
 }
 
-// syncFromHost is sync outside an Attach: it has to find the container's namespace first.
+// syncFromHost opens the container's network namespace and calls sync. It is used outside Attach.
 func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpointIPv6, error) {
 	if !e.ipv6.addr.IsValid() && !e.links.v6.endpointPrefix().IsValid() {
 		return endpointIPv6{}, nil
@@ -150,10 +150,10 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpoint
 		}
 		ns = e.links.openGuest(e.host, e.link, byID[e.link.NetNsID])
 	}
-	if ns == nil { // it is dying, or only a mount keeps it and the caller's next Attach names that
+	if ns == nil { // The namespace is being deleted, or has no process. The next Attach supplies its path.
 		left := endpointIPv6{addr: e.ipv6.addr, reason: reasonNotAttached}
 		if e.links.v6.endpointPrefix().Prefix().Contains(left.addr) {
-			left.addr = netip.Addr{} // compare has not found it
+			left.addr = netip.Addr{} // compare has found that the container lacks this address.
 		}
 		return left, nil
 	}

@@ -8,7 +8,7 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// syncRules makes all tables hold for rulesPrefix. No lock is held.
+// syncRules regenerates the nftables and ip6tables rules for rulesPrefix. The caller must not hold syncMu.
 func (sw *ipv6Switch) syncRules(ctx context.Context) error {
 	if err := sw.filters.keeper.SetIPv6(sw.v6.rulesPrefix()); err != nil {
 		return err
@@ -18,7 +18,7 @@ func (sw *ipv6Switch) syncRules(ctx context.Context) error {
 	return errors.Join(err, blocked)
 }
 
-// unmapped returns the IPv4 address of an address in the prefix, and any other as it is.
+// unmapped converts an IPv6 address in p to its IPv4 address. It returns other addresses unchanged.
 func unmapped(p ula.Prefix, a netip.Addr) netip.Addr {
 	if v4, ok := p.IPv4(a); ok {
 		return v4

@@ -14,9 +14,9 @@ type isolation struct {
 	failed map[netip.Prefix]bool // named networks whose endpoints the kernel's rules would not confine
 }
 
-// fallback returns the networks and grants that are in force after the kernel has refused wanted
-// and kept have. It writes the first of these that the kernel takes: no new grants; no new
-// networks either; no grants at all. Each allows less than wanted. If none is taken, have stays.
+// fallback tries stricter rulesets after the kernel has refused wanted, and returns the list that is then in force. It
+// first omits the new grants, then also the new networks, and finally tries all networks without any grants. If the
+// kernel refuses all three, the previous list, have, stays in force.
 func fallback(wanted, have *networkList, write func(*networkList) error) *networkList {
 	kept := slices.DeleteFunc(slices.Clone(wanted.grants), func(g Grant) bool { return !have.allows(g) })
 	known := slices.DeleteFunc(slices.Clone(wanted.named()), func(w localNetwork) bool { return !have.names(w.Prefix) })
@@ -32,13 +32,13 @@ func fallback(wanted, have *networkList, write func(*networkList) error) *networ
 	return have
 }
 
-// unconfined returns the wanted networks that active lacks, has with other properties or foreign
-// prefixes, or joins to another network by a grant that was revoked.
+// unconfined returns the wanted networks that the active rules do not isolate correctly. Such a network is missing, has
+// outdated properties or prefixes, or still has a revoked grant.
 func unconfined(wanted, active *networkList) map[netip.Prefix]bool {
 	failed := map[netip.Prefix]bool{}
 	for _, w := range wanted.named() {
 		have := active.of(w.Prefix.Addr())
-		have.Name, have.PartOf, have.NoDocker, have.NoGuests = w.Name, w.PartOf, w.NoDocker, w.NoGuests // the table has none of these
+		have.Name, have.PartOf, have.NoDocker, have.NoGuests = w.Name, w.PartOf, w.NoDocker, w.NoGuests // The isolation rules do not use these fields.
 		joined := slices.ContainsFunc(active.parts[w.Prefix], func(p netip.Prefix) bool { return !wanted.joins(w.Prefix, p) })
 		if have != w || joined {
 			failed[w.Prefix] = true
@@ -49,7 +49,7 @@ func unconfined(wanted, active *networkList) map[netip.Prefix]bool {
 			failed[g.From], failed[g.To] = true, true
 		}
 	}
-	delete(failed, wanted.clusterRange()) // the other end of such a grant fails
+	delete(failed, wanted.clusterRange()) // The default network stays usable. Only the grant's other network fails.
 	return failed
 }
 

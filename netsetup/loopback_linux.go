@@ -23,8 +23,8 @@ func loopbackFilter(c *nlx.Conn, index int) []nlx.Request {
 	return requests
 }
 
-// openLoopback has the kernel take answers to 127.0.0.1 from a link. Before that guardLoopback
-// must keep containers from sending there.
+// openLoopback sets route_localnet, so that the kernel accepts replies to 127.0.0.1 from a link. Call guardLoopback
+// first, or containers could reach the host's loopback services.
 func openLoopback(c *nlx.Conn, index int) error {
 	if err := c.LinkSetIPv4Conf(index, nlx.Setting{Number: nlx.ConfRouteLocalnet, Value: 1}); err != nil {
 		return fmt.Errorf("set route_localnet of link %d: %w", index, err)
@@ -32,8 +32,8 @@ func openLoopback(c *nlx.Conn, index int) error {
 	return nil
 }
 
-// guardLoopback has a filter drop what a container's link brings for 127.0.0.1: one that no
-// change of nftables rules takes away. It is idempotent.
+// guardLoopback adds a tc filter that drops packets for 127.0.0.1 from a container's link. Unlike an nftables rule, the
+// filter survives a flush of the ruleset. It is idempotent.
 func guardLoopback(c *nlx.Conn, index int) error {
 	if err := nlx.Sequence(loopbackFilter(c, index)...); err != nil {
 		return fmt.Errorf("%w: link %d: %w", ErrLocalPort, index, err)
@@ -67,8 +67,8 @@ func (ls *endpointLinks) expose(ep endpoint) error {
 	return err
 }
 
-// openLoopback opens the way through the bridge, once. All its ports need the filter, also later ones:
-// with br_netfilter a reply has the address 127.0.0.1 already when it leaves the bridge.
+// openLoopback sets route_localnet on the bridge, unless that is already done. The tc filter must be on every current
+// and future port, because with br_netfilter a reply already has the address 127.0.0.1 when it leaves the bridge.
 func (b *bridge) openLoopback(c *nlx.Conn) error {
 	if b.loopback.Load() {
 		return nil
@@ -80,6 +80,6 @@ func (b *bridge) openLoopback(c *nlx.Conn) error {
 			return err
 		}
 	}
-	b.loopback.Store(true) // from now on a repair opens it, too
+	b.loopback.Store(true) // From now on, repairs also restore route_localnet.
 	return openLoopback(c, b.ifindex())
 }

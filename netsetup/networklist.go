@@ -14,21 +14,20 @@ import (
 // with several prefixes has one spec for each, and Subnet is set in the one that contains it.
 type NetworkSpec struct {
 	Name     string
-	Prefix   netip.Prefix // of all nodes' subnets of it
-	Subnet   netip.Prefix // this node's; zero: it has none yet
+	Prefix   netip.Prefix // contains all nodes' subnets of the network
+	Subnet   netip.Prefix // this node's subnet, or zero if it has none yet
 	Internal bool         // its containers cannot connect to anything outside the cluster
-	PartOf   netip.Prefix // in the spec of a further prefix: the network's first prefix
-	NoDocker bool         // no bridge of Docker can be a part of it
-	NoGuests bool         // the containers on Docker's other bridges open no connection to it, whatever Ingress allows
+	PartOf   netip.Prefix // the network's first prefix, if this spec describes an additional prefix
+	NoDocker bool         // no Docker bridge may join the network
+	NoGuests bool         // containers on Docker's other bridges may not connect, even if Ingress allows them
 }
 
-// Grant lets containers of one network open connections to another's. The networks are
-// named by their prefixes, the default network by Config.Network. A grant that names another
-// prefix opens nothing.
+// Grant lets the containers of one network connect to the containers of another. Networks are identified by their
+// prefixes, and the default network by Config.Network. A grant with an unknown prefix is ignored.
 type Grant struct {
 	From, To netip.Prefix
-	Protocol uint8  // as in the header of IPv4; 0: every
-	Port     uint16 // 0: every; with protocol 0, that of TCP, UDP and SCTP; other protocols have none
+	Protocol uint8  // the IPv4 protocol number, or 0 for all protocols
+	Port     uint16 // 0 means all ports; a port without a Protocol applies to TCP, UDP and SCTP
 }
 
 // withPorts are the protocols that have ports.
@@ -38,7 +37,7 @@ var withPorts = []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
 type localNetwork struct {
 	NetworkSpec
 	named   bool // it is not the default network
-	routed  bool // the attach mode: each endpoint has a link of its own and is no port of the bridge
+	routed  bool // endpoints use routed links instead of the bridge
 	gateway netip.Addr
 }
 
@@ -55,8 +54,8 @@ type networkList struct {
 	// all begins with the default network, whose prefix is the cluster's range: it has the
 	// addresses that no other network has. The named networks follow, sorted by prefix.
 	all    []localNetwork
-	grants []Grant // sorted, each for one protocol or all and for one pair of prefixes; none names an unknown network
-	// parts has all prefixes of each network that has several, by each of them.
+	grants []Grant // sorted, with one entry for each protocol and pair of known prefixes
+	// parts maps a prefix to all prefixes of its network. It omits networks with a single prefix.
 	parts map[netip.Prefix][]netip.Prefix
 }
 
@@ -65,7 +64,7 @@ func defaultOnly(c Config) *networkList {
 	return &networkList{all: []localNetwork{{NetworkSpec: NetworkSpec{Prefix: c.Network, Subnet: c.Subnet}, routed: c.routed(), gateway: c.Gateway}}}
 }
 
-// newNetworkList checks and sorts its arguments, and keeps none of them.
+// newNetworkList validates and sorts the networks and grants. It does not retain the slices.
 func newNetworkList(c Config, named []NetworkSpec, grants []Grant) (*networkList, error) {
 	valid, invalid := checkNetworks(c, named)
 	if len(invalid) > 0 {
@@ -97,9 +96,9 @@ func (r *networkList) prefixesOf(p netip.Prefix) []netip.Prefix {
 // joins reports whether two prefixes belong to one network.
 func (r *networkList) joins(p, q netip.Prefix) bool { return p == q || slices.Contains(r.parts[p], q) }
 
-// checkNetworks returns the named networks that fit the node, sorted, and by name why the others
-// do not. They are routed in both modes. So no bridge joins two networks, and every packet between
-// them passes the host's IP layer, where one table isolates them.
+// checkNetworks returns the valid named networks, sorted, and an error for each invalid network by name. Named networks
+// are routed even in bridge mode, so every packet between two networks passes the isolation rules in the host's IP
+// layer.
 func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid map[string]error) {
 	invalid = map[string]error{}
 	for _, w := range slices.SortedStableFunc(slices.Values(all), func(a, b NetworkSpec) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) }) {
@@ -123,8 +122,7 @@ func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid m
 	return valid, invalid
 }
 
-// with returns the same default network with other named networks, which are valid and sorted, and the
-// grants between them.
+// with returns a copy of r with different named networks and grants. The networks must be valid and sorted.
 func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
 	r = &networkList{all: slices.Concat(r.all[:1], named), parts: map[netip.Prefix][]netip.Prefix{}}
 	byFirst := map[netip.Prefix][]netip.Prefix{}
@@ -153,10 +151,10 @@ func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
 	return r
 }
 
-// widest leaves out what another grant grants, too. The grants are sorted: of two networks
-// the widest comes first, and so it does of each protocol.
+// widest removes each grant that another grant covers. It relies on the sort order, in which a grant for all protocols
+// or all ports precedes the narrower grants for the same networks.
 func widest(sorted []Grant) (out []Grant) {
-	var pair, protocol Grant // the last ones without a protocol and without a port
+	var pair, protocol Grant // the latest grant for all protocols, and the latest for all ports
 	for i, g := range sorted {
 		without := Grant{From: g.From, To: g.To}
 		every := without
@@ -177,7 +175,7 @@ func compareGrants(a, b Grant) int {
 	return cmp.Or(a.From.Compare(b.From), a.To.Compare(b.To), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
 }
 
-// equal reports whether both say the same.
+// equal reports whether both lists have the same networks and grants.
 func (r *networkList) equal(o *networkList) bool {
 	return slices.Equal(r.all, o.all) && slices.Equal(r.grants, o.grants)
 }
@@ -196,7 +194,7 @@ func (r *networkList) names(p netip.Prefix) bool {
 	return p == r.clusterRange() || p.IsValid() && r.of(p.Addr()).Prefix == p
 }
 
-// of returns the network that has an address; the zero value if none has.
+// of returns the network that contains an address, or the zero value if there is none.
 func (r *networkList) of(a netip.Addr) localNetwork {
 	named := r.named()
 	i, found := slices.BinarySearchFunc(named, a, func(w localNetwork, a netip.Addr) int { return w.Prefix.Addr().Compare(a) })
@@ -215,7 +213,7 @@ func (r *networkList) of(a netip.Addr) localNetwork {
 // isLocal reports whether an address is in one of this node's subnets.
 func (r *networkList) isLocal(a netip.Addr) bool { return r.of(a).Subnet.Contains(a) }
 
-// subnets returns this node's subnets; with routedOnly, not the bridge's.
+// subnets returns this node's subnets. If routedOnly is true, it omits the bridge's subnet.
 func (r *networkList) subnets(routedOnly bool) (out []netip.Prefix) {
 	for _, w := range r.all {
 		if w.Subnet.IsValid() && (w.routed || !routedOnly) {

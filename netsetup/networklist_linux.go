@@ -7,16 +7,15 @@ import (
 	"net/netip"
 )
 
-// SetNetworks makes these the networks besides the default network, and these the grants between
-// networks, all at once. From then on Attach takes addresses of their subnets, and what is
-// open between networks that no grant joins any more is cut, whichever side sends.
+// SetNetworks atomically replaces the named networks and the grants between networks. Attach then accepts addresses in
+// their subnets. Open connections that no grant allows any longer are cut in both directions.
 //
-// It is idempotent. What an earlier process was told holds until the first call, which may
-// come before Ensure: then Ensure makes all of it. On an error that is not ErrInvalid what
-// is missing is made by Run, or by the next call; NetworkFault says which networks are out of use until then.
+// It is idempotent. The previous agent's networks stay until the first call. If that call precedes Ensure, Ensure
+// applies it. After any error except ErrInvalid, Run or the next call retries, and NetworkFault reports which networks
+// are unusable meanwhile.
 //
-// A network is removed after its endpoints: those that are left pass nothing, also in the prefix
-// of a later network, until that has a Subnet. Routes to other nodes' subnets are not made here.
+// Detach a network's endpoints before removing the network. Remaining endpoints are blocked, even if a new network
+// reuses the prefix, until that network has a Subnet. SetNetworks adds no routes to other nodes' subnets.
 func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []Grant) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -30,9 +29,10 @@ func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []G
 	if !n.modeChecked.Load() {
 		return nil
 	}
-	n.fast.refill() // removes what the new networks no longer connect
+	n.fast.refill() // Remove the fast path entries that the new networks no longer allow.
 	defer n.fast.refill()
-	// Leftovers go first: the new rules would take them for members of the network that has their addresses.
+	// Block the endpoints of removed networks first. The new rules would treat them as members of whichever network now
+	// contains their addresses.
 	if err := n.filters.dismissLeftovers(r); err != nil {
 		n.log.Debug("leftover endpoints are not dismissed yet", "err", err) // syncGuard writes the whole set
 	}
@@ -47,15 +47,14 @@ func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []G
 	return nil
 }
 
-// InvalidNetworks returns, by name, the networks for which SetNetworks would return ErrInvalid. It
-// takes the rest.
+// InvalidNetworks returns, by name, the networks for which SetNetworks would return ErrInvalid. SetNetworks accepts all others.
 func (n *Network) InvalidNetworks(all []NetworkSpec) map[string]error {
 	_, invalid := checkNetworks(n.cfg, all)
 	return invalid
 }
 
-// NetworkFault returns why Attach refuses the addresses of a network that SetNetworks was given; nil
-// if it takes them. The other networks are not affected by such a fault.
+// NetworkFault returns the error that keeps Attach from using a network, or nil if the network is usable. Such a fault
+// does not affect other networks.
 func (n *Network) NetworkFault(prefix netip.Prefix) error {
 	if err := n.links.faultAt(prefix.Addr()); err != nil {
 		return err
@@ -77,8 +76,7 @@ func (ls *endpointLinks) faultAt(a netip.Addr) error {
 	return nil
 }
 
-// placementOf returns the network in which an endpoint with the address is attached. Of the named
-// networks it knows those that the kernel isolates already.
+// placementOf returns the network for a new endpoint's address. It considers a named network only once the kernel isolates it.
 func (ls *endpointLinks) placementOf(a netip.Addr) (localNetwork, error) {
 	if err := ls.faultAt(a); err != nil {
 		return localNetwork{}, fmt.Errorf("the network of %s has failed on this node: %w", a, err)

@@ -20,7 +20,7 @@ type nodeLinks struct {
 	ports   *publishing
 	bridge  *bridge
 	gateway *gateway
-	mtu     atomic.Int64 // of new endpoints
+	mtu     atomic.Int64 // the MTU for new endpoints
 }
 
 // sync creates or repairs what the node's endpoints share: the bridge, if the default network
@@ -55,7 +55,7 @@ func (nd *nodeLinks) ready() bool {
 	return (nd.cfg.routed() || nd.bridge.ifindex() != 0) && (nd.gateway.known.Load() || !nd.gateway.needed())
 }
 
-// version changes when the bridge or the gateway is made anew: all host ends need a repair then.
+// version returns a number that changes when the bridge or the gateway is recreated. All host-side interfaces then need a repair.
 func (nd *nodeLinks) version() int64 {
 	return nd.bridge.index.Load() + (nd.gateway.turns.Load()+nd.bridge.repairs.Load())<<32
 }
@@ -80,8 +80,8 @@ func (nd *nodeLinks) removeOtherMode(c *nlx.Conn, links []nlx.Link) error {
 	return nil
 }
 
-// updateMTU decides the MTU of a bridge and of new endpoints. While there is no
-// default route it stays what it was: an uplink that flaps moves nothing.
+// updateMTU chooses the MTU of the bridge and of new endpoints. It keeps the previous MTU while there is no default
+// route, so that a flapping uplink changes nothing.
 func (nd *nodeLinks) updateMTU(c *nlx.Conn) error {
 	mtu := nd.cfg.MTU
 	if mtu == 0 {

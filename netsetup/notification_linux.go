@@ -15,8 +15,8 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// classify notes what a netlink notification makes suspect. It runs on the reader's goroutine and
-// makes no system call.
+// classify records which objects need a check after a netlink notification. It runs on the reader's goroutine and makes
+// no system call.
 func (w *watcher) classify(typ uint16, body []byte) {
 	if w.concernsAudit(typ, body) {
 		w.needsAudit.Store(true)
@@ -61,7 +61,7 @@ func (w *watcher) classify(typ uint16, body []byte) {
 	}
 }
 
-// suspectFastPath has the fast path synchronized if it depends on a link whose qdiscs or filters have changed.
+// suspectFastPath schedules a sync of the fast path if it uses a link whose qdiscs or filters have changed.
 func (w *watcher) suspectFastPath(index int) {
 	ep, ok := w.n.table.at(index)
 	own := ok && !ep.leaving || index == w.n.node.bridge.ifindex()
@@ -70,10 +70,10 @@ func (w *watcher) suspectFastPath(index int) {
 	}
 }
 
-// suspectNode has nodeLinks.sync called.
+// suspectNode schedules a call of nodeLinks.sync.
 func (w *watcher) suspectNode() { w.record(func(s *changes) { s.node = true }) }
 
-// suspectLink has a link inspected if it is a host end.
+// suspectLink schedules a check of a link if it belongs to an endpoint.
 func (w *watcher) suspectLink(index int) {
 	if ep, ok := w.n.table.at(index); ok {
 		w.suspect(ep)
@@ -97,7 +97,7 @@ func (w *watcher) link(typ uint16, body []byte) {
 	ep, ok := w.n.table.at(l.Index)
 	switch {
 	case nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE:
-		// About the port of a bridge, not the link: "deleted" means taken out of it.
+		// This message describes a bridge port, so RTM_DELLINK only means that the link has left the bridge.
 		if ok && (typ == unix.RTM_DELLINK || l.Port != w.n.links.want(ep).link.port) {
 			w.suspect(ep)
 		}
@@ -106,7 +106,7 @@ func (w *watcher) link(typ uint16, body []byte) {
 			w.suspectNode()
 		}
 	case typ == unix.RTM_DELLINK:
-		// Who waits for the end of this link is woken here, without delay.
+		// Immediately wake the callers that wait for this link's deletion.
 		w.forget(l.Index)
 		ep, ok = w.n.table.drop(l.Index)
 		if ok {
@@ -130,7 +130,7 @@ func (w *watcher) route(deleted bool, body []byte) {
 	if !ok {
 		return
 	}
-	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a last resort
+	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a subnet's unreachable route
 		w.suspectNode()
 	}
 	if deleted && r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST { // see syncLeaseRoutes
@@ -153,8 +153,8 @@ func (w *watcher) entriesFor(a netip.Addr) (ep endpoint, want hostEntries, ok bo
 	return ep, want, false
 }
 
-// neighbour handles FDB and neighbour entries. All of the bridge's go when it loses its address or
-// goes down.
+// neighbour handles notifications about FDB and neighbour entries. The kernel deletes all of a bridge's entries when the
+// bridge loses its address or goes down.
 func (w *watcher) neighbour(deleted bool, body []byte) {
 	e, err := netlink.NeighDeserialize(body)
 	if err != nil {
@@ -172,7 +172,7 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 	}
 }
 
-// fdb handles an FDB entry. One that moves is announced only as new, on its new port.
+// fdb handles a notification about an FDB entry. When an entry moves, the kernel reports only its addition to the new port.
 func (w *watcher) fdb(deleted bool, e *netlink.Neigh) {
 	ep, ok := w.n.table.at(e.LinkIndex)
 	switch {
@@ -213,12 +213,12 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 	return false
 }
 
-// awaitsLink reports whether the last reading of the host lacks an interface, so that its RTM_NEWLINK decides whether to
-// read the host again. Its RTM_NEWNETCONF comes earlier, and does not tell a container's veth from an uplink. With IPv6 it
-// returns false: a new interface may inherit forwarding, so each one triggers a reading.
+// awaitsLink reports whether to wait for a new interface's RTM_NEWLINK before reading the host again. RTM_NEWNETCONF
+// arrives earlier, but does not distinguish a container's veth from an uplink. With IPv6 on, the result is always false,
+// because any new interface may inherit forwarding.
 func (w *watcher) awaitsLink(index int) bool {
 	h := w.n.forwarding.observed.Load()
-	isInterface := index > 0                                                              // the others stand for all interfaces, and for the default
+	isInterface := index > 0                                                              // other indexes mean "all" and "default"
 	unknown := h != nil && !hasLink(h.Links, index) && index != w.n.node.bridge.ifindex() // the reading omits Stellar's links
 	return isInterface && unknown && w.n.v6.host.Load() == nil
 }
@@ -229,7 +229,7 @@ func (w *watcher) mayBeUplink(l nlx.Link, msg *nl.IfInfomsg) bool {
 	return created && l.Kind != "veth" || slices.Contains(w.n.cfg.Uplinks, l.Name)
 }
 
-// joinedBridge reports whether a link makes an uplink of a bridge that is none yet.
+// joinedBridge reports whether a link has joined a bridge that may thereby become an uplink.
 func (w *watcher) joinedBridge(l nlx.Link) bool {
 	h := w.n.forwarding.observed.Load()
 	return l.MasterIndex != 0 && !uplinks.GuestKind(l) && h != nil && !hasLink(h.uplinks, l.MasterIndex)

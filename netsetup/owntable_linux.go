@@ -14,8 +14,8 @@ import (
 //	32001: lookup main suppress_prefixlength 1   the other networks' subnets, which may lie inside ours
 //	32002: from 0.0.0.0/32 lookup 999            packets without a source address yet
 //
-// Docker gives a container no address that a route of the main table covers, and its pools lie inside
-// the default network. Replies from Docker's address also keep to Docker's interface this way.
+// Docker refuses to assign an address that a route in the main table covers, and its pools lie inside the default
+// network. The separate table also keeps replies from Docker's address on Docker's interface.
 const (
 	ownTable          = sourceTableBase - 1
 	otherRulePriority = sourceRulePriority + 1
@@ -37,7 +37,7 @@ func (a *attachment) addOwnTableRules() error {
 	return addPolicyRules(a.guest, ownTableRules)
 }
 
-// addPolicyRules adds those of our rules that a container lacks.
+// addPolicyRules adds the routing rules in list that the container does not have yet.
 func addPolicyRules(guest *nlx.Conn, list []nlx.PolicyRule) error {
 	have, err := guest.PolicyRules()
 	if err != nil {

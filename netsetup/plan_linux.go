@@ -26,7 +26,7 @@ func applyFixes(fixes []fix) error {
 	return nlx.Sequence(requests...)
 }
 
-// planLink compares a host end with its wanted state. It comes up last, when all else is right.
+// planLink returns the fixes that bring a host-side interface to its wanted state. Setting the link up is the last fix.
 func planLink(c *nlx.Conn, have nlx.Link, want linkState) (fixes []fix) {
 	add := func(wrong bool, what string, r nlx.Request) {
 		if wrong {
@@ -48,12 +48,12 @@ func planLink(c *nlx.Conn, have nlx.Link, want linkState) (fixes []fix) {
 // foundEntries are the entries that the host has for an address.
 type foundEntries struct {
 	neighbour *netlink.Neigh
-	route     *nlx.Route // the one in use for the address alone
+	route     *nlx.Route // the active host route for the address
 	pinned    bool       // the FDB entry is right
 }
 
-// planEntries compares the host's entries with the wanted ones; the host's end is up. Another
-// program's IPv4 route is left alone, and is ErrHostRoute.
+// planEntries returns the fixes for an endpoint's route, neighbour entry and FDB entry. The link must be up. If another
+// program has an IPv4 route for the address, planEntries keeps that route and returns ErrHostRoute.
 func planEntries(c *nlx.Conn, have foundEntries, want hostEntries) (fixes []fix, err error) {
 	var neighbour []nlx.Request
 	if want.fdbPort != 0 && !have.pinned {
@@ -83,7 +83,7 @@ func planEntries(c *nlx.Conn, have foundEntries, want hostEntries) (fixes []fix,
 
 // addEntries writes all entries without reading them first.
 func addEntries(c *nlx.Conn, want hostEntries) error {
-	fixes, _ := planEntries(c, foundEntries{}, want) // only a route that was found is an error
+	fixes, _ := planEntries(c, foundEntries{}, want) // planEntries fails only because of an existing route.
 	return applyFixes(fixes)
 }
 

@@ -14,9 +14,9 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// syncPolicy makes our routing rules and the table for replies what they must be. A kernel
-// without policy routing or conntrack labels still runs containers, so a failure is logged, once,
-// and the next audit tries again. syncMu is held.
+// syncPolicy updates Stellar's routing rules, and the nftables rules that mark replies. A kernel without policy routing
+// or conntrack labels still runs containers, so a failure is logged, once, and the next audit tries again. syncMu is
+// held.
 func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, replies []portforward.ReplyRoute) {
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false), fw.ports.remotes())
@@ -24,13 +24,13 @@ func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, r
 	fw.warnPolicy(&fw.state.warned, errors.Join(syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes, replies), fw.syncReplies()))
 }
 
-// planPolicy returns the source routes and our routing rules for one address family. subnets are this
-// node's, that of the default network first. remotes are the destinations of its forwarded ports on other nodes.
+// planPolicy returns the source routes and Stellar's routing rules for one address family. subnets lists this node's
+// subnets, beginning with the default network. remotes lists the transit addresses to which this node forwards ports.
 func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets, remotes []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
 	foreign, opened := fw.withoutTunnel(h.uplinks), fw.withoutTunnel(opened)
 	routes := h.SourceRoutes(foreign)
 	want := uplinks.SourceRules(routes, slices.Concat(subnets, remotes))
-	// Routing rules slow down every lookup, so a host with a single card goes without.
+	// Routing rules slow down every lookup, so they are omitted on a host with a single network card.
 	if len(foreign) > 1 || len(opened) > 1 || slices.ContainsFunc(opened, isBridge) {
 		want = slices.Concat(want, uplinks.TransitExceptions(remotes), uplinks.TransitRules(uplinks.Names(opened), subnets[0]))
 	}
@@ -58,8 +58,8 @@ func (fw *forwarding) syncReplies() error {
 	return fw.filters.rules.Update(func(node *noderules.Node) { node.SourceRoutes = routes })
 }
 
-// syncPolicyRules makes our routing rules exactly want. It stops at the first failure, so that no
-// rule drops packets without its exceptions.
+// syncPolicyRules replaces Stellar's routing rules with want. It stops at the first failure, so that no rule drops
+// packets without its exceptions.
 func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	add, remove := h.Diff(want)
 	for _, r := range add {
@@ -75,8 +75,8 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	return nil
 }
 
-// syncValidMark has the reverse path filter use our marks on the interfaces of routes and replies, and
-// restores the setting elsewhere. A host that routes by marks of its own is left alone.
+// syncValidMark sets src_valid_mark on the interfaces of the given routes, so that the reverse path filter uses
+// Stellar's marks. It restores the sysctl on other interfaces, and does not set it if the host routes by its own marks.
 func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute, replies []portforward.ReplyRoute) error {
 	needed := map[int]bool{}
 	for _, r := range replies {
@@ -109,7 +109,7 @@ func (fw *forwarding) syncPolicy6(c *nlx.Conn, h *hostState, opened []nlx.Link, 
 	for _, s := range fw.filters.networks.Load().subnets(false) {
 		subnets = append(subnets, prefix.Subnet(s))
 	}
-	// With all.forwarding, opened also has the interfaces of other programs' guests.
+	// With all.forwarding, opened includes the interfaces of other programs' containers and VMs. Keep only the uplinks.
 	opened = slices.DeleteFunc(slices.Clone(opened), func(l nlx.Link) bool { return !hasLink(h.uplinks, l.Index) })
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes6, want = fw.planPolicy(h, opened, subnets, nil)

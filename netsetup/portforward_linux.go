@@ -21,8 +21,8 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// portForwards keeps the table and the reply routes of forwarded ports. It is a part of forwarding's sync, because
-// both depend on the host's interfaces.
+// portForwards maintains the rules and reply routes of forwarded ports. forwarding.sync calls it, because both depend on
+// the host's interfaces.
 type portForwards struct {
 	*env
 	filters *filters
@@ -30,16 +30,16 @@ type portForwards struct {
 	applied atomic.Pointer[PortForwardState] // nil before the first sync
 }
 
-// PortForwardState is what the kernel has of forwarded ports.
+// PortForwardState describes the forwarded ports that are applied in the kernel.
 type PortForwardState struct {
-	Spec portforward.Spec // empty if the table could not be written
+	Spec portforward.Spec // empty if the rules could not be written
 	Host portforward.Host
 	Err  error
 }
 
-// SetPortForwards replaces what this node does for forwarded ports, and ends the connections that no longer belong.
-// Before Ensure it only stores s: without that call, Ensure removes what an earlier process has set up. It is cheap
-// when nothing changes. After an error the audit tries again.
+// SetPortForwards replaces this node's forwarded ports, and ends the connections that are no longer allowed. It is cheap
+// when nothing changes, and the audit retries after an error. Before Ensure it only stores s. Call it then, because
+// Ensure otherwise removes the previous agent's forwarded ports.
 func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error {
 	pf := n.forwarding.ports
 	var errs []error
@@ -56,12 +56,12 @@ func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error
 	return errors.Join(append(errs, n.PortForwards().Err)...)
 }
 
-// PortForwards returns the result of the last attempt to apply them. It makes no system call.
+// PortForwards returns the result of the last attempt to apply the forwarded ports. It makes no system call.
 func (n *Network) PortForwards() PortForwardState { return loadOrZero(&n.forwarding.ports.applied) }
 
-// ReplyingAddress returns the address in Stellar's networks at which a container with these leases answers outside
-// clients by TCP. A container of Docker has an address of its own, and answers only on the interface with its default
-// route. The result is zero if that interface is in no network of Stellar.
+// ReplyingAddress returns the address at which the container with these leases can answer outside TCP clients. For a
+// Docker container, that is Docker's address on the interface with the default route. The result is zero if that
+// interface is not in a Stellar network.
 func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
 	ports := n.docker.state.Load().ports
 	for _, lease := range leases {
@@ -76,8 +76,9 @@ func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// sync writes the reply routes and the table, and returns the routes. A failure concerns forwarded ports alone, so it
-// is only recorded. Only a table that cannot be written closes all ports and ends their connections. syncMu is held.
+// sync writes the reply routes and the rules, and returns the routes. It only records errors, because they affect
+// nothing but forwarded ports. If changed ports cannot be written, all ports close and their connections end. syncMu is
+// held.
 func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute {
 	before := pf.applied.Load()
 	now := &PortForwardState{Spec: loadOrZero(&pf.wanted)}
@@ -91,10 +92,10 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 		now.Host = pf.observe(c, h, all, now.Spec)
 		replies = portforward.ReplyRoutes(now.Spec, now.Host)
 		now.Host.RouteErrors, err = syncReplyRoutes(c, all, replies)
-	case before != nil && !before.Spec.Empty(): // such as an interrupted dump: the last observation holds
+	case before != nil && !before.Spec.Empty(): // The dump may have been interrupted, so reuse the last observation.
 		now.Host = before.Host
 		replies = portforward.ReplyRoutes(now.Spec, now.Host)
-	default: // the table of an earlier process stays as it is
+	default: // Leave the current rules unchanged.
 		pf.applied.Store(&PortForwardState{Err: fmt.Errorf("forwarded ports: %w", err)})
 		return nil
 	}
@@ -108,8 +109,8 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 	return replies
 }
 
-// writeTable writes the table for a state. If the kernel refuses it, writeTable empties the state's Spec and leaves only
-// the guard of the tunnel, because the former table may have ports that were removed since.
+// writeTable applies the rules for a state. If the kernel refuses changed ports, writeTable empties s.Spec and keeps
+// only the tunnel's source filter, because the previous rules may contain removed ports.
 func (pf *portForwards) writeTable(s *PortForwardState) error {
 	var inForce bool // The kernel has these ports already, so an error cannot leave a removed port open.
 	write := func(spec portforward.Spec) error {
@@ -126,7 +127,7 @@ func (pf *portForwards) writeTable(s *PortForwardState) error {
 	return errors.Join(err, write(portforward.Spec{GuardTunnel: pf.cfg.Tunnel != ""}))
 }
 
-// observe returns what the table depends on. routes are those of all tables.
+// observe collects the host's properties on which the rules depend. routes must cover all routing tables.
 func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRoute, s portforward.Spec) portforward.Host {
 	networks := pf.filters.networks.Load()
 	out := portforward.Host{
@@ -160,7 +161,7 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 	return out
 }
 
-// viasOf returns the addresses of the nodes that share forwarded ports and a link with this one.
+// viasOf returns the addresses of the nodes with which this node exchanges forwarded traffic outside the tunnel.
 func viasOf(s portforward.Spec) (all []netip.Addr) {
 	for _, l := range s.Listeners {
 		all = append(all, l.Via)
@@ -172,8 +173,8 @@ func viasOf(s portforward.Spec) (all []netip.Addr) {
 	return slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return !a.IsValid() })
 }
 
-// nextHop finds a node on a link. Its last MAC address holds while the kernel has none; the nodes probe each other, so
-// the kernel learns it.
+// nextHop finds the link and MAC address of an adjacent node. Without a neighbour entry it keeps the last known MAC
+// address. The nodes probe each other, so the kernel soon learns the current address.
 func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop portforward.NextHop, ok bool) {
 	route, err := c.LookupRoute(nlx.Query{Dst: via})
 	i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Index == route.Index })
@@ -191,14 +192,14 @@ func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop 
 	return hop, true
 }
 
-// learns reports whether a neighbour is a listener with another MAC address than the table has. It makes no system call.
+// learns reports whether a neighbour entry has a new MAC address for a next hop of the forwarded ports. It makes no system call.
 func (pf *portForwards) learns(e *netlink.Neigh) bool {
 	hop, known := loadOrZero(&pf.applied).Host.NextHops[nlx.IP(e.IP)]
 	return known && hop.Index == e.LinkIndex && len(e.HardwareAddr) > 0 && !bytes.Equal(hop.MAC, e.HardwareAddr)
 }
 
-// syncReplyRoutes makes the reply routes among all routes exactly the wanted ones. It goes on past a failure, and
-// returns the errors of the wanted routes also by routing table.
+// syncReplyRoutes adds the missing reply routes and deletes the unwanted ones. It continues after an error. The returned
+// map has the error for each route that could not be added, keyed by routing table.
 func syncReplyRoutes(c *nlx.Conn, all []nlx.TableRoute, wanted []portforward.ReplyRoute) (map[uint32]error, error) {
 	inTable := func(r nlx.TableRoute) *netlink.Route {
 		route := r.Netlink()
@@ -232,7 +233,8 @@ func (pf *portForwards) remotes() (prefixes []netip.Prefix) {
 	return prefixes
 }
 
-// forgetStale deletes the tracked connections that the table no longer allows, if there may be any.
+// forgetStale deletes the conntrack entries that the forwarded ports no longer allow. It does nothing unless
+// staleForwardedFlows is set.
 func (pf *portForwards) forgetStale() error {
 	if !pf.filters.staleForwardedFlows.Swap(false) {
 		return nil

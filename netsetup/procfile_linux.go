@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// procFiles keeps the descriptors of the files in /proc that are polled. To look up a path below
-// /proc/sys/net takes the longer the more namespaces there are: 0.4 ms with 200 containers.
+// procFiles caches the descriptors of polled files in /proc. Path lookups under /proc/sys/net slow down with the number
+// of namespaces, and take 0.4 ms with 200 containers.
 type procFiles struct {
 	mu  sync.Mutex // guards fds, and their use
 	fds map[string]int
@@ -26,7 +26,7 @@ func (env *env) readHostFile(path string) (string, error) {
 		if content, err := readFromStart(fd); err == nil {
 			return content, nil
 		}
-		// Its interface was deleted or renamed. Another one may have the name now.
+		// The file's interface was deleted or renamed. Reopen the path, because another interface may have that name now.
 		_ = unix.Close(fd) // it was only read
 		delete(f.fds, path)
 	}

@@ -15,7 +15,7 @@ func (ls *endpointLinks) repairSome(ctx context.Context, indexes []int) error {
 		return ctx.Err()
 	}
 	return ls.withConn(func(c *nlx.Conn) error {
-		links, err := existingLinks(c, indexes) // the deletion of others is announced, too
+		links, err := existingLinks(c, indexes) // Deleted links have their own notifications.
 		if err != nil {
 			return err
 		}
@@ -94,16 +94,15 @@ func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 		}
 	}
 	errs = append(errs, ls.repairEntries(c, right), ls.harden(soft))
-	if err := ls.repairIPv6(c, rightLinks); ls.ensured.Load() { // it must not keep a node from starting; the audit reports it
+	if err := ls.repairIPv6(c, rightLinks); ls.ensured.Load() { // An IPv6 error must not keep the node from starting. The audit reports it.
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// harden turns IPv6 off on host ends. A port of a bridge hands no packet to the
-// host's IPv6, and the guard's tables drop what a container sends; this is for the
-// moment in which someone takes the port out of the bridge, or the tables away.
-// While IPv6 is on, a routed end needs it, and only refuses router advertisements.
+// harden disables IPv6 on host-side interfaces. That protects the host if a port is removed from the bridge or the
+// source filter is deleted. While IPv6 is on, a routed interface needs IPv6, so harden only disables router
+// advertisements there.
 func (ls *endpointLinks) harden(eps []endpoint) error {
 	if !ls.hasIPv6 || len(eps) == 0 {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// The requests that attach and repair combine with nlx.Sequence. All are idempotent, but for
-// addRoute, whose callers differ in what an existing route means.
+// This file has the netlink requests that attach and repair combine with nlx.Sequence. All are idempotent except
+// addRoute, whose callers decide how to treat an existing route.
 
 func setUp(c *nlx.Conn, index int) nlx.Request {
 	return nlx.Request{Op: "set link up", Send: func() error { return c.LinkSetUp(nlx.ByIndex(index)) }}
@@ -63,7 +63,7 @@ func addAddr(c *nlx.Conn, index int, p netip.Prefix, flags int) nlx.Request {
 	}}
 }
 
-// setNeighbour makes a permanent entry, in place of any other for the address. marked gives it our protocol.
+// setNeighbour adds or replaces a permanent neighbour entry. If marked is true, the entry gets Stellar's protocol number.
 func setNeighbour(c *nlx.Conn, index int, a netip.Addr, mac net.HardwareAddr, marked bool) nlx.Request {
 	return nlx.Request{Op: "set neighbour " + a.String(), Send: func() error {
 		if marked {
@@ -82,8 +82,8 @@ func setFDB(c *nlx.Conn, port int, mac net.HardwareAddr) nlx.Request {
 	}}
 }
 
-// addRoute fails with unix.EEXIST if a route has the same destination and metric, unless that
-// error is ignore.
+// addRoute adds a route. It fails with unix.EEXIST if a route has the same destination and metric, unless the caller
+// passes that error as ignore.
 func addRoute(c *nlx.Conn, r *netlink.Route, ignore error) nlx.Request {
 	return nlx.Request{Op: "add route " + r.Dst.String(), Ignore: ignore, Send: func() error { return c.RouteAdd(r) }}
 }

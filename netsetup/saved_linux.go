@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// DiscardSavedTables deletes our nftables tables from a namespace (-1: the calling thread's) that
-// no agent has set up since it booted. They come from a saved ruleset then, and may be weeks old.
-// A Network does this by itself before it reads or writes a table.
+// DiscardSavedTables deletes Stellar's nftables tables if no agent has set up the network namespace since boot. Such
+// tables come from a saved ruleset, and may be weeks old. -1 selects the calling thread's namespace. A Network calls
+// this function itself before it reads or writes a table.
 func DiscardSavedTables(namespace int) error {
 	if err := discardSavedTables(namespace); err != nil {
 		return fmt.Errorf("discard saved nftables tables: %w", err)
@@ -33,7 +33,7 @@ func discardSavedTables(namespace int) error {
 		return err
 	}
 	if _, err := c.AddrMark(loIndex, RoutedGateway); !errors.Is(err, unix.EADDRNOTAVAIL) {
-		return err // nil: routed mode is set up
+		return err // A nil error means that an agent has set up routed mode.
 	}
 	installed, err := noderules.ReadInstalled(namespace, noderules.Host{})
 	if err != nil {

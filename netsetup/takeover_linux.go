@@ -69,8 +69,8 @@ func (fs *filters) adoptNetworks(installed noderules.Networks) *networkList {
 	return r
 }
 
-// adoptEndpoints returns the host's endpoints, with the MAC addresses that the previous agent has admitted. It leaves out
-// the endpoints of the named networks that are not among the isolated ones.
+// adoptEndpoints returns the host's endpoints, with the MAC addresses that the previous agent has admitted. It leaves
+// out the endpoints of named networks that the rules do not isolate.
 func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.Endpoint, isolated *networkList) map[string]noderules.Endpoint {
 	leftovers := map[string]bool{}
 	for _, ep := range fs.table.all() {

@@ -58,7 +58,7 @@ type forwarding struct {
 	filters *filters
 
 	ports    *portForwards
-	observed atomic.Pointer[hostState] // by the last sync; nil: none yet
+	observed atomic.Pointer[hostState] // the host's state at the last sync, or nil before the first
 	state    forwardingState           // guarded by syncMu
 }
 
@@ -71,18 +71,17 @@ func (fw *forwarding) uplinkNames() []string { return uplinks.Names(loadOrZero(&
 
 // forwardingState is what forwarding has changed on the uplinks.
 type forwardingState struct {
-	opened  []nlx.Link // the interfaces that we made forward
-	adopted bool       // the record of an earlier release was taken over
+	opened  []nlx.Link // the interfaces on which Stellar has enabled forwarding
+	adopted bool       // adoptOpened has succeeded
 	router  bool       // ip_forward was on
 	warned  string     // the last failure of policy routing that was logged
 	warned6 string     // likewise for IPv6
 	ipv6    ipv6Transit
 
-	sourceRoutes, sourceRoutes6 []uplinks.SourceRoute // of the table for replies
+	sourceRoutes, sourceRoutes6 []uplinks.SourceRoute // the routes for which the ruleset marks replies
 }
 
-// sync makes the nftables table and the forwarding of our uplinks what they
-// must be. The guard is in place before an interface begins to forward.
+// sync updates the ruleset and enables forwarding on the uplinks. An interface is restricted before it begins to forward.
 func (fw *forwarding) sync(ctx context.Context) error {
 	if err := fw.shared(ctx, fw.syncLocked); err != nil {
 		return fmt.Errorf("nftables table %s: %w", layout.Table, err)
@@ -124,9 +123,9 @@ func (fw *forwarding) inSync() bool {
 	})
 }
 
-// planOpened returns the interfaces that forward by our doing, or must: uplinks that do not
-// forward, and those that we opened earlier, also if they are no uplinks any more. An interface
-// that another program has made forward is not ours. Pure.
+// planOpened returns the interfaces on which Stellar must keep forwarding enabled. These are the uplinks that do not
+// forward yet, and all interfaces that Stellar has opened earlier. It omits interfaces on which another program has
+// enabled forwarding. It is pure.
 func planOpened(h *hostState) []nlx.Link {
 	var opened []nlx.Link
 	for _, l := range h.Links {
@@ -138,9 +137,9 @@ func planOpened(h *hostState) []nlx.Link {
 	return opened
 }
 
-// toOpen is planOpened, except in the round after ip_forward was switched on. The program that
-// did so wants all interfaces to forward, and one of our writes may have overtaken its own: then
-// that interface is handed over. syncMu is held.
+// toOpen is like planOpened, but gives up Stellar's interfaces if another program has just enabled ip_forward. That
+// program wants all interfaces to forward, and a concurrent write by Stellar may have overwritten its value. syncMu is
+// held.
 func (fw *forwarding) toOpen(h *hostState) (opened []nlx.Link, err error) {
 	err = fw.inHost(func() error {
 		global, err := readSysctl(sysctlForward)
@@ -168,8 +167,8 @@ func hasLink(links []nlx.Link, index int) bool {
 	return slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Index == index })
 }
 
-// adoptOpened marks the interfaces that an earlier release has made forward. Where other
-// programs' guests depend on them, they stay as they are. syncMu is held.
+// adoptOpened sets forwarding to uplinks.Opened on the interfaces where an earlier release has set it to 1. It changes
+// nothing if other programs depend on that forwarding. syncMu is held.
 func (fw *forwarding) adoptOpened() error {
 	if fw.state.adopted {
 		return nil
@@ -214,8 +213,8 @@ func (fw *forwarding) open(opened []nlx.Link) error {
 	})
 }
 
-// swapConf changes a sysctl of an interface if it has the value from. It runs in the host
-// namespace. Netlink would refuse uplinks.Opened, and leave LRO on, which breaks forwarding.
+// swapConf is a compare-and-swap for an interface's sysctl, and must run in the host namespace. It writes to /proc,
+// because netlink would refuse uplinks.Opened and would leave LRO on, which breaks forwarding.
 func swapConf(ifname, key string, from, to int) (changed bool, err error) {
 	path := sysctlConf4(ifname, key)
 	if now, err := readSysctl(path); err != nil || now != strconv.Itoa(from) {

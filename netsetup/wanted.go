@@ -26,20 +26,20 @@ import (
 // from that route and from the address. The route through the gateway has a lower one and carries the traffic.
 const subnetMetric = 4096
 
-// hostMetric6 is the kernel's default.
+// hostMetric6 is the kernel's default metric for IPv6 routes.
 const hostMetric6 = 1024
 
 // IPv6Gateway is the IPv6 next hop of all containers. No interface has this address: a container
 // has a permanent neighbour entry for it, so there is no neighbour discovery.
 var IPv6Gateway = netip.MustParseAddr("fe80::1")
 
-// quietPort are the flags of the bridge's ports. The bridge has pinned MAC addresses and answers ARP
-// itself, so it neither learns nor floods. Frames to link-local groups pass the filter like others,
-// except pause frames, which end here anyway.
+// quietPort holds the flags for the bridge's ports. The bridge has static MAC entries and answers ARP itself, so it
+// neither learns nor floods. GroupFwdMask sends link-local multicast through the source filter, except pause frames,
+// which the bridge always drops.
 var quietPort = nlx.BridgePort{ProxyARP: true, ProxyARPWiFi: true, GroupFwdMask: 0xffff &^ (1 << 1)}
 
-// routedSettings are the sysctls of a routed host end, but for route_localnet. The setting of all
-// interfaces may loosen rp_filter, so the guard's tables check the source, too.
+// routedSettings lists the sysctls of a routed host-side interface, except route_localnet. The sysctl for all interfaces
+// can loosen rp_filter, so the ruleset checks source addresses too.
 var routedSettings = []nlx.Setting{
 	{Number: nlx.ConfForwarding, Value: 1},
 	{Number: nlx.ConfRPFilter, Value: 1},
@@ -53,10 +53,10 @@ var routedSettings = []nlx.Setting{
 type nodeState struct {
 	networks       *networkList
 	dns            netip.Addr
-	bridge         int // index; 0: none
+	bridge         int // the bridge's index, or 0 without a bridge
 	bridgeMAC      net.HardwareAddr
 	bridgeFiltered bool       // all ports of the bridge have loopbackFilter
-	prefix         ula.Prefix // zero: IPv6 is off
+	prefix         ula.Prefix // zero if IPv6 is off
 	hostAddr6      netip.Addr
 }
 
@@ -72,9 +72,9 @@ type linkState struct {
 	mac      net.HardwareAddr
 	mtu      int
 	master   int
-	port     nlx.BridgePort // with a master
+	port     nlx.BridgePort // applies only if master is set
 	settings []nlx.Setting
-	loopback bool // it has loopbackFilter
+	loopback bool // the link has loopbackFilter
 }
 
 type familyState struct {
@@ -85,26 +85,27 @@ type familyState struct {
 // hostEntries are the host's entries for one address of an endpoint.
 type hostEntries struct {
 	addr    netip.Addr
-	mac     net.HardwareAddr // nil: not known yet
-	link    int              // has the neighbour entry; 0: the bridge is missing
+	mac     net.HardwareAddr // nil if not known yet
+	link    int              // the interface for the neighbour entry, or 0 if the bridge is missing
 	marked  bool             // the neighbour entry has our protocol
-	fdbPort int              // the bridge's port to which mac is pinned; 0: none
-	route   nlx.Route        // zero: the bridge's connected route covers addr
+	fdbPort int              // the bridge port to which mac is pinned, or 0
+	route   nlx.Route        // zero if the bridge's connected route covers addr
 }
 
-// guestState is what the container's end has of one address family.
+// guestState is the wanted state of a container's interface for one address family.
 type guestState struct {
 	index      int
 	addr       netip.Prefix
 	addrFlags  int
-	addrMetric uint32 // of the connected route
+	addrMetric uint32 // the metric of the connected route
 	gateway    netip.Addr
 	gatewayMAC net.HardwareAddr
 	routes     []containerRoute
 	sourceRule bool
 }
 
-// wantedState is pure. publishes says whether the endpoint has published ports.
+// wantedState computes the kernel state that an endpoint must have. It is pure. publishes says whether the endpoint has
+// published ports.
 func wantedState(n nodeState, ep endpoint, publishes bool) endpointState {
 	link := linkState{alias: ep.alias, mac: hostMACFor(ep.Addr), mtu: ep.mtu}
 	host := hostEntries{addr: ep.Addr, mac: ep.MAC}

@@ -25,8 +25,8 @@ const (
 	// pollEvery is the interval of the cheap check for what announces itself to
 	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
 	pollEvery = time.Second
-	// tableCheckInterval is how often the isolation and ingress tables are checked: after
-	// `nft flush ruleset` the networks are open until then.
+	// tableCheckInterval is how often the watcher checks that the ruleset's tables exist. After `nft flush ruleset`, the
+	// networks are open until the next check.
 	tableCheckInterval = 100 * time.Millisecond
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
@@ -321,7 +321,7 @@ func (w *watcher) audit(ctx context.Context) error {
 	return err
 }
 
-// checkTables restores all rules at once if a table that isolates networks is gone.
+// checkTables restores all rules at once if one of the ruleset's tables is gone and its loss may open a network.
 func (w *watcher) checkTables(ctx context.Context) error {
 	forwards := !w.n.PortForwards().Spec.Empty()
 	if !forwards && !w.n.filters.hasUrgentTables() {

@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// TableName is that of the nftables tables.
+// TableName is the name of the nftables tables for published ports.
 const TableName = layout.PortsTable
 
 var privateNets = publish.PrivateRanges(publish.Both)
@@ -20,26 +20,26 @@ type Config struct {
 	Keeper *rules.Keeper
 	// Gateway is an address of the host that all containers can answer to.
 	Gateway netip.Addr
-	// DNS is the address of Stellar's DNS server, whose port 53 is never published; zero: none.
+	// DNS is the address of Stellar's DNS server, if any. Port 53 of that address is never published.
 	DNS netip.Addr
-	// Group is that of the links that lead to containers, as nftables has it.
+	// Group is the interface group of the containers' links, encoded for nftables.
 	Group []byte
-	// BridgeMAC is that of the bridge that the containers are on; nil: there is none.
+	// BridgeMAC is the MAC address of the containers' bridge, or nil without a bridge.
 	BridgeMAC net.HardwareAddr
-	// BridgeSubnet has the addresses that those containers reach without the gateway; zero: unknown.
+	// BridgeSubnet is the subnet of the containers' bridge, or zero if it is unknown.
 	BridgeSubnet netip.Prefix
-	// IsContainer reports whether an address is in one of this node's subnets. Nil: none is.
+	// IsContainer reports whether an address is in one of this node's subnets. A nil function matches no address.
 	IsContainer func(netip.Addr) bool
-	// IPv6Rules returns a function that names another program's NAT rule which takes the IPv6 clients
-	// of a port that an address is to publish, or "". Either function may be nil: there is none.
+	// IPv6Rules returns a conflict check for a container's ports. The check describes another program's IPv6 NAT rule that
+	// already uses a port, or returns "". If either function is nil, there are no conflicts.
 	IPv6Rules func(to netip.Addr) (func(publish.Port) string, error)
 	// InHost runs fn in the host's network namespace.
 	InHost func(fn func() error) error
-	// FD is a descriptor of that namespace, -1 the process's own.
+	// FD is a descriptor of the host's network namespace, or -1 for the process's own namespace.
 	FD int
-	// Repaired is called when others had changed the tables; it must not block.
+	// Repaired is called after another program's change to the tables has been undone. It must not block.
 	Repaired func()
-	// Moved is called when Forget has something to do; it must not block.
+	// Moved is called when the owner should call Publisher.Forget. It must not block.
 	Moved func()
 }
 

@@ -14,16 +14,16 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// ipv6Ports are the ports for IPv6 clients, by their containers' IPv4 addresses. A port that is asked
-// for is open while its container has an IPv6 address, unless somebody else held it when it was to open.
+// ipv6Ports tracks the ports published for IPv6 clients, keyed by the container's IPv4 address. A requested port opens
+// when its container gets an IPv6 address, unless the port is already in use.
 type ipv6Ports struct {
 	asked   map[netip.Addr][]publish.Port
 	open    *table
 	hasAddr map[netip.Addr]bool
-	failed  []netip.Addr // those whose ports are closed because of an error; see retryIPv6
+	failed  []netip.Addr // the containers whose ports failed to open; see retryIPv6
 }
 
-// ipv6PortsOf returns what the elements of an earlier process say.
+// ipv6PortsOf recovers the IPv6 ports from the set elements that an earlier process has written.
 func ipv6PortsOf(have rules.Elements) ipv6Ports {
 	v := ipv6Ports{asked: map[netip.Addr][]publish.Port{}, open: tableOf(have, true), hasAddr: map[netip.Addr]bool{}}
 	for to, ports := range v.open.ByOwner() {
@@ -32,14 +32,14 @@ func ipv6PortsOf(have rules.Elements) ipv6Ports {
 	return v
 }
 
-// prefix returns the one that the tables have; zero: they have no IPv6.
+// prefix returns the IPv6 prefix of the tables, or zero if IPv6 is off.
 func (p *Publisher) prefix() ula.Prefix {
 	prefix, _ := p.cfg.Keeper.IPv6() // zero after a failure, which the keeper's owner reports
 	return prefix
 }
 
-// SetIPv6 says whether the container with an IPv4 address has its IPv6 address, and opens or closes
-// its ports for IPv6 clients. Without a change it asks nobody.
+// SetIPv6 records whether a container has an IPv6 address, and opens or closes its ports for IPv6 clients. to is the
+// container's IPv4 address. The call is cheap if nothing has changed.
 func (p *Publisher) SetIPv6(to netip.Addr, hasAddr bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,7 +55,7 @@ func (p *Publisher) SetIPv6(to netip.Addr, hasAddr bool) error {
 	return nil
 }
 
-// RewriteIPv6 follows a change of the keeper's IPv6 prefix, which empties the IPv6 maps.
+// RewriteIPv6 refills the IPv6 maps. Call it after the keeper's IPv6 prefix has changed, because that change empties them.
 func (p *Publisher) RewriteIPv6() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,7 +66,7 @@ func (p *Publisher) RewriteIPv6() error {
 		p.movedIPv6 = true
 		p.noteMoved(ports)
 	}
-	if !p.prefix().IsValid() { // containers that ended before the switch were not reported
+	if !p.prefix().IsValid() { // Also forget the containers that exited without a call of SetIPv6.
 		p.v6.open = &table{}
 		clear(p.v6.hasAddr)
 	}
@@ -76,7 +76,7 @@ func (p *Publisher) RewriteIPv6() error {
 	return p.write()
 }
 
-// IPv6Ports returns those of an address's ports that IPv6 clients reach.
+// IPv6Ports returns a container's published ports that are open to IPv6 clients.
 func (p *Publisher) IPv6Ports(to netip.Addr) []publish.Port {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,8 +91,8 @@ func (v ipv6Ports) isOpen(to netip.Addr, port publish.Port) bool {
 	return slices.Contains(v.open.At(port.Protocol, port.HostPort), publish.Entry[netip.Addr]{Port: port, Owner: to})
 }
 
-// askIPv6 replaces the ports that an address has for IPv6 clients. IPv4 has changed by then, so ports
-// that cannot be opened stay closed and are no error. p.mu is held.
+// askIPv6 replaces a container's requested IPv6 ports. If they cannot be opened, it schedules a retry instead of
+// failing, because the IPv4 ports have already changed. p.mu is held.
 func (p *Publisher) askIPv6(to netip.Addr, asked []publish.Port) error {
 	if publish.Equal(p.v6.asked[to], asked) {
 		return nil
@@ -124,7 +124,7 @@ func (p *Publisher) retryIPv6() (err error) {
 	return err
 }
 
-// openIPv6 opens those of the ports that nobody else holds, and closes the address's others. p.mu is held.
+// openIPv6 opens the requested ports that are free, and closes the container's other IPv6 ports. p.mu is held.
 func (p *Publisher) openIPv6(to netip.Addr, asked []publish.Port, hasAddr bool) error {
 	var ports []publish.Port
 	if hasAddr {
@@ -151,8 +151,8 @@ func (p *Publisher) openIPv6(to netip.Addr, asked []publish.Port, hasAddr bool) 
 	return nil
 }
 
-// freeIPv6 returns a *HeldError if somebody holds a new port that is for IPv6 alone. One of both
-// families is no error: it is published for IPv4 then. p.mu is held.
+// freeIPv6 returns a *HeldError if a new IPv6-only port is already in use. A dual-stack port causes no error, because it
+// can still be published for IPv4. p.mu is held.
 func (p *Publisher) freeIPv6(to netip.Addr, asked []publish.Port) error {
 	added := slices.DeleteFunc(slices.Clone(asked), func(port publish.Port) bool {
 		return port.ServesIPv4() || slices.Contains(p.v6.asked[to], port)
@@ -169,11 +169,11 @@ func (p *Publisher) freeIPv6(to netip.Addr, asked []publish.Port) error {
 	return err
 }
 
-// heldIPv6 returns who holds the ports, for IPv6 clients. Those that the address has open are its
-// own, whoever came later. p.mu is held.
+// heldIPv6 returns an error for each port that another container or program uses for IPv6. A port that the container has
+// already opened stays with the container. p.mu is held.
 func (p *Publisher) heldIPv6(to netip.Addr, ports []publish.Port) (map[publish.Port]*HeldError, error) {
 	held := map[publish.Port]*HeldError{}
-	added := map[publish.Port]publish.Port{} // as they were asked for, by their IPv6 parts
+	added := map[publish.Port]publish.Port{} // maps the IPv6 part of each new port to the requested port
 	for _, port := range ports {
 		part := limited(port, true)
 		own := slices.ContainsFunc(p.v6.open.At(port.Protocol, port.HostPort), func(e publish.Entry[netip.Addr]) bool {
@@ -207,7 +207,7 @@ func (p *Publisher) heldByRules(to netip.Addr, added map[publish.Port]publish.Po
 	return err
 }
 
-// heldByPrograms runs in the host's network namespace.
+// heldByPrograms records in held the added ports on which a host program listens. It must run in the host's network namespace.
 func heldByPrograms(to netip.Addr, added map[publish.Port]publish.Port, held map[publish.Port]*HeldError) error {
 	var wanted table
 	wanted.Set(to, slices.DeleteFunc(slices.Collect(maps.Keys(added)), unused))

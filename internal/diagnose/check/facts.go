@@ -90,7 +90,7 @@ type Facts struct {
 	FiltersRead    bool // Filters are complete
 	Guard          netsetup.Guard
 	Sources        []NetworkSources // of the networks in which this node has a subnet
-	IngressMissing []string         // parts of the table that enforces them
+	IngressMissing []string         // parts of the rules that enforce them
 	BrNetfilter    bool             // bridged packets go through iptables
 	Blocks         []firewall.XfrmPolicy
 	Allows         []firewall.XfrmPolicy      // IPsec policies that may override Blocks

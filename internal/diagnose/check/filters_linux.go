@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// guardLooks is how often the guard's tables are looked at before something counts as
-// lacking, settle apart: an agent that runs puts it back within about a second.
+// guardLooks is how many times the ruleset is inspected before a rule counts as missing. The inspections are `settle`
+// apart, because a running agent restores a rule within about a second.
 const (
 	guardLooks        = 7
 	guardLooksNoAgent = 2

@@ -23,8 +23,7 @@ type NetworkSources struct {
 // maxOpenNetworks bounds the warnings about networks that accept any source.
 const maxOpenNetworks = 10
 
-// ingress reads what the table that enforces --allow-from lacks, if a network needs it. A running
-// agent gets time to restore it.
+// ingress finds the missing rules for --allow-from, if a network needs them. A running agent gets time to restore them.
 func (c *collector) ingress(ctx context.Context) error {
 	if !slices.ContainsFunc(c.f.Sources, func(n NetworkSources) bool { return n.AllowFrom != ipam.AllowAny }) || len(c.f.Endpoints)+len(c.f.Beside) == 0 {
 		return nil

@@ -7,9 +7,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// guard judges the tables that keep containers from speaking for others. What is
-// missing lets packets pass that should not; an element that is missing stops all of
-// one container's.
+// guard judges the rules that keep containers from speaking for others. What is missing lets packets pass that should
+// not; an element that is missing stops all of one container's.
 func (j *judgement) guard() {
 	f := j.f
 	if missing := f.Guard.Missing; len(missing) > 0 {

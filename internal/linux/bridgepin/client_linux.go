@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// A proxy still has its old routes when the agent starts again, so the previous agent's pins are held for a while.
+// A reverse proxy still uses its old backend addresses after the agent restarts, so the new agent holds the previous
+// agent's pins for a while.
 const (
 	// reconnectTimeout ends the hold for a client that sends no request. Traefik waits up to 90 seconds between attempts.
 	reconnectTimeout = 2 * time.Minute

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // Forwards the packets of containers on Docker's bridges. Between nodes it translates between Docker's address
-// and the lease, as the table stellar-docker does.
+// and the lease, as Stellar's nftables rules do.
 
 #pragma once
 

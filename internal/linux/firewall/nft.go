@@ -12,10 +12,9 @@ import (
 )
 
 // ParseNFT reads what `nft -j list ruleset` prints; text is what `nft -a list
-// ruleset` prints, from which people are shown the rules ("": they are shown as JSON).
-// Tables of the families in skip are left out: another program lists them better. So
-// are the tables that keep containers from speaking for others: what passes there is
-// the agent's word, which compares them every second.
+// ruleset` prints, from which people are shown the rules ("": they are shown as JSON). Tables of the families in skip
+// are left out: another program lists them better. Stellar's own chains are left out too, unless package layout says
+// that they are simulated. The agent checks those itself.
 func ParseNFT(data []byte, text string, skip func(family, table string) bool) (Ruleset, error) {
 	var doc struct {
 		Nftables []struct {

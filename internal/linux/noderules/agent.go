@@ -79,8 +79,9 @@ func (b *builder) protectOtherAgents() []rules.Rule {
 	}
 }
 
-// otherAgentsChain is needed because a masqueraded container looks like its node to other machines. The chain drops
-// packets to the agents' known addresses, and sets containerDSCP in case an agent has further addresses.
+// otherAgentsChain declares the chain that keeps this node's containers from other nodes' agents. The sending node must
+// check this, because a masqueraded container has its node's address. The chain drops packets to the agents' known
+// addresses, and sets containerDSCP in case an agent has further addresses.
 func (b *builder) otherAgentsChain() string {
 	agents := b.ip.set(rules.Set{Name: agentSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}})
 	ports := b.ip.set(rules.Set{Name: agentPortSet, Key: []rules.Type{rules.Port}})

@@ -121,7 +121,8 @@ func (b *builder) hostPackets() {
 		b.translateOwnListenerPorts())
 	b.ip.filter(layout.Output, rules.Output, withIptables,
 		b.dropRedirects(),
-		// The host's packets to its own forwarded port still have the interface lo here. checkForwardedOut covers them.
+		// The host's packets to its own forwarded port still have the output interface lo in this hook, so they are exempt here.
+		// checkForwardedOut checks them later.
 		b.requireTunnelTo(notOut("lo")),
 		b.dropForwardedErrors(),
 		b.pinLeases())
@@ -161,7 +162,7 @@ type builder struct {
 	elements   rules.Elements
 
 	isolated  bool           // The node has named networks.
-	shortcuts bool           // It is false only for Inspect, because a missing shortcut opens nothing.
+	shortcuts bool           // Inspect turns the shortcuts off, because a missing shortcut weakens no protection.
 	bridges   []DockerBridge // The managed bridges whose networks the ruleset isolates.
 }
 

@@ -36,8 +36,8 @@ func dropForeignQueries(gateway netip.Addr, port uint16) (list []rules.Rule) {
 	return list
 }
 
-// translateDNS takes the NAT decision for queries to the gateway, so that they never reach a container that Docker
-// publishes at port 53.
+// translateDNS applies destination NAT to DNS queries for the gateway, even if their destination stays the same. The
+// kernel then skips later NAT chains, so Docker cannot divert the queries to a container that publishes port 53.
 func (b *builder) translateDNS() []rules.Rule {
 	if !b.RedirectDNS {
 		return nil
@@ -122,7 +122,8 @@ func (b *builder) limitInternalDNS() (list []rules.Rule) {
 	return list
 }
 
-// limitInternalDNSToHost covers the queries that reach the host without having one of its addresses, such as broadcasts.
+// limitInternalDNSToHost extends limitInternalDNS to queries that the host receives although their destination is not a
+// host address, such as broadcasts.
 func (b *builder) limitInternalDNSToHost() []rules.Rule {
 	if !b.hasInternalNetwork() {
 		return nil
@@ -148,7 +149,8 @@ func (b *builder) ownDNSOnlyChain() string {
 	return b.ip.chain("own-dns-only", list...)
 }
 
-// keepInternalDNS keeps other programs' NAT from redirecting the queries of internal networks to Stellar's server.
+// keepInternalDNS ensures that queries from internal networks reach Stellar's DNS server. It translates them to their
+// original destination, so that other programs' NAT rules cannot redirect them elsewhere.
 func (b *builder) keepInternalDNS() (list []rules.Rule) {
 	if !b.hasInternalNetwork() {
 		return nil

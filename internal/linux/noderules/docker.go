@@ -68,8 +68,8 @@ func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
 // translatedToPort matches the connections with destination NAT, except the connections to a lease.
 func translatedToPort() rules.Expr { return slices.Concat(translated(), rules.LacksLabel(leaseLabel)) }
 
-// toPublishedPort is like translatedToPort, but also works on a kernel without conntrack labels. It must follow
-// checkDockerBridges, which lets a connection to a lease pass only with approvedMark.
+// toPublishedPort is like translatedToPort, but also works on a kernel without conntrack labels. It recognises
+// connections to a lease by approvedMark, so it is valid only after checkDockerBridges has set that mark.
 func toPublishedPort() rules.Expr {
 	return slices.Concat(translated(), rules.LacksMarkBit(approvedMark))
 }

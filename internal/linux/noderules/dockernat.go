@@ -58,8 +58,9 @@ func (b *builder) translateLeases() []rules.Rule {
 		rule("leases", rules.SendToMapped(toDockerMap, rules.Destination))))
 }
 
-// translateDockerSources gives a container's connections into the cluster the lease as their source. Other connections
-// inside the cluster keep their source, because Docker would masquerade every source in the network's prefix.
+// translateDockerSources translates the source from Docker's address to the lease when a container connects into the
+// cluster. It also exempts the other connections inside the cluster from Docker's masquerading, which would otherwise
+// apply to every source in the network's prefix.
 func (b *builder) translateDockerSources() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil

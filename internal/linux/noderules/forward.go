@@ -13,7 +13,7 @@ import (
 // This file has the rules for forwarded ports that both the listener and the container's node need. Package portforward
 // explains how such a port works. Forwarded ports serve only IPv4 clients.
 
-// forwardedMark is the bit of the packet mark by which iptables lets the connections into Docker's bridges.
+// forwardedMark is the bit of the packet mark that makes iptables accept a forwarded port's packets on Docker's bridges.
 const forwardedMark = 1 << 27
 
 // Forwards describes this node's part in forwarded ports.
@@ -28,7 +28,8 @@ func (f Forwards) active() bool     { return f.listens() || f.hasTargets() }
 
 func (f Forwards) pinned() []portforward.Delivery { return portforward.PinnedDeliveries(f.Spec) }
 
-// ofListener matches the connections to this node's ports, and ofTarget matches those that come from other nodes' ports.
+// ofListener matches connections to the forwarded ports on which this node listens. ofTarget matches connections that
+// another node has forwarded to this node.
 func ofListener() rules.Expr { return rules.HasLabel(publish.ListenerLabel) }
 func ofTarget() rules.Expr   { return rules.HasLabel(publish.TargetLabel) }
 
@@ -44,8 +45,8 @@ func (b *builder) memberAddrs() string {
 	return b.ip.addressSet("member-addresses", b.Forwards.Spec.Members)
 }
 
-// checkForwardedPorts lets the connections past Docker's rules. It drops all other packets from or to the transit
-// addresses, because the exception in iptables accepts those addresses.
+// checkForwardedPorts marks the packets of forwarded ports, so that Docker's rules do not drop them. It drops all other
+// packets from or to the transit addresses, because the exception in iptables accepts those addresses.
 func (b *builder) checkForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil

@@ -29,7 +29,8 @@ func (b *builder) passOtherDestinations() []rules.Rule {
 	return append(oneRule("to other hosts", rules.NotToHost(), rules.Return()), passLocalResolvers(b.Forwards.Host.DNS, rules.Return())...)
 }
 
-// translateListener labels and translates the connections of some clients to the listener with this index.
+// translateListener returns the rules that label and translate connections to Spec.Listeners[index]. The rules apply
+// only to packets that match clients.
 func (b *builder) translateListener(index int, clients rules.Expr) []rules.Rule {
 	l := b.Forwards.Spec.Listeners[index]
 	return []rules.Rule{
@@ -135,8 +136,9 @@ func (b *builder) restoreLoopbackReplies() []rules.Rule {
 	return oneRule("forwarded ports", rules.Source.Within(loopback), ofListener(), reply(), rules.SetDestination(localhost))
 }
 
-// protectLoopback is needed where the kernel refuses to rewrite packets, because the listener then uses route_localnet
-// after all. tcfilter.DropUnmarkedLoopback does the same job, so that one filter remains if the other is deleted.
+// protectLoopback drops packets from or to a loopback address that arrive on an interface other than lo. It is needed
+// only where the kernel refuses to rewrite packets, because the listener then enables route_localnet.
+// tcfilter.DropUnmarkedLoopback does the same job, so that one filter remains if the other is deleted.
 func (b *builder) protectLoopback() []rules.Rule {
 	if !b.Forwards.listens() || !b.RewriteRefused {
 		return nil

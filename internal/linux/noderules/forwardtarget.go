@@ -11,7 +11,8 @@ import (
 
 // This file has the rules of the container's node, which receives the clients of other nodes' ports at its transit address.
 
-// limitTunnelSources is needed while WireGuard admits sources outside the cluster. They may reach only the transit address.
+// limitTunnelSources drops packets from the tunnel whose source is outside the cluster, unless they go to the transit
+// address. WireGuard admits such sources so that the clients of forwarded ports can keep their addresses.
 func (b *builder) limitTunnelSources() []rules.Rule {
 	spec := b.Forwards.Spec
 	if admitsOutside := spec.GuardTunnel || spec.TunnelListener().IsValid(); !admitsOutside || b.Tunnel == "" {
@@ -21,7 +22,8 @@ func (b *builder) limitTunnelSources() []rules.Rule {
 		in(b.Tunnel), b.notInCluster(rules.Source), rules.Destination.Not(b.Forwards.Host.Transit.AsSlice()...), deny()))
 }
 
-// admitForwardedClients checks every packet to the transit address, so a removed port admits nothing more.
+// admitForwardedClients drops packets to the transit address unless they belong to a forwarded port. It checks every
+// packet, so removing a port also cuts off its open connections.
 func (b *builder) admitForwardedClients() []rules.Rule {
 	if !b.Forwards.hasTargets() {
 		return nil

@@ -17,8 +17,8 @@ const (
 	defaultSourceSet = "default-sources"
 )
 
-// Ingress lists the sources that may open connections to the addresses of containers and WireGuard clients.
-// A node has none if every network accepts any source.
+// Ingress lists the sources that may open connections to the addresses of containers and WireGuard clients. Node.Ingress
+// is nil if every network accepts any source.
 type Ingress struct {
 	Members []netip.Prefix // The addresses and subnets of the other nodes and routers.
 	Remote  []netip.Prefix // The subnets among Members.
@@ -76,7 +76,8 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 	return oneRule("allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
 }
 
-// fromMember matches sources in the cluster that checkAllowFrom lets pass. Without that check it matches all packets.
+// fromMember matches IPv4 sources in Ingress.Members, which checkAllowFrom always lets pass. If the node has no Ingress,
+// it matches all packets.
 func (b *builder) fromMember() rules.Expr {
 	if b.Ingress == nil {
 		return nil

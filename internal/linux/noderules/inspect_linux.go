@@ -22,9 +22,9 @@ type Inspection struct {
 	Endpoints map[string]Endpoint // The endpoints that the source filter admits.
 }
 
-// Inspect compares the kernel with the rules that every such node has, and changes nothing. It leaves out masquerading
-// and the rules that depend on the agent's configuration. Rules are compared by their comments, so the addresses in
-// the expected rules do not matter.
+// Inspect compares the kernel with the rules that want requires, and changes nothing. It leaves out masquerading and the
+// rules that depend on the agent's configuration. Rules are compared by their comments, so the addresses in the expected
+// rules do not matter.
 func Inspect(keeper *rules.Keeper, want Expected) (Inspection, error) {
 	host := Host{
 		Range: anyAddress, Subnet: anyAddress, Gateway: netip.IPv4Unspecified(), NamedGateway: netip.IPv4Unspecified(),
@@ -63,7 +63,7 @@ func (i Inspection) SourceFilterIntact(routed bool) bool {
 	})
 }
 
-// InspectIngress returns the parts that the kernel lacks of the rules for an Ingress. It changes nothing.
+// InspectIngress returns the tables, chains and rules for --allow-from that are missing from the kernel. It changes nothing.
 func InspectIngress(keeper *rules.Keeper) ([]rules.Part, error) {
 	b := newBuilder(Node{Host: Host{Subnet: anyAddress}, Ingress: &Ingress{}})
 	b.ip.filter(layout.Forward, rules.Forward, beforeIptables, b.checkAllowFrom())

@@ -27,15 +27,15 @@ func formerTables() []rules.TableID {
 	return tables
 }
 
-// Installed is what the kernel's sets tell about the ruleset of the running or the previous agent, of any release.
-// A starting agent keeps these settings until it has learned the current ones.
+// Installed holds the settings that can be recovered from the kernel's nftables sets, whichever release has written
+// them. A starting agent keeps these settings until it has read the cluster's state.
 type Installed struct {
 	// Node lacks the fields that a starting agent can observe on the host. Its Docker field has only NoGuests.
 	Node
 	DockerBridges []string                  // The names of the managed bridges.
 	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
-	// OpenedUnmarked is true for early releases, which set forwarding to 1 instead of uplinks.Opened,
-	// provided that no other program depends on that forwarding.
+	// OpenedUnmarked is true if an early release has set forwarding to 1 instead of uplinks.Opened, and no other program
+	// depends on that forwarding.
 	OpenedUnmarked bool
 }
 

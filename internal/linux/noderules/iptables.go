@@ -17,7 +17,7 @@ const LocalChain = "STELLAR-LOCAL"
 
 // Exception holds the rules of Stellar's chains in iptables.
 type Exception struct {
-	Forward []string // Accepts forwarded packets from and to containers.
+	Forward []string // Accepts packets that the host forwards from or to containers.
 	// Local accepts packets to containers. Forward sends the packets from containers there, so that the
 	// number of rules is linear in the number of networks.
 	Local  []string

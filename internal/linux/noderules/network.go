@@ -8,8 +8,9 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// Networks and grants are elements of these sets, so a hundred networks cost a packet as much as one. Networks are
-// address ranges and have no numbers, because nft(8) fails to list a rule that looks up the results of two maps together.
+// Networks and grants are elements of these sets, so the cost per packet does not grow with the number of networks.
+// Networks are address ranges and have no numbers, because nft(8) fails to list a rule that looks up the results of two
+// maps together.
 const (
 	clusterSet  = "cluster"  // The addresses of all networks.
 	namedSet    = "others"   // The addresses of the named networks.

@@ -33,7 +33,7 @@ type DiscoveryPin struct {
 	Port   string // The bridge port of the container that had the address.
 }
 
-// pinnedSet returns the name of the set that has the keys of a set of pins, without their bridge ports.
+// pinnedSet returns the name of the companion set of pinSet. That set lists the pinned keys without their bridge ports.
 func pinnedSet(pinSet string) string { return pinSet + "-keys" }
 
 // pinSet declares a set of pins and its pinnedSet. It returns a function that adds a pin to both.

@@ -67,7 +67,8 @@ func PublishedTables(p Published) []rules.Table {
 	return []rules.Table{t.finish(), p.bridgeTable()}
 }
 
-// literal matches a prefix only in its own IP version. Usually, an IPv4 prefix also stands for its image in the cluster's IPv6 prefix.
+// literal matches addresses in p, and restricts the rule to p's IP version. Without that restriction, package rules
+// would derive an IPv6 rule from an IPv4 prefix.
 func literal(v rules.Value, p netip.Prefix) rules.Expr {
 	return slices.Concat(rules.Only(rules.FamilyOf(p.Addr())), v.Within(p))
 }

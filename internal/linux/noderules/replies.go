@@ -26,7 +26,8 @@ func (b *builder) labelSourceRouted() (list []rules.Rule) {
 	return list
 }
 
-// markSourceRouted marks requests too, because the reverse path filter looks up the route of their replies.
+// markSourceRouted sets the routing mark on the connections that labelSourceRouted has labelled. It marks requests as
+// well as replies, because the reverse path filter checks a request by looking up the route back to its source.
 func (b *builder) markSourceRouted() []rules.Rule {
 	if len(b.SourceRoutes) == 0 {
 		return nil

@@ -68,8 +68,8 @@ func (b *builder) declareEndpoints(t *table, set string) string {
 	return set
 }
 
-// filterRoutedSources checks the packets that a container's link hands directly to the host. A bridge port does that
-// too, for frames to a link-local group. Such packets have no element in the set, and are dropped.
+// filterRoutedSources checks the source addresses of packets from routed endpoints. It also drops the frames for
+// link-local multicast groups that a bridge port hands directly to the host, because bridge ports are not in its set.
 func (b *builder) filterRoutedSources() []rules.Rule {
 	set := b.declareEndpoints(b.ip, b.endpointSetFor(true))
 	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("everything else", deny()))...)

@@ -23,8 +23,8 @@ type Writer struct {
 	node *Node      // It is nil before Start and after Stop.
 }
 
-// NewWriter changes nothing. repaired is called after the keeper has undone another program's change of the ruleset.
-// It must neither block nor call the Writer.
+// NewWriter returns a Writer without changing the kernel. repaired is called after the keeper has undone another
+// program's change of the ruleset. It must neither block nor call the Writer.
 func NewWriter(keeper *rules.Keeper, repaired func()) *Writer {
 	w := &Writer{keeper: keeper, section: newSection(keeper, repaired, formerTables()), blocked: keeper.Section(layout.BlockedTable, repaired, rules.IPv6)}
 	keeper.OnIPv6Failure(w.blocked, BlockedTable())

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Stale reports whether a tracked connection has to be deleted, because the kernel translates all its packets as it did
-// the first one. isOwn reports whether the host has an address.
+// Stale reports whether a conntrack entry contradicts s. Such an entry must be deleted, because the kernel keeps
+// applying the NAT decision that it made for the first packet. isOwn reports whether an address belongs to the host.
 func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool) bool {
 	var d Destination
 	if f.Dst.Addr() == transit {
@@ -21,7 +21,7 @@ func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool)
 	} else if i := slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.covers(f) }); i >= 0 {
 		d = s.Listeners[i].Destination
 	}
-	if !f.HasLabel(publish.ListenerLabel) && !f.HasLabel(publish.TargetLabel) { // a client's datagrams from before the port was added
+	if !f.HasLabel(publish.ListenerLabel) && !f.HasLabel(publish.TargetLabel) { // A UDP flow may have begun before the port was added.
 		return d.Addr.IsValid() && f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
 	}
 	first := netip.AddrPortFrom(f.ReplySrc.Addr(), f.ReplySrc.Port()-(f.Dst.Port()-d.Ports.HostPort))

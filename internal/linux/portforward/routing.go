@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// MaxListeners is the number of nodes whose ports can lead to one node. Each has a slot, which gives it a conntrack
-	// label, a packet mark and a routing table.
+	// MaxListeners is the maximum number of nodes that can forward ports to one node. Each listener gets a slot, which
+	// selects a conntrack label, a packet mark and a routing table.
 	MaxListeners = 16
 
 	firstLabel = publish.TargetLabel - MaxListeners
@@ -28,22 +28,23 @@ const (
 // ReplyRoute is the default route for the replies to one listener. It is the only route of its table.
 type ReplyRoute struct {
 	NextHop
-	Via         netip.Addr // zero: the tunnel
+	Via         netip.Addr // the next hop's address, or zero for the tunnel
 	MTU         int
 	Mark, Table uint32
-	Label       int // of the listener's connections
+	Label       int // the conntrack label of the listener's connections
 }
 
-// IsReplyTable reports whether a routing table may be that of a ReplyRoute.
+// IsReplyTable reports whether a routing table's number is in the range reserved for reply routes.
 func IsReplyTable(table uint32) bool { return table >= firstTable && table < firstTable+MaxListeners }
 
-// ReplyRoutes returns the routes for the listeners that the host reaches, by table.
+// ReplyRoutes returns a route for each reachable listener, sorted by routing table.
 func ReplyRoutes(s Spec, h Host) []ReplyRoute {
 	return slices.SortedFunc(maps.Values(ReplyRoutesByListener(s, h)), func(a, b ReplyRoute) int { return cmp.Compare(a.Table, b.Table) })
 }
 
-// ReplyRoutesByListener returns them by the listener's transit address. A slot follows from that address unless two collide, so
-// open connections keep their route when other listeners come and go, and when the path changes.
+// ReplyRoutesByListener returns the reply routes, keyed by the listener's transit address. A listener's slot is a hash
+// of that address. Unless two hashes collide, open connections therefore keep their route when other listeners or the
+// path change.
 func ReplyRoutesByListener(s Spec, h Host) map[netip.Addr]ReplyRoute {
 	routes, seen := map[netip.Addr]ReplyRoute{}, map[netip.Addr]bool{}
 	var used [MaxListeners]bool
@@ -76,8 +77,9 @@ func (r ReplyRoute) Route() nlx.TableRoute {
 	return nlx.TableRoute{Route: route, Table: r.Table}
 }
 
-// PolicyRules returns the routing rules for the marks. They come before the host's own, of which a VPN's would
-// take the replies. Requests are marked, too, because the reverse path filter looks up the reply's route:
+// PolicyRules returns the routing rules that select a reply route by packet mark. They precede the host's own rules,
+// because a VPN's rule would otherwise capture the replies. Requests carry the mark too, for the reverse path filter, so
+// an extra rule sends them to the main table:
 //
 //	32762: fwmark 0x92000000 iif stellar-wg lookup main
 //	32763: fwmark 0x92000000 lookup 1470000

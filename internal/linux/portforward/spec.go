@@ -1,15 +1,15 @@
-// Package portforward plans how the kernel leads a port of one node, the listener, to a container on any node. It is
-// pure: the agent applies its routes and routing rules in package netsetup, and package noderules has
-// its nftables rules. Read spec.go first.
+// Package portforward plans how the kernel forwards a port of one node, the listener, to a container on any node. It is
+// pure: the agent applies its routes and routing rules in package netsetup, and package noderules has its nftables
+// rules. Read spec.go first.
 //
 // Each node has a transit address, the last one of its subnet, which is on no interface. The listener translates
 // only the destination, to the transit address of the container's node and the forward's transit port. That node
 // translates again, to the container. So both firewalls see an ordinary published port, and the listener need
 // not know which container the other node has chosen.
 //
-// The container's node labels such connections, and routes their replies back to the listener by a packet mark.
-// Clients keep their addresses, except those that are inside the cluster: they get the listener's transit address,
-// so that nobody passes for a container or a node.
+// The container's node labels such connections, and routes their replies back to the listener by a packet mark. Clients
+// keep their addresses, except those that are inside the cluster: they get the listener's transit address, so that no
+// client can impersonate a container or a node.
 package portforward
 
 import (
@@ -20,13 +20,14 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// Spec is all that one node does for forwarded ports. The zero Spec needs nothing in the kernel.
+// Spec describes one node's forwarded ports. The zero Spec needs no rules or routes.
 type Spec struct {
 	Listeners []Listener `json:"listeners,omitempty"`
 	Targets   []Target   `json:"targets,omitempty"`
 	// Members are the addresses that the other nodes have on their links.
 	Members []netip.Addr `json:"members,omitempty"`
-	// GuardTunnel: WireGuard may still admit sources outside the cluster, although no target needs that.
+	// GuardTunnel keeps the rule that filters outside sources in the tunnel. It is set while WireGuard may still admit such
+	// sources although no target needs them.
 	GuardTunnel bool `json:"guardTunnel,omitempty"`
 }
 
@@ -34,49 +35,49 @@ type Spec struct {
 type Destination struct {
 	// Ports has the ports before and after the translation.
 	Ports publish.Range `json:"ports"`
-	Addr  netip.Addr    `json:"addr,omitzero"` // zero: there is no container
+	Addr  netip.Addr    `json:"addr,omitzero"` // zero if no container serves the ports
 	// Delivery is set if Addr belongs to a container of this node.
 	Delivery Delivery `json:"delivery,omitzero"`
-	// Others are the other replicas. They get no new connections, and keep those of TCP.
+	// Others lists the other replicas. They get no new connections, but their open TCP connections continue.
 	Others []netip.AddrPort `json:"others,omitempty"`
 }
 
-// Listener is a range of ports of this host.
+// Listener is a range of ports on which this host accepts clients.
 type Listener struct {
 	Destination
-	// Remotes are those of Addr and Others that are transit addresses of other nodes, and no containers'.
+	// Remotes lists the addresses in Addr and Others that are other nodes' transit addresses.
 	Remotes []netip.Addr `json:"remotes,omitempty"`
-	// Via is the address of the node with Addr, if the path to it is plain.
+	// Via is the address of the destination node. It is set only if the path to that node is unencrypted.
 	Via netip.Addr `json:"via,omitzero"`
 }
 
-// Target is a range of transit ports, at which another node reaches a container of this one.
+// Target is a range of transit ports through which another node reaches a local container.
 type Target struct {
 	Destination
-	// From has the listener's transit address, and then further addresses of its own that it may send from.
+	// From lists the listener's own source addresses, beginning with its transit address.
 	From []netip.Addr `json:"from"`
-	// HostOnly: the listener has the port at a loopback address, so all clients come from From.
+	// HostOnly is true if the listener's port is bound to a loopback address. Only the sources in From are then admitted.
 	HostOnly bool `json:"hostOnly,omitempty"`
-	// Via is the listener's address if the path to it is plain; zero: the path is the tunnel.
+	// Via is the listener's address if the path is unencrypted. It is zero if the path uses the tunnel.
 	Via netip.Addr `json:"via,omitzero"`
-	MTU int        `json:"mtu,omitempty"` // of the path; zero: the interface's
+	MTU int        `json:"mtu,omitempty"` // the path's MTU, or zero to use the interface's MTU
 }
 
-// Host is what the node's kernel has.
+// Host describes the node's interfaces, addresses and routes.
 type Host struct {
 	Transit netip.Addr
 	Gateway netip.Addr // an address of the host that its containers can answer to
-	DNS     netip.Addr // of Stellar's DNS server; zero: there is none
-	Group   []byte     // of the links that lead to containers
-	Tunnel  NextHop    // zero: the node has no WireGuard
+	DNS     netip.Addr // the address of Stellar's DNS server, if any
+	Group   []byte     // the interface group of the containers' links
+	Tunnel  NextHop    // zero if the node does not use WireGuard
 	Uplinks []string
 	// DockerBridges is the prefix of the names of Docker's bridges that belong to networks of the cluster.
 	DockerBridges string
 	Cluster       []netip.Prefix // the ranges of all networks
-	LAN           []netip.Prefix // what the host reaches without its default route
+	LAN           []netip.Prefix // the prefixes that the host reaches without its default route
 	// NextHops has an entry for each Via that is on a link of the host.
 	NextHops map[netip.Addr]NextHop
-	// RouteErrors has, by routing table, the reply routes that the kernel has refused.
+	// RouteErrors holds the error for each reply route that the kernel has refused, keyed by routing table.
 	RouteErrors map[uint32]error
 	// RewriteRefused is true if the kernel refuses rules that rewrite packets.
 	RewriteRefused bool
@@ -86,13 +87,15 @@ type Host struct {
 type NextHop struct {
 	Link  string
 	Index int
-	// Prefix is that of the shared link, and MAC the node's address there. Ethernet says that there must be one.
+	// Prefix is the subnet of the shared link, and MAC is the other node's MAC address. If Ethernet is true, the next hop is
+	// unusable until MAC is known.
 	Prefix   netip.Prefix
 	MAC      net.HardwareAddr
 	Ethernet bool
 }
 
-// TransitAddress returns that of the node with a subnet of the default network. No container gets it.
+// TransitAddress returns a node's transit address, which is the last address of its subnet in the default network. No
+// container gets that address.
 func TransitAddress(subnet netip.Prefix) netip.Addr {
 	a := subnet.Masked().Addr().As4()
 	for i, mask := range net.CIDRMask(subnet.Bits(), 32) {
@@ -101,7 +104,7 @@ func TransitAddress(subnet netip.Prefix) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// Empty reports whether the node needs no table.
+// Empty reports whether the node needs no rules for forwarded ports.
 func (s Spec) Empty() bool { return len(s.Listeners)+len(s.Targets) == 0 && !s.GuardTunnel }
 
 // Remotes returns the other nodes' transit addresses to which this node's ports lead, sorted.
@@ -113,8 +116,8 @@ func (s Spec) Remotes() (addrs []netip.Addr) {
 	return slices.Compact(addrs)
 }
 
-// TunnelListener returns the transit address of the node whose clients come through the tunnel; zero if there is none.
-// WireGuard gives a source to one peer, so all such targets have the same listener.
+// TunnelListener returns the transit address of the listener that forwards outside clients through the tunnel, or the
+// zero address. There is at most one such listener, because WireGuard assigns each source address to a single peer.
 func (s Spec) TunnelListener() netip.Addr {
 	if i := slices.IndexFunc(s.Targets, func(t Target) bool { return !t.Via.IsValid() && !t.HostOnly }); i >= 0 {
 		return s.Targets[i].From[0]
@@ -122,7 +125,8 @@ func (s Spec) TunnelListener() netip.Addr {
 	return netip.Addr{}
 }
 
-// hop returns the way to a target's listener; ok is false while packets from it cannot be told from others.
+// hop returns the next hop towards a target's listener. ok is false if the link or a required MAC address is unknown,
+// because the rules then cannot recognise the listener's packets.
 func (h Host) hop(t Target) (hop NextHop, ok bool) {
 	if hop = h.Tunnel; t.Via.IsValid() {
 		hop = h.NextHops[t.Via]
@@ -130,7 +134,7 @@ func (h Host) hop(t Target) (hop NextHop, ok bool) {
 	return hop, hop.Index != 0 && (!hop.Ethernet || hop.MAC != nil)
 }
 
-// Reaches reports whether the host knows the way to a target's listener. Otherwise the target is closed.
+// Reaches reports whether the host has a reply route to a target's listener. A target without that route admits no clients.
 func (h Host) Reaches(s Spec, t Target) bool {
 	_, ok := ReplyRoutesByListener(s, h)[t.From[0]]
 	return ok
@@ -154,8 +158,8 @@ func (h Host) Admits(s Spec, t Target, client netip.Addr) bool {
 	return in(hop.Prefix) || !slices.ContainsFunc(h.LAN, in)
 }
 
-// OutsideSources returns all IPv4 addresses but those of the cluster and the LAN, as the fewest prefixes. As a
-// WireGuard peer's allowed addresses they keep it from forging those, also without any nftables rule.
+// OutsideSources returns the fewest prefixes that cover all IPv4 addresses outside the cluster and the LAN. A WireGuard
+// peer with these allowed IPs cannot spoof cluster or LAN addresses, even if the nftables rules are missing.
 func (h Host) OutsideSources() []netip.Prefix {
 	return without(netip.PrefixFrom(netip.IPv4Unspecified(), 0), slices.Concat(h.Cluster, h.LAN))
 }

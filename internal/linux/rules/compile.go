@@ -14,33 +14,33 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// With an IPv6 prefix, each rule is compiled a second time, and each IPv4 address in rules and
-// elements is replaced by its image in the prefix:
+// When IPv6 is on, each rule is compiled a second time to produce its IPv6 counterpart. Each IPv4 address in rules and
+// set elements is mapped into the cluster's IPv6 prefix. The result depends on the table's family:
 //
 //	IPv4          a table of the family IPv6 is added. It replaces one that the section names itself.
 //	Bridge, INet  a rule that depends on the IP version is followed by its counterpart.
 //
-// A rule is left out of one version only if it says so (Only, Table.IPv4Only), or names an IPv6
-// address. One that cannot be translated is an error.
+// A rule applies to both IP versions unless it uses Only, is in a table with IPv4Only, or contains an IPv6 address.
+// Compilation fails if a rule cannot be translated.
 
-// IPv6Comment ends the comments of counterparts in the families Bridge and INet.
+// IPv6Comment is appended to the comment of each generated IPv6 rule in the families Bridge and INet.
 const IPv6Comment = " (IPv6)"
 
 var errNoCounterpart = errors.New("it reads the IPv4 header and has no IPv6 counterpart")
 
 var errNotProbed = errors.New("it needs a kernel module that the probe does not try")
 
-// IPv6Set returns the name of a set's counterpart.
+// IPv6Set returns the name of a set's IPv6 counterpart.
 func IPv6Set(name string) string { return name + "6" }
 
 // builder compiles one rule for one IP version.
 type builder struct {
 	table  Table
-	prefix ula.Prefix // zero: the compiled table sees no IPv6
+	prefix ula.Prefix // zero if the compiled table handles no IPv6
 	ipv6   bool
 
 	code     []expr.Any
-	sets     []string // those whose counterparts the code uses
+	sets     []string // the sets whose IPv6 counterparts the code uses
 	specific bool     // the code depends on the IP version
 	omit     bool     // the rule is not for this version
 	err      error
@@ -64,7 +64,7 @@ func pick[T any](b *builder, v4, v6 T) T {
 
 func (b *builder) needIPv4() { b.err = pick(b, nil, errNoCounterpart) }
 
-// addr returns what an address in a rule stands for.
+// addr converts an address to the builder's IP version. An IPv6 address instead restricts the rule to IPv6.
 func (b *builder) addr(a netip.Addr) netip.Addr {
 	if a.Is6() {
 		b.run(Only(IPv6))
@@ -73,7 +73,7 @@ func (b *builder) addr(a netip.Addr) netip.Addr {
 	return pick(b, a, b.prefix.Addr(a))
 }
 
-// subnet returns what a prefix in a rule stands for.
+// subnet is like addr, but converts a prefix.
 func (b *builder) subnet(p netip.Prefix) netip.Prefix {
 	if p.Addr().Is6() {
 		b.run(Only(IPv6))
@@ -82,7 +82,8 @@ func (b *builder) subnet(p netip.Prefix) netip.Prefix {
 	return pick(b, p, b.prefix.Subnet(p))
 }
 
-// set returns the name of the set to look up. In one table, both versions share a set without addresses.
+// set returns a set's name for the builder's IP version. If a table handles both versions, they share the sets that
+// contain no addresses.
 func (b *builder) set(name string) string {
 	i := slices.IndexFunc(b.table.Sets, func(s Set) bool { return s.Name == name })
 	if i < 0 || b.table.Family != IPv4 && !slices.Contains(slices.Concat(b.table.Sets[i].Key, b.table.Sets[i].Value), IPv4Addr) {
@@ -115,8 +116,8 @@ func compile(tables []Table, prefix ula.Prefix) (out []Table, err error) {
 	return out, err
 }
 
-// compileTable compiles t's rules as written, if family is t's own, and for IPv6, if there is a prefix.
-// A base chain that is left with none of its rules is left out.
+// compileTable compiles t for one family. It emits the original rules if family equals t.Family, and their IPv6
+// counterparts if prefix is valid. It omits a base chain if none of the chain's rules applies.
 func compileTable(t Table, family Family, prefix ula.Prefix) (Table, error) {
 	out, own := Table{Family: family}, family == t.Family
 	used := map[string]bool{}
@@ -199,15 +200,15 @@ func findSet(tables []Table, name string) (_ Set, _ Family, found bool) {
 	return Set{}, 0, false
 }
 
-// derived reports whether compiled has a counterpart of a set of source whose elements follow the
-// set's, and in which family.
+// derived reports whether the elements of the IPv6 counterpart of s are generated from the elements of s. It also
+// returns the family of the counterpart's table.
 func derived(s Set, source, compiled []Table) (Family, bool) {
 	_, _, given := findSet(source, IPv6Set(s.Name))
 	_, family, found := findSet(compiled, IPv6Set(s.Name))
 	return family, found && !given && !s.PerFamily
 }
 
-// withCounterparts returns the elements together with those that are derived from them.
+// withCounterparts returns the given set elements together with their generated IPv6 counterparts.
 func withCounterparts(elements Elements, source, compiled []Table, prefix ula.Prefix) Elements {
 	if !prefix.IsValid() {
 		return elements
@@ -240,7 +241,7 @@ func (s Set) mapKey(key string, prefix ula.Prefix) string {
 	return RangeKey(mapFields(s.Key, first, prefix), mapFields(s.Key, last, prefix))
 }
 
-// mapFields translates a key or value: addresses to their images, and ICMP to ICMPv6.
+// mapFields converts a set key or value to IPv6. It maps addresses into prefix, and swaps ICMP with ICMPv6.
 func mapFields(types []Type, data string, prefix ula.Prefix) string {
 	var out []byte
 	for _, t := range types {

@@ -16,15 +16,13 @@ import (
 )
 
 const (
-	// nftTimeout bounds one exchange. The kernel does the work before it takes the next
-	// message, and loads its modules for that: on a slow machine one after the other, for
-	// seconds each. Only a lost reply takes the whole timeout.
+	// nftTimeout limits one exchange with the kernel. It is long because the kernel may load several modules before it
+	// replies, and each can take seconds on a slow machine. Only a lost reply takes the whole timeout.
 	nftTimeout = time.Minute
-	// nftBuffer bounds a transaction, which is one datagram, and its replies, which all
-	// wait in the socket. It is a limit, not an allocation.
+	// nftBuffer is the size of the socket's buffers, which must hold a whole transaction and all its replies. The kernel
+	// treats the size as a limit and does not allocate it in advance.
 	nftBuffer = 32 << 20
-	// elementsPerMessage keeps the list of elements of one message below 64 KiB, the
-	// longest attribute.
+	// elementsPerMessage keeps a message's element list below 64 KiB, the maximum size of a netlink attribute.
 	elementsPerMessage = 500
 	// nfgenmsgSize is the size of the header that precedes a message's attributes.
 	nfgenmsgSize = 4
@@ -40,7 +38,7 @@ type lastingConn struct {
 func (k *Keeper) connect() (c *lastingConn, err error) {
 	c = &lastingConn{}
 	c.Conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(max(k.nsfd, 0)), nftables.WithSockOptions(func(socket *netlink.Conn) error {
-		// Without the privilege to exceed the system's maximum, small transactions still fit.
+		// An unprivileged process cannot exceed the system's maximum. Ignore that error, because small transactions still fit.
 		_, _ = socket.SetWriteBuffer(nftBuffer), socket.SetReadBuffer(nftBuffer)
 		c.socket = socket
 		return nil

@@ -10,22 +10,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Expr is a part of a rule: conditions that must all hold, or what is done then.
+// Expr is a part of a rule. It consists of conditions that must all match, or of actions.
 type Expr []term
 
 // term appends its instructions for the builder's IP version.
 type term func(*builder)
 
-// fixed is the same for IPv4 and IPv6.
+// fixed returns an expression that emits the same instructions for IPv4 and IPv6.
 func fixed(code ...expr.Any) Expr { return Expr{func(b *builder) { b.emit(code...) }} }
 
-// byFamily is v4 in a rule for IPv4, and v6 in its counterpart.
+// byFamily returns an expression that compiles to v4 in an IPv4 rule, and to v6 in an IPv6 rule.
 func byFamily(v4, v6 Expr) Expr {
 	return Expr{func(b *builder) { b.run(pick(b, v4, v6)) }}
 }
 
-// Only restricts a rule to IPv4 or to IPv6. It matches nothing: in the families Bridge and INet the
-// rule also needs CarriesIP or IsIP.
+// Only makes the compiler emit a rule only for IPv4 or only for IPv6. It does not test packets, so a rule in the family
+// Bridge or INet also needs CarriesIP or IsIP.
 func Only(f Family) Expr {
 	return Expr{func(b *builder) { b.omit = b.omit || f != pick(b, IPv4, IPv6) }}
 }
@@ -41,7 +41,7 @@ func FamilyOf(a netip.Addr) Family {
 	return IPv4
 }
 
-// WithIPv6 is e in tables that have to pass IPv6, and nothing in the others.
+// WithIPv6 adds e to a rule only if the table is compiled with IPv6 on.
 func WithIPv6(e Expr) Expr {
 	return Expr{func(b *builder) {
 		if b.prefix.IsValid() {
@@ -68,15 +68,14 @@ func Refuse() Expr {
 	return byFamily(fixed(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: code4}), fixed(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: code6}))
 }
 
-// Value is something of a packet that conditions are about.
+// Value is a packet field or a piece of packet metadata that a rule can test.
 type Value struct {
 	load      func(b *builder, register uint32) (size uint32)
 	isAddress bool
-	offset6   uint32 // of an address in the IPv6 header
+	offset6   uint32 // the address's offset in the IPv6 header
 }
 
-// What the kernel knows of a packet besides its bytes. Groups are numbers of links in
-// the host's byte order.
+// These values are packet metadata. Interface groups are in the host's byte order.
 var (
 	InName   = meta(expr.MetaKeyIIFNAME, ifnameLen)
 	InGroup  = meta(expr.MetaKeyIIFGROUP, 4)
@@ -86,23 +85,23 @@ var (
 	network  = meta(expr.MetaKeyNFPROTO, 1)
 )
 
-// What the kernel knows of the connection that a packet belongs to. It knows none of a
-// packet that is invalid, or not tracked: no condition about one of these holds then.
+// These values come from the packet's conntrack entry. Invalid and untracked packets have no entry, so conditions on
+// their connection do not match.
 var (
 	ConnState     = connection(expr.CtKeySTATE, 4) // StateNew and others, in the host's byte order
 	ConnStatus    = connection(expr.CtKeySTATUS, 4)
-	ConnDirection = connection(expr.CtKeyDIRECTION, 1) // 0: the packet goes as the first one went; 1: back
+	ConnDirection = connection(expr.CtKeyDIRECTION, 1) // 0 for the original direction, 1 for replies
 )
 
 // Bits of ConnState and ConnStatus, from linux/netfilter/nf_conntrack_common.h.
 const (
 	StateNew         = expr.CtStateBitNEW
 	StateRelated     = expr.CtStateBitRELATED // an ICMP error about a connection, mostly
-	StatusTranslated = 1 << 5                 // IPS_DST_NAT: the destination was
+	StatusTranslated = 1 << 5                 // IPS_DST_NAT: the connection has destination NAT
 )
 
-// Fields of headers. An IPv4 address or prefix that Source or Destination is compared with stands
-// for its image in the IPv6 counterpart. One of IPv6 restricts the rule to IPv6.
+// These values are header fields. If a rule compares Source or Destination with an IPv4 address or prefix, its IPv6
+// counterpart uses the mapped address. A comparison with an IPv6 address restricts the rule to IPv6.
 var (
 	Source      = address(sourceOffset, 8)
 	Destination = address(destinationOffset, 24)
@@ -111,8 +110,8 @@ var (
 	TCPFlags    = TransportHeader(13, 1)
 )
 
-// RangeProtocol is Protocol for the key of a set of ranges, where nft 1.0.6 cannot load
-// `meta l4proto`. For IPv6 it is the connection's, because the header may name an extension header.
+// RangeProtocol replaces Protocol in lookups in interval sets, where nft 1.0.6 cannot load `meta l4proto`. For IPv6 it
+// reads the protocol from conntrack, because the IPv6 header may name an extension header instead.
 var RangeProtocol = Value{load: func(b *builder, r uint32) uint32 {
 	return pick(b, NetworkHeader(9, 1), connection(expr.CtKeyPROTOCOL, 1)).load(b, r)
 }}
@@ -151,7 +150,7 @@ func NetworkHeader(offset, size uint32) Value {
 	}}
 }
 
-// TransportHeader is size bytes at an offset of what the IP packet carries, behind any extension headers.
+// TransportHeader returns size bytes at an offset in the transport header, which follows any IPv6 extension headers.
 func TransportHeader(offset, size uint32) Value {
 	return header(expr.PayloadBaseTransportHeader, offset, size)
 }
@@ -160,17 +159,18 @@ func header(base expr.PayloadBase, offset, size uint32) Value {
 	return loadedBy(size, func(r uint32) expr.Any { return &expr.Payload{DestRegister: r, Base: base, Offset: offset, Len: size} })
 }
 
-// address is an address at one offset of the IPv4 header, and at another of the IPv6 header.
+// address returns an address field, given its offsets in the IPv4 and the IPv6 header.
 func address(offset4, offset6 uint32) Value {
 	return Value{isAddress: true, offset6: offset6, load: func(b *builder, r uint32) uint32 {
 		return header(expr.PayloadBaseNetworkHeader, pick(b, offset4, offset6), pick[uint32](b, net.IPv4len, net.IPv6len)).load(b, r)
 	}}
 }
 
-// constant loads data for a statement: nft(8) cannot load a lookup that has a constant in its key.
+// constant loads data into the first register for a statement. Do not use it in a lookup's key, because nft(8) cannot
+// load such a rule.
 func constant(data ...byte) expr.Any { return &expr.Immediate{Register: unix.NFT_REG_1, Data: data} }
 
-// And is v & mask ^ xor; nil is all zeros. Of an address it has no IPv6 counterpart.
+// And returns (v & mask) ^ xor. A nil xor means all zeros. If v is an address, the result cannot be compiled for IPv6.
 func (v Value) And(mask, xor []byte) Value {
 	if xor == nil {
 		xor = make([]byte, len(mask))
@@ -185,7 +185,8 @@ func (v Value) And(mask, xor []byte) Value {
 	}}
 }
 
-// First and Last are the ends of the IPv4 prefix of a length that has the address v, and of its image.
+// First and Last return the first and the last address of the prefix that contains v. bits is an IPv4 prefix length,
+// which is adjusted in the IPv6 rule.
 func (v Value) First(bits int) Value { return v.prefixEnd(bits, 0) }
 func (v Value) Last(bits int) Value  { return v.prefixEnd(bits, 0xff) }
 
@@ -211,7 +212,7 @@ func (v Value) Lacks(bits uint32) Expr {
 	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Is(0, 0, 0, 0)
 }
 
-// Is matches where v is data.
+// Is matches if v equals data.
 func (v Value) Is(data ...byte) Expr { return v.compare(expr.CmpOpEq, data) }
 
 // Constant returns an IPv4 address as a value, for a key of a set.
@@ -225,13 +226,13 @@ func Constant(a netip.Addr) Value {
 // HasPrefix matches where v, the name of an interface, begins with prefix.
 func (v Value) HasPrefix(prefix string) Expr { return v.Is([]byte(prefix)...) }
 
-// LacksPrefix matches the other names.
+// LacksPrefix matches if the interface name v does not begin with prefix.
 func (v Value) LacksPrefix(prefix string) Expr { return v.Not([]byte(prefix)...) }
 
-// Not matches where v is anything but data.
+// Not matches if v differs from data.
 func (v Value) Not(data ...byte) Expr { return v.compare(expr.CmpOpNeq, data) }
 
-// Between matches where v, a port, is one of count ports from first on.
+// Between matches if the port v is in the range of count ports that begins at first.
 func (v Value) Between(first uint16, count int) Expr {
 	if count == 1 {
 		return v.Is(be16(first)...)
@@ -274,7 +275,7 @@ func (v Value) compare(op expr.CmpOp, data []byte) Expr {
 	}}
 }
 
-// In matches where the values together are a key of the set.
+// In matches if the concatenation of the values is a key of the set.
 func In(set string, values ...Value) Expr { return lookup(expr.Lookup{SetName: set}, values) }
 
 // Refresh adds v to a set with a Timeout, or restarts the timeout of that element.
@@ -288,7 +289,7 @@ func Refresh(set string, v Value) Expr {
 // HasSocket matches the packets for which this host has an ordinary socket.
 func HasSocket() Expr { return socketIs(expr.SocketKeyTransparent, 0) }
 
-// HasWildcardSocket matches those whose socket listens at all addresses.
+// HasWildcardSocket matches packets whose socket is bound to the wildcard address.
 func HasWildcardSocket() Expr { return socketIs(expr.SocketKeyWildcard, 1) }
 
 // HasAnySocket is like HasSocket, but also matches a socket with the option IP_TRANSPARENT.
@@ -300,7 +301,7 @@ func socketIs(key expr.SocketKey, value byte) Expr {
 	return fixed(&expr.Socket{Key: key, Register: unix.NFT_REG_1}, &expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: []byte{value}})
 }
 
-// NotIn matches where they are none.
+// NotIn matches if the concatenation of the values is not a key of the set.
 func NotIn(set string, values ...Value) Expr {
 	return lookup(expr.Lookup{SetName: set, Invert: true}, values)
 }
@@ -317,7 +318,8 @@ func lookup(l expr.Lookup, values []Value) Expr {
 	}}
 }
 
-// registerAt returns the register after so many of 4 bytes. The old names stand for four of them.
+// registerAt returns the register at an offset given in 4-byte words. At multiples of 16 bytes it uses the older 128-bit
+// register numbers.
 func registerAt(words uint32) uint32 {
 	if words%4 == 0 {
 		return unix.NFT_REG_1 + words/4

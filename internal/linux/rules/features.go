@@ -11,9 +11,8 @@ import (
 	"stellar.io/stellar/internal/linux/feature"
 )
 
-// featureOf returns the kernel feature that provides an instruction in a family. known is false if the instruction
-// needs a module that trials does not cover. compile rejects such a rule, so that Keeper.Probe covers all that any
-// table needs.
+// featureOf returns the kernel feature that provides an instruction in a family. known is false if the instruction needs
+// a module that trials does not cover. compile rejects such a rule, so that Keeper.Probe covers every feature in use.
 func featureOf(family Family, instruction expr.Any) (f feature.Feature, known bool) {
 	switch e := instruction.(type) {
 	case *expr.Counter:

@@ -7,10 +7,10 @@ import (
 	"github.com/google/nftables"
 )
 
-// TableName names anybody's table as nft(8) does.
+// TableName identifies a table of any program, with the family spelled as in nft(8).
 type TableName struct{ Family, Name string }
 
-// DNATTables returns the tables, ours too, that have a chain for destination NAT of IPv4, or of IPv6.
+// DNATTables returns all tables that have a destination NAT chain for the IP version f, including Stellar's own tables.
 func (k *Keeper) DNATTables(f Family) (tables []TableName, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

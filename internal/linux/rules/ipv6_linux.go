@@ -12,14 +12,14 @@ type ipv6State struct {
 	prefix  ula.Prefix
 	failure error // why IPv6 is blocked; prefix is zero then
 
-	blocked    *Section // nil: OnIPv6Failure was not called
+	blocked    *Section // nil until OnIPv6Failure is called
 	blockTable Table
 }
 
 // draft is the content of a section, ready for the kernel.
 type draft struct {
 	section        *Section
-	source, tables []Table // as given, and compiled
+	source, tables []Table // the tables before and after compilation
 	elements       Elements
 	baseline       *baseline // set while the draft is written in place
 }
@@ -29,8 +29,8 @@ func (s *Section) draft(source []Table, elements Elements, prefix ula.Prefix) (d
 	return draft{section: s, source: source, tables: tables, elements: withCounterparts(elements, source, tables, prefix)}, err
 }
 
-// changes returns what a change of one set is for the kernel, and whether the section knows the set.
-// A PerFamily counterpart is known also while IPv6 is off.
+// changes expands a change of one set into the changes for that set and its IPv6 counterpart. known reports whether the
+// section declares the set. The counterpart of a PerFamily set counts as declared even while IPv6 is off.
 func (s *Section) changes(name string, remove []string, add map[string]string) (changes []setChange, known bool) {
 	if _, family, found := findSet(s.tables, name); found {
 		changes = append(changes, setChange{family, name, remove, add})
@@ -53,11 +53,11 @@ func (s *Section) changes(name string, remove []string, add map[string]string) (
 	return changes, known || len(changes) > 0
 }
 
-// OnIPv6Failure names the section that has the table t while IPv6 is blocked, and nothing otherwise.
+// OnIPv6Failure registers a table t that the keeper writes into section s while IPv6 is blocked. Otherwise s is empty.
 //
-// IPv6 is blocked when the kernel refuses a change of a section, but takes it without IPv6. Then one
-// transaction makes the change, removes the counterparts of all sections, and adds t. The change
-// returns no error; IPv6 does, until the next SetIPv6.
+// IPv6 becomes blocked when the kernel refuses a change but accepts it without IPv6. One transaction then applies the
+// change, removes the IPv6 rules of all sections, and adds t. The change succeeds, and Keeper.IPv6 returns the error
+// until the next SetIPv6.
 func (k *Keeper) OnIPv6Failure(s *Section, t Table) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,8 +71,8 @@ func (k *Keeper) IPv6() (ula.Prefix, error) {
 	return k.ipv6.prefix, k.ipv6.failure
 }
 
-// SetIPv6 has all tables compiled for a prefix; zero: for IPv4 alone. The sections that this
-// keeper has written change in one transaction, so one that the kernel refuses changes nothing.
+// SetIPv6 recompiles all tables for an IPv6 prefix, or only for IPv4 if the prefix is zero. It rewrites all written
+// sections in one transaction, so nothing changes if the kernel refuses any of them.
 func (k *Keeper) SetIPv6(prefix ula.Prefix) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -94,7 +94,8 @@ func (k *Keeper) blockIPv6(s *Section, tables []Table, elements Elements, cause 
 	return k.switchIPv6(next, &draft{section: s, source: tables, elements: elements})
 }
 
-// switchIPv6 writes all sections again; changed, unless it is nil, has new content for one. k.mu is held.
+// switchIPv6 rewrites all sections for a new IPv6 state. If changed is not nil, it replaces the content of its section.
+// k.mu is held.
 func (k *Keeper) switchIPv6(next ipv6State, changed *draft) error {
 	var drafts []draft
 	for _, s := range k.sections {
@@ -110,7 +111,7 @@ func (k *Keeper) switchIPv6(next ipv6State, changed *draft) error {
 			source, elements = s.source, maps.Clone(s.left.elements)
 			maps.DeleteFunc(elements, func(name string, _ map[string]string) bool {
 				_, _, given := findSet(source, name)
-				return !given // a counterpart, with addresses of the old prefix
+				return !given // Generated IPv6 sets still hold addresses of the old prefix.
 			})
 		default:
 			continue

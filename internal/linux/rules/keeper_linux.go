@@ -14,27 +14,26 @@ type Keeper struct {
 	mu       sync.Mutex // guards everything below, all of the sections, and one exchange with the kernel
 	sections []*Section
 	conn     *lastingConn // nil until the first exchange, and after an error
-	// own counts our transactions. Each raises the kernel's generation by one, and so
-	// does each of anybody else: the difference changes only when others change rules.
+	// own counts this keeper's transactions. Every transaction increments the kernel's generation, so the generation minus
+	// own changes only when another program changes rules.
 	own  uint32
 	ipv6 ipv6State
 	// canRewrite is the answer of CanRewrite, or nil before the kernel has given one.
 	canRewrite *bool
 }
 
-// New returns the keeper of the namespace with the open descriptor nsfd; -1 is the
-// calling thread's. It changes nothing. The caller closes it.
+// New returns a Keeper for the network namespace with the descriptor nsfd, or for the calling thread's namespace if nsfd
+// is -1. It does not change the kernel. The caller must close the Keeper.
 func New(nsfd int) *Keeper { return &Keeper{nsfd: nsfd} }
 
-// Close leaves the tables as they are. It may be called again.
+// Close closes the netlink connection and leaves the tables in the kernel. It is idempotent.
 func (k *Keeper) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.disconnect()
 }
 
-// Others returns a number that changes whenever somebody else changes an nftables rule,
-// ours or not. It costs a few microseconds.
+// Others returns a number that changes whenever another program changes any nftables rule. It takes a few microseconds.
 func (k *Keeper) Others() (uint32, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -46,9 +45,8 @@ func (k *Keeper) others() (uint32, error) {
 	return generation - k.own, err
 }
 
-// Restore puts right what others have changed in any section since it was written, and deletes
-// the tables of a removed section that others have loaded again. It reads nothing while nobody
-// has changed rules. It goes on past a failure.
+// Restore undoes other programs' changes to all sections. It also deletes a removed section's tables if they have been
+// loaded again. It reads no tables unless the ruleset has changed, and it continues after an error.
 func (k *Keeper) Restore() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

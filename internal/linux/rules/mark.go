@@ -43,13 +43,13 @@ func HasLabel(label int) Expr {
 	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Not(make([]byte, labelsSize)...)
 }
 
-// LacksLabel matches the other packets that have a connection.
+// LacksLabel matches tracked packets whose connection does not have the label.
 func LacksLabel(label int) Expr {
 	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Is(make([]byte, labelsSize)...)
 }
 
-// SetLabel adds a label to those of the packet's connection. No translation may follow in the same rule: after such
-// a line of a saved ruleset, nft 1.0.6 takes names like "label" for keywords, and refuses the file.
+// SetLabel adds a conntrack label to the packet's connection. Do not put a NAT statement after it in the same rule,
+// because nft 1.0.6 then mistakes later names such as "label" for keywords and cannot load the saved ruleset.
 func SetLabel(label int) Expr {
 	return fixed(constant(labelBits(label)...),
 		&expr.Ct{Key: expr.CtKeyLABELS, SourceRegister: true, Register: unix.NFT_REG_1})

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Protocols is the type of what an IP packet carries: unix.IPPROTO_TCP, ….
+// Protocols is the set key type for IP protocol numbers, such as unix.IPPROTO_TCP.
 var Protocols = nftables.TypeInetProto
 
 // NotToHost matches packets to an address that this host does not have.
@@ -29,23 +29,23 @@ func FromHost() Expr {
 		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: local})
 }
 
-// NoRoute matches, in prerouting, packets that the host has no route to forward by. Those to the
-// host's own addresses are among them.
+// NoRoute matches packets for which the host has no forwarding route, including packets to the host's own addresses. Use
+// it in the prerouting hook.
 func NoRoute() Expr {
 	return fixed(
 		&expr.Fib{Register: unix.NFT_REG_1, ResultOIF: true, FlagDADDR: true, FlagMARK: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: make([]byte, 4)})
 }
 
-// NoReversePath matches, in prerouting, packets that have not come in by the interface of the route to their source.
+// NoReversePath matches packets that fail a strict reverse path check. Use it in the prerouting hook.
 func NoReversePath() Expr {
 	return fixed(
 		&expr.Fib{Register: unix.NFT_REG_1, ResultOIF: true, FlagSADDR: true, FlagIIF: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: make([]byte, 4)})
 }
 
-// SendTo translates the destination to what a map of addresses and ports has for the key; the
-// next rule judges packets for which it has nothing.
+// SendTo looks up key in the map m, and translates the destination to the resulting address and port. If the key is
+// missing, evaluation continues with the next rule.
 func SendTo(m string, key ...Value) Expr {
 	return append(lookup(expr.Lookup{SetName: m, IsDestRegSet: true, DestRegister: unix.NFT_REG_1}, key), func(b *builder) {
 		b.emit(&expr.NAT{
@@ -55,8 +55,8 @@ func SendTo(m string, key ...Value) Expr {
 	})
 }
 
-// SendToAddr translates the destination address. Later NAT chains of the hook do not see the
-// packet, also if a is its destination already.
+// SendToAddr translates the destination address. The packet then skips the hook's later NAT chains, even if the address
+// has not changed.
 func SendToAddr(a netip.Addr) Expr { return translate(expr.NATTypeDestNAT, a) }
 
 // SendToAddrPort translates the IPv4 destination address and the port. The rule must match TCP or UDP first.
@@ -70,8 +70,8 @@ func SendToAddrPort(to netip.AddrPort) Expr {
 // SendAs translates the source.
 func SendAs(a netip.Addr) Expr { return translate(expr.NATTypeSourceNAT, a) }
 
-// SendAsMapped translates the source to the address that a map has for the key; the next rule
-// judges packets for which it has nothing.
+// SendAsMapped looks up key in the map m, and translates the source to the resulting address. If the key is missing,
+// evaluation continues with the next rule.
 func SendAsMapped(m string, key ...Value) Expr { return translateMapped(expr.NATTypeSourceNAT, m, key) }
 
 // SendToMapped is SendAsMapped for the destination address.
@@ -93,7 +93,7 @@ func translateLoaded(typ expr.NATType) term {
 	}
 }
 
-// SetSourcePort rewrites the port of one packet of TCP or UDP. Unlike NAT, it does not concern the packet's connection.
+// SetSourcePort rewrites the source port of a TCP or UDP packet. Unlike NAT, it is stateless.
 func SetSourcePort(protocol byte, port uint16) Expr { return setPort(protocol, 0, port) }
 
 // SetDestPort is SetSourcePort for the destination port.
@@ -107,7 +107,7 @@ func setPort(protocol byte, offset uint32, port uint16) Expr {
 	})
 }
 
-// SetSource rewrites the IPv4 source address of one packet. Unlike NAT, it does not concern the packet's connection.
+// SetSource rewrites the source address of an IPv4 packet. Unlike NAT, it is stateless.
 func SetSource(a netip.Addr) Expr { return setAddress(sourceOffset, a) }
 
 // SetDestination is SetSource for the destination address.
@@ -124,7 +124,7 @@ func translate(typ expr.NATType, a netip.Addr) Expr {
 	return Expr{func(b *builder) { b.emit(constant(b.addr(a).AsSlice()...)) }, translateLoaded(typ)}
 }
 
-// TakeIn has a bridge hand a frame to the host instead of passing it on. mac is the bridge's.
+// TakeIn makes a bridge deliver a frame to the host instead of forwarding it. mac is the bridge's MAC address.
 func TakeIn(mac []byte) Expr {
 	return fixed(constant(mac...),
 		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseLLHeader, Offset: 0, Len: uint32(len(mac))},

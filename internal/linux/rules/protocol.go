@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsIP matches, in the family INet, the IP version that the rule is for.
+// IsIP matches packets of the IP version for which the rule is compiled. Use it in the family INet.
 func IsIP() Expr { return byFamily(network.Is(unix.NFPROTO_IPV4), IsIPv6()) }
 
-// IsIPv6 matches in the family INet, also while the keeper has no IPv6 prefix.
+// IsIPv6 matches IPv6 packets in the family INet, even if the keeper has no IPv6 prefix.
 func IsIPv6() Expr { return network.Is(unix.NFPROTO_IPV6) }
 
 // CarriesIP is IsIP for the family Bridge. It also matches frames with a VLAN tag.
@@ -31,7 +31,7 @@ func FromEthernet() Expr {
 // IsTCP matches TCP.
 func IsTCP() Expr { return Protocol.Is(unix.IPPROTO_TCP) }
 
-// ClampMSS lowers the maximum segment size in a TCP SYN to what the routes in both directions carry.
+// ClampMSS lowers the maximum segment size in a TCP SYN to fit the MTU of the routes in both directions.
 func ClampMSS() Expr {
 	const syn, optionMSS = 2, 2
 	return slices.Concat(IsTCP(), TCPFlags.And([]byte{syn}, nil).Not(0), fixed(
@@ -40,7 +40,7 @@ func ClampMSS() Expr {
 		&expr.Exthdr{SourceRegister: unix.NFT_REG_1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}))
 }
 
-// IsICMP matches ICMP, and ICMPv6 in the counterpart.
+// IsICMP matches ICMP in an IPv4 rule, and ICMPv6 in an IPv6 rule.
 func IsICMP() Expr { return byFamily(Protocol.Is(unix.IPPROTO_ICMP), Protocol.Is(unix.IPPROTO_ICMPV6)) }
 
 // ICMPType is the type of a message that IsICMP has matched.
@@ -52,7 +52,7 @@ func IsRedirect() Expr {
 	return append(IsICMP(), byFamily(ICMPType.Is(redirect4), ICMPType.Is(redirect6))...)
 }
 
-// HasFragmentHeader matches IPv6 packets with one, and restricts the rule to IPv6.
+// HasFragmentHeader matches packets with an IPv6 fragment header, and restricts the rule to IPv6.
 func HasFragmentHeader() Expr {
 	return append(Only(IPv6), fixed(
 		&expr.Exthdr{DestRegister: unix.NFT_REG_1, Type: unix.IPPROTO_FRAGMENT, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, Op: expr.ExthdrOpIpv6},
@@ -63,7 +63,7 @@ func HasFragmentHeader() Expr {
 const (
 	dscpMask               = 0x3f
 	dscpShift4, dscpShift6 = 2, 6
-	ipv4Checksum           = 10 // offset
+	ipv4Checksum           = 10 // the checksum's offset in the IPv4 header
 )
 
 var headerStart = header(expr.PayloadBaseNetworkHeader, 0, 2)
