@@ -75,6 +75,10 @@ const (
 // maxMessage is containerd's own default for the largest message it sends.
 const maxMessage = 16 << 20
 
+// flowWindow is the fixed size of gRPC's flow control windows. With dynamic windows, gRPC sends a ping after each reply to
+// estimate the bandwidth, which wakes the agent and containerd once more.
+const flowWindow = 1 << 20
+
 // New checks cfg and returns a client that has not connected yet. The caller
 // closes it.
 func New(cfg Config) (*Client, error) {
@@ -99,6 +103,8 @@ func New(cfg Config) (*Client, error) {
 			MinConnectTimeout: cfg.ConnectTimeout,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
+		grpc.WithStaticStreamWindowSize(flowWindow),
+		grpc.WithStaticConnWindowSize(flowWindow),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(),
 	)

@@ -220,14 +220,15 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
+	last := a.latest.Load()
 	a.mu.Lock()
+	if !force && len(a.dirty) == 0 && last.follows(subnets, endpoints, a.ready) {
+		a.mu.Unlock()
+		return last, changed
+	}
 	ready, search, fallbacks, dirty := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks), a.dirty
 	a.dirty = map[netip.Addr]bool{}
 	a.mu.Unlock()
-	last := a.latest.Load()
-	if !force && len(dirty) == 0 && last.follows(subnets, endpoints, ready) {
-		return last, changed
-	}
 	o := &observation{
 		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
 		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: zone.StoppedServices{},

@@ -161,7 +161,7 @@ func (rs *relays) close(r *relay) {
 func (rs *relays) all() []*relay {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
-	return slices.Collect(maps.Values(rs.byOwner))
+	return slices.AppendSeq(make([]*relay, 0, len(rs.byOwner)), maps.Values(rs.byOwner))
 }
 
 // drop closes a relay, unless a newer relay has already replaced it.
