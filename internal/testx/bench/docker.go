@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -26,8 +27,10 @@ var dockerMeasures = []string{dockerStream, dockerPackets, dockerRequests, docke
 
 // These are the kinds of host on which traffic is measured. A host has br_netfilter unless its name says otherwise.
 var (
-	bothDockers    = []string{docker28, docker26}
-	allDockerHosts = []string{docker28, docker28 + ", without br_netfilter", docker26, docker26 + ", without br_netfilter", docker26 + ", 30 networks"}
+	bothDockers     = []string{docker28, docker26}
+	unfilteredHosts = []string{docker28 + ", without br_netfilter", docker26 + ", without br_netfilter"}
+	filteredHosts   = []string{docker28, docker26, docker26 + ", 30 networks"}
+	allDockerHosts  = slices.Concat(filteredHosts, unfilteredHosts)
 )
 
 // dockerComparison compares the traffic of one Stellar setup with a baseline.
@@ -67,6 +70,12 @@ func (c dockerComparison) sources(measures ...string) (names []string) {
 		}
 	}
 	return names
+}
+
+// on returns the comparison restricted to some kinds of host.
+func (c dockerComparison) on(hosts []string) dockerComparison {
+	c.hosts = hosts
+	return c
 }
 
 // all returns the names of all the comparison's result rows.
