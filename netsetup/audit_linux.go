@@ -44,7 +44,10 @@ func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 // needsFullAudit reports whether a failed operation needs a retry, or the host routes by source address. Only a full
 // audit checks the sysctls for source routing.
 func (n *Network) needsFullAudit() bool {
-	if s := n.v6.current(); s.Reason != "" && !s.Disabled || n.filters.isolation.Load().err != nil || n.filters.outdated() || n.fast.incomplete() || n.PortForwards().Err != nil {
+	ipv6 := n.v6.current()
+	ipv6Failed := ipv6.Reason != "" && !ipv6.Disabled
+	isolationPending := n.filters.isolation.Load().err != nil || n.filters.outdated()
+	if ipv6Failed || isolationPending || n.fast.incomplete() || n.PortForwards().Err != nil {
 		return true
 	}
 	n.syncMu.Lock()

@@ -57,8 +57,11 @@ func (r routing) deletes(have containerRoute, index int) bool {
 	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
 		return true
 	}
-	return have.table == sourceTable(index) || have.dst == defaultRoute ||
-		have.table == r.table() && (have.metric >= gatewayMetric || r.multihomed && have.dst.IsSingleIP())
+	isGatewayOrGrant := have.metric >= gatewayMetric || r.multihomed && have.dst.IsSingleIP()
+	if have.table == r.table() && isGatewayOrGrant {
+		return true
+	}
+	return have.table == sourceTable(index) || have.dst == defaultRoute
 }
 
 // routesOf returns our routes of a container's interface.

@@ -24,11 +24,11 @@ type dockerBridges struct {
 	forwarding *forwarding
 	state      atomic.Pointer[dockerState] // as last observed; never nil
 	changed    atomic.Bool                 // the bridges have changed since the last Network.syncDocker
-	failed     atomic.Bool                 // the last call of writeTable has failed
+	failed     atomic.Bool                 // the last call of writeRules has failed
 
 	mu         sync.Mutex                // guards what follows, and one sync
 	translated map[netip.Addr]netip.Addr // Docker's address for each lease that the rules translate
-	synced     bool                      // this process has called writeTable
+	synced     bool                      // this process has called writeRules
 }
 
 func newDockerBridges(fw *forwarding) *dockerBridges {
@@ -41,7 +41,7 @@ func newDockerBridges(fw *forwarding) *dockerBridges {
 // container there, use dockerstate.BridgeName as the owner's interface. Attach then uses Docker's existing link.
 func (n *Network) DockerNetwork(ctx context.Context, name string) (network string, err error) {
 	bridge := dockerstate.BridgeName(name)
-	if s := n.docker.state.Load(); !slices.Contains(s.strangers, bridge) {
+	if s := n.docker.state.Load(); !slices.Contains(s.orphans, bridge) {
 		if b, ok := s.bridge(bridge); ok {
 			return b.network.Name, nil
 		}
@@ -59,7 +59,7 @@ func (n *Network) DockerNetwork(ctx context.Context, name string) (network strin
 // It makes no system call.
 func (n *Network) DockerBridges() map[string]string {
 	s, networks := n.docker.state.Load(), map[string]string{}
-	for _, name := range s.strangers {
+	for _, name := range s.orphans {
 		networks[name] = ""
 	}
 	for _, b := range s.bridges {
@@ -110,9 +110,9 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 			return nil
 		}
 		if len(s.ports)+len(before.ports) == 0 && len(s.bridges) == 0 && d.synced {
-			return d.writeTable(s, networks)
+			return d.writeRules(s, networks)
 		}
-		return errors.Join(d.writeTable(s, networks), syncLeaseRoutes(c, s), d.answerARP(s, links), enableHairpin(c, links))
+		return errors.Join(d.writeRules(s, networks), syncLeaseRoutes(c, s), d.answerARP(s, links), enableHairpin(c, links))
 	})
 	if err != nil {
 		return fmt.Errorf("networks of Docker: %w", err)
@@ -120,15 +120,15 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 	return nil
 }
 
-// writeTable updates the rules for Docker's bridges, and then ends the connections of leases whose translation has changed.
-func (d *dockerBridges) writeTable(s *dockerState, networks *networkList) (err error) {
+// writeRules updates the rules for Docker's bridges, and then ends the connections of leases whose translation has changed.
+func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err error) {
 	d.synced = true
 	docker := s.describe(networks, d.forwarding.uplinkNames())
 	translated := map[netip.Addr]netip.Addr{}
 	for _, l := range docker.Leases {
 		translated[l.Addr] = l.DockerAddr
 	}
-	hasOwnBridges, hasGuests := len(s.bridges)+len(s.strangers) > 0, s.present && len(docker.NoGuests) > 0
+	hasOwnBridges, hasGuests := len(s.bridges)+len(s.orphans) > 0, s.present && len(docker.NoGuests) > 0
 	if !hasOwnBridges && !hasGuests {
 		docker = nil
 	}

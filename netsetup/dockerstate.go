@@ -69,23 +69,24 @@ func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
 type dockerState struct {
 	present bool           // the host has a bridge with a name like Docker's
 	bridges []dockerBridge // the bridges that belong to Stellar networks
-	// strangers lists the managed bridges whose address matches no network, because the network was removed or this node has left it.
-	strangers []string
-	ports     []dockerPort
+	// orphans lists the managed bridges whose address matches no network, because the network was removed or this node has left it.
+	orphans []string
+	ports   []dockerPort
 }
 
 // observeDocker finds Docker's bridges and our endpoints among the host's links. It is pure.
 func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *dockerState {
 	s, macs := &dockerState{}, map[int]net.HardwareAddr{}
 	for _, l := range links {
-		s.present = s.present || isBridge(l) && (l.Name == noderules.DockerDefaultBridge || strings.HasPrefix(l.Name, noderules.DockerBridgePrefix))
+		hasDockerName := l.Name == noderules.DockerDefaultBridge || strings.HasPrefix(l.Name, noderules.DockerBridgePrefix)
+		s.present = s.present || isBridge(l) && hasDockerName
 		if !isBridge(l) || !dockerstate.IsBridgeName(l.Name) {
 			continue
 		}
-		if b, ok := partOf(l, addrs, networks); ok {
+		if b, ok := managedBridgeOf(l, addrs, networks); ok {
 			s.bridges, macs[b.index] = append(s.bridges, b), l.HardwareAddr
 		} else {
-			s.strangers = append(s.strangers, l.Name)
+			s.orphans = append(s.orphans, l.Name)
 		}
 	}
 	for _, l := range links {
@@ -101,12 +102,13 @@ func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *d
 	return s
 }
 
-// partOf finds the network of a bridge. It returns false unless the bridge has Docker's gateway address in one of this
+// managedBridgeOf finds the network of a bridge. It returns false unless the bridge has Docker's gateway address in one of this
 // node's subnets.
-func partOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, bool) {
+func managedBridgeOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, bool) {
 	for _, a := range addrs {
 		b := dockerBridge{l.Name, l.Index, networks.of(a.Prefix.Addr())}
-		if a.Index == l.Index && b.network.halvable() && !b.network.NoDocker && a.Prefix == netip.PrefixFrom(b.gateway(), b.network.Prefix.Bits()) {
+		allowsDocker := b.network.halvable() && !b.network.NoDocker
+		if a.Index == l.Index && allowsDocker && a.Prefix == netip.PrefixFrom(b.gateway(), b.network.Prefix.Bits()) {
 			return b, true
 		}
 	}
@@ -140,7 +142,7 @@ func (s *dockerState) hasLink(index int) bool {
 
 // sameBridges reports whether both have the same bridges, in the same networks.
 func (s *dockerState) sameBridges(o *dockerState) bool {
-	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.strangers, o.strangers)
+	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.orphans, o.orphans)
 }
 
 // withoutDockerHalves shrinks each subnet that has a Docker bridge to the half that holds the leases. The other half is

@@ -122,10 +122,11 @@ func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bo
 	have, bridge := make([]foundEntries, len(want)), ls.node.bridge.ifindex()
 	for k, e := range neighbours {
 		addr := nlx.IP(e.IP)
+		oursOnBridge := e.LinkIndex == bridge && e.State == unix.NUD_PERMANENT && e.Protocol == protocol
 		switch i, ok := byAddr[addr]; {
 		case ok && e.LinkIndex == want[i].link:
 			have[i].neighbour = &neighbours[k].Neigh
-		case !ok && bridged && e.LinkIndex == bridge && e.State == unix.NUD_PERMANENT && e.Protocol == protocol && !ls.filters.guard.admits(addr):
+		case !ok && bridged && oursOnBridge && !ls.filters.guard.admits(addr):
 			stale = append(stale, addr)
 			ls.table.noteMAC(addr, e.HardwareAddr) // its endpoint may have ended while no agent ran
 		}

@@ -75,8 +75,12 @@ func (f *fastPath) notePublished(addr netip.Addr, ports []publish.Port) {
 func (f *fastPath) entryOf(ep endpoint) (e fastpath.Endpoint, ok bool) {
 	networks := f.filters.networks.Load()
 	admitted := f.filters.guard.admission(ep.HostIndex)
-	if ep.leaving || !f.filtered[ep.HostIndex] || admitted.addr != ep.Addr || admitted.mac == nil || networks.isLeftover(ep) || f.filters.isolationFault(ep.Addr) != nil ||
-		f.foreignUseOf(ep) != "" {
+	isAdmitted := admitted.addr == ep.Addr && admitted.mac != nil
+	if ep.leaving || !f.filtered[ep.HostIndex] || !isAdmitted {
+		return e, false
+	}
+	isolated := !networks.isLeftover(ep) && f.filters.isolationFault(ep.Addr) == nil
+	if !isolated || f.foreignUseOf(ep) != "" {
 		return e, false
 	}
 	f.notePublished(ep.Addr, f.ports.publisher().Ports(ep.Addr))
@@ -103,8 +107,12 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 		// A subnet of the default network may contain a named network.
 		whole := network.named && network.Prefix.Bits() <= s.Prefix.Bits() ||
 			!slices.ContainsFunc(wanted.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(s.Prefix) })
-		if !ok || !whole || uplink.Index == 0 || slices.ContainsFunc(blocked, s.Prefix.Overlaps) || f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()) != "" ||
-			s.Router && !f.filters.ingress.admits(s.Via, wanted.prefixesOf(network.Prefix)) {
+		if !ok || !whole || uplink.Index == 0 || slices.ContainsFunc(blocked, s.Prefix.Overlaps) {
+			continue
+		}
+		usedByOthers := f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()) != ""
+		losesICMPErrors := s.Router && !f.filters.ingress.admits(s.Via, wanted.prefixesOf(network.Prefix))
+		if usedByOthers || losesICMPErrors {
 			continue
 		}
 		all = append(all, fastpath.Subnet{Prefix: s.Prefix, Via: s.Via, Network: id, Index: uplink.Index, MTU: uplink.MTU})

@@ -202,7 +202,9 @@ func (sw *ipv6Switch) setStatus(s IPv6Status) {
 		sw.log.Info("IPv6 switched", "prefix", ula.From(s.Prefix).String())
 	}
 	sw.cfg.OnIPv6Status()
-	if !s.Prefix.IsValid() && s.Reason != before.Reason || !before.Prefix.IsValid() && before.Reason != "" {
+	hasNewReason := !s.Prefix.IsValid() && s.Reason != before.Reason
+	hadReason := !before.Prefix.IsValid() && before.Reason != ""
+	if hasNewReason || hadReason {
 		for _, ep := range sw.table.all() { // Each endpoint's status includes the node's reason.
 			sw.cfg.OnIPv6Endpoint(ep.Owner)
 		}

@@ -245,7 +245,9 @@ func deleteHostEntries(c *nlx.Conn, index int, addrs ...netip.Addr) error {
 
 // attachIPv6 configures IPv6 for the endpoint, and returns the resulting state. It sends no netlink request while IPv6 is off.
 func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
-	if !a.links.hasIPv6 || !ep.ipv6.addr.IsValid() && !a.links.v6.endpointPrefix().IsValid() && !(a.t.Adopted && loadOrZero(&a.links.v6.wanted).IsValid()) {
+	mayHaveAddr := ep.ipv6.addr.IsValid() || a.t.Adopted && loadOrZero(&a.links.v6.wanted).IsValid()
+	needsSync := mayHaveAddr || a.links.v6.endpointPrefix().IsValid()
+	if !a.links.hasIPv6 || !needsSync {
 		return endpointIPv6{}
 	}
 	start := time.Now()

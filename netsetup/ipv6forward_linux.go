@@ -80,7 +80,8 @@ func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	for _, l := range links {
 		listed := slices.Contains(have.Opened.IPv6, l.Name)
 		lost := on && all == "0" && len(have.Opened.IPv6) == 0
-		if l.Group != linkGroup && l.Index != loIndex && (t.all || l.IPv6.ForceForwarding && (listed || lost)) {
+		forced := l.IPv6.ForceForwarding && (listed || lost)
+		if l.Group != linkGroup && l.Index != loIndex && (t.all || forced) {
 			t.opened = append(t.opened, l)
 		}
 	}

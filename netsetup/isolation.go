@@ -39,7 +39,7 @@ func unconfined(wanted, active *networkList) map[netip.Prefix]bool {
 	for _, w := range wanted.named() {
 		have := active.of(w.Prefix.Addr())
 		have.Name, have.PartOf, have.NoDocker, have.NoGuests = w.Name, w.PartOf, w.NoDocker, w.NoGuests // The isolation rules do not use these fields.
-		joined := slices.ContainsFunc(active.parts[w.Prefix], func(p netip.Prefix) bool { return !wanted.joins(w.Prefix, p) })
+		joined := slices.ContainsFunc(active.allPrefixes[w.Prefix], func(p netip.Prefix) bool { return !wanted.joins(w.Prefix, p) })
 		if have != w || joined {
 			failed[w.Prefix] = true
 		}

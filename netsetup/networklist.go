@@ -55,8 +55,8 @@ type networkList struct {
 	// addresses that no other network has. The named networks follow, sorted by prefix.
 	all    []localNetwork
 	grants []Grant // sorted, with one entry for each protocol and pair of known prefixes
-	// parts maps a prefix to all prefixes of its network. It omits networks with a single prefix.
-	parts map[netip.Prefix][]netip.Prefix
+	// allPrefixes maps a prefix to all prefixes of its network. It omits networks with a single prefix.
+	allPrefixes map[netip.Prefix][]netip.Prefix
 }
 
 // defaultOnly returns the list of a node without named networks.
@@ -87,14 +87,16 @@ func newNetworkList(c Config, named []NetworkSpec, grants []Grant) (*networkList
 
 // prefixesOf returns all prefixes of the network that has the prefix p, sorted.
 func (r *networkList) prefixesOf(p netip.Prefix) []netip.Prefix {
-	if all := r.parts[p]; all != nil {
+	if all := r.allPrefixes[p]; all != nil {
 		return all
 	}
 	return []netip.Prefix{p}
 }
 
 // joins reports whether two prefixes belong to one network.
-func (r *networkList) joins(p, q netip.Prefix) bool { return p == q || slices.Contains(r.parts[p], q) }
+func (r *networkList) joins(p, q netip.Prefix) bool {
+	return p == q || slices.Contains(r.allPrefixes[p], q)
+}
 
 // checkNetworks returns the valid named networks, sorted, and an error for each invalid network by name. Named networks
 // are routed even in bridge mode, so every packet between two networks passes the isolation rules in the host's IP
@@ -124,7 +126,7 @@ func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid m
 
 // with returns a copy of r with different named networks and grants. The networks must be valid and sorted.
 func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
-	r = &networkList{all: slices.Concat(r.all[:1], named), parts: map[netip.Prefix][]netip.Prefix{}}
+	r = &networkList{all: slices.Concat(r.all[:1], named), allPrefixes: map[netip.Prefix][]netip.Prefix{}}
 	byFirst := map[netip.Prefix][]netip.Prefix{}
 	for _, w := range named {
 		first := cmp.Or(w.PartOf, w.Prefix)
@@ -132,7 +134,7 @@ func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
 	}
 	for _, w := range named {
 		if all := byFirst[cmp.Or(w.PartOf, w.Prefix)]; len(all) > 1 {
-			r.parts[w.Prefix] = all
+			r.allPrefixes[w.Prefix] = all
 		}
 	}
 	for _, g := range grants {
@@ -156,15 +158,16 @@ func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
 func widest(sorted []Grant) (out []Grant) {
 	var pair, protocol Grant // the latest grant for all protocols, and the latest for all ports
 	for i, g := range sorted {
-		without := Grant{From: g.From, To: g.To}
-		every := without
-		every.Protocol = g.Protocol
-		if i > 0 && (g == sorted[i-1] || g != without && pair == without || g != every && protocol == every) {
+		allProtocols := Grant{From: g.From, To: g.To}
+		allPorts := Grant{From: g.From, To: g.To, Protocol: g.Protocol}
+		coveredByPair := g != allProtocols && pair == allProtocols
+		coveredByProtocol := g != allPorts && protocol == allPorts
+		if i > 0 && (g == sorted[i-1] || coveredByPair || coveredByProtocol) {
 			continue
 		}
-		if out = append(out, g); g == without {
+		if out = append(out, g); g == allProtocols {
 			pair = g
-		} else if g == every {
+		} else if g == allPorts {
 			protocol = g
 		}
 	}

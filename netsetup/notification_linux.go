@@ -208,7 +208,8 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 		if ok && r.Protocol != protocol && len(w.n.PortForwards().Spec.Targets) > 0 {
 			return true // the LAN may have changed
 		}
-		return ok && (r.Default() || typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK && !isUplink(r.Index))
+		newOnLinkRoute := typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK
+		return ok && (r.Default() || newOnLinkRoute && !isUplink(r.Index))
 	}
 	return false
 }

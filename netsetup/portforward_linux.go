@@ -99,7 +99,7 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 		pf.applied.Store(&PortForwardState{Err: fmt.Errorf("forwarded ports: %w", err)})
 		return nil
 	}
-	if err = errors.Join(err, pf.writeTable(now), pf.syncLocalnet(c, h.Links, now)); err != nil {
+	if err = errors.Join(err, pf.writeRules(now), pf.syncLocalnet(c, h.Links, now)); err != nil {
 		now.Err = fmt.Errorf("forwarded ports: %w", err)
 	}
 	if !reflect.DeepEqual(loadOrZero(&pf.applied).Spec, now.Spec) {
@@ -109,9 +109,9 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 	return replies
 }
 
-// writeTable applies the rules for a state. If the kernel refuses changed ports, writeTable empties s.Spec and keeps
+// writeRules applies the rules for a state. If the kernel refuses changed ports, writeRules empties s.Spec and keeps
 // only the tunnel's source filter, because the previous rules may contain removed ports.
-func (pf *portForwards) writeTable(s *PortForwardState) error {
+func (pf *portForwards) writeRules(s *PortForwardState) error {
 	var inForce bool // The kernel has these ports already, so an error cannot leave a removed port open.
 	write := func(spec portforward.Spec) error {
 		return pf.filters.rules.Update(func(node *noderules.Node) {
@@ -218,7 +218,8 @@ func syncReplyRoutes(c *nlx.Conn, all []nlx.TableRoute, wanted []portforward.Rep
 		}
 	}
 	for _, r := range all {
-		if r.Protocol == protocol && portforward.IsReplyTable(r.Table) && !slices.ContainsFunc(wanted, func(w portforward.ReplyRoute) bool { return w.Table == r.Table }) {
+		isReplyRoute := r.Protocol == protocol && portforward.IsReplyTable(r.Table)
+		if isReplyRoute && !slices.ContainsFunc(wanted, func(w portforward.ReplyRoute) bool { return w.Table == r.Table }) {
 			errs = append(errs, ignoreErrno(c.RouteDel(inTable(r)), unix.ESRCH))
 		}
 	}

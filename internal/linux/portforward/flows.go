@@ -22,13 +22,17 @@ func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool)
 		d = s.Listeners[i].Destination
 	}
 	if !f.HasLabel(publish.ListenerLabel) && !f.HasLabel(publish.TargetLabel) { // A UDP flow may have begun before the port was added.
-		return d.Addr.IsValid() && f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
+		untranslatedUDP := f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst
+		return d.Addr.IsValid() && untranslatedUDP && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
 	}
 	first := netip.AddrPortFrom(f.ReplySrc.Addr(), f.ReplySrc.Port()-(f.Dst.Port()-d.Ports.HostPort))
-	return first != netip.AddrPortFrom(d.Addr, d.Ports.Container) && (f.Protocol != unix.IPPROTO_TCP || !slices.Contains(d.Others, first))
+	staysWithReplica := f.Protocol == unix.IPPROTO_TCP && slices.Contains(d.Others, first)
+	return first != netip.AddrPortFrom(d.Addr, d.Ports.Container) && !staysWithReplica
 }
 
 func (d Destination) covers(f nlx.Flow) bool {
 	r, port := d.Ports, int(f.Dst.Port())
-	return f.Protocol == r.Protocol && port >= int(r.HostPort) && port < int(r.HostPort)+r.Count && (!r.Host.IsValid() || r.Host == f.Dst.Addr())
+	inRange := port >= int(r.HostPort) && port < int(r.HostPort)+r.Count
+	atAddress := !r.Host.IsValid() || r.Host == f.Dst.Addr()
+	return f.Protocol == r.Protocol && inRange && atAddress
 }
