@@ -132,7 +132,7 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 	networks := pf.filters.networks.Load()
 	out := portforward.Host{
 		Gateway: pf.cfg.Gateway, Group: noderules.EncodedLinkGroup(), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
-		NextHops: map[netip.Addr]portforward.NextHop{}, DockerBridges: dockerstate.BridgePrefix, RewriteRefused: pf.cfg.rewriteRefused,
+		NextHops: map[netip.Addr]portforward.NextHop{}, DockerBridges: dockerstate.BridgePrefix,
 	}
 	if s.Empty() {
 		return out

@@ -34,8 +34,8 @@
 //
 // Entering a base chain costs more than several rules, so a hook gets a further base chain only if a rule must run on
 // the other side of connection tracking, NAT or iptables. Checks share their base chain. A check must therefore drop
-// or return, and never accept. Only the shortcuts accept, and a new check in "forward" must either precede them or
-// add its condition to them.
+// or return, because an accept would skip the later checks. The exceptions are the shortcuts, and two checks that
+// build.go marks. A new check in "forward" must either precede the shortcuts or add its condition to them.
 //
 // # Other tables
 //

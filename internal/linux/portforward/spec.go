@@ -79,8 +79,6 @@ type Host struct {
 	NextHops map[netip.Addr]NextHop
 	// RouteErrors holds the error for each reply route that the kernel has refused, keyed by routing table.
 	RouteErrors map[uint32]error
-	// RewriteRefused is true if the kernel refuses rules that rewrite packets.
-	RewriteRefused bool
 }
 
 // NextHop is how the host reaches another node.
