@@ -136,9 +136,14 @@ func (c dockerConsole) joinsProject(server dockerConsole) {
 
 // recreatesNetwork connects a network that has --docker, and has Docker create the name again with other settings.
 func (c dockerConsole) recreatesNetwork(server dockerConsole) {
-	c.types("docker network create mesh; serve old mesh", 0)
+	c.types("docker network create mesh; serve old mesh; docker network connect mesh shop-db-1", 0)
 	server.types("stellar network create mesh --docker", 0)
-	c.followsHint(c.reports("it is not connected"), "stellar docker connect")
+	report := c.reports("it is not connected")
+	if strings.Count(report, "stellar docker connect") != 1 {
+		c.t.Errorf("want one finding, which prints its command once:\n%s", report)
+	}
+	c.types("docker network disconnect mesh shop-db-1", 0)
+	c.followsHint(report, "stellar docker connect")
 	c.wantInterfaces("old", 2)
 	c.types("docker stop old; docker network rm mesh; docker network create --internal mesh; serve new mesh", 0)
 	// The agent trusts a container's saved network ID, because Docker starts no container with an outdated ID.

@@ -157,7 +157,7 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 	if atHome.plain("up", "-d", "app"); home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
 		t.Errorf("a plain up has recreated or detached app, which has %+v", home.endpointsOf("shop-app-1"))
 	}
-	if out := atHome.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, "of project shop is missing") || strings.Contains(out, "is not in") {
+	if out := atHome.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, "of project shop is missing") || strings.Contains(out, "not connected to Stellar") {
 		t.Errorf("check after the plain up:\n%s", out)
 	}
 	atHome.compose("override", "app")

@@ -232,12 +232,7 @@ func TestDockerRevertOneMachine(t *testing.T) {
 	if strings.Count(out, "compose-override") != 1 || strings.Contains(out, "no longer matches") {
 		t.Errorf("want one finding about the project:\n%s", out)
 	}
-	for _, want := range []string{"as after `stellar docker revert` or", "stellar compose up -d --no-deps app", "in order to uninstall Stellar"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("the output of check lacks %q:\n%s", want, out)
-		}
-	}
-	atHome.compose("up", "-d", "--no-deps", "app")
+	atHome.followsFix("Docker's network shop_default is not connected to Stellar, so other machines do not reach it; this affects 1 container: shop-app-1")
 	p.server.gets("shop-web-1", map[string]string{"app": "app"})
 
 	wantOutput(t, p.home.revert(), 0)
@@ -246,7 +241,7 @@ func TestDockerRevertOneMachine(t *testing.T) {
 		t.Errorf("the server's check has findings after the home machine has left:\n%s", out)
 	}
 	out = atHome.with(nil, binary, "check", "-o", "json").stdout
-	if !strings.Contains(out, "removed") || strings.Contains(out, "stellar compose up") {
+	if !strings.Contains(out, "removed") || strings.Contains(out, "stellar compose up") || strings.Contains(out, "docker connect") {
 		t.Errorf("the home machine's check must report the removal, and must not suggest reconnecting the project:\n%s", out)
 	}
 	if list := atHome.with(nil, binary, "service", "ls"); !strings.Contains(list.stdout, "app") || strings.Contains(list.stdout, "web") || list.stderr != "" {

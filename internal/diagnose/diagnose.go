@@ -30,6 +30,8 @@ type Node interface {
 	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
 	// DockerRenumberings returns the old and new addresses of the managed Docker networks.
 	DockerRenumberings(ctx context.Context) ([]firewall.Renumbering, error)
+	// ListDockerNetworks returns Docker's networks with their states and problems.
+	ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, error)
 }
 
 // parts are the node's, with the methods of this package.

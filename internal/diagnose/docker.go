@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -39,6 +41,7 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 	}
 	defer func() { _ = client.Close() }()         // it has only read
 	containers, _ := client.DockerContainers(ctx) // none after an error
+	dockerNetworks := sync.OnceValue(func() []api.DockerNetwork { return b.dockerNetworks(ctx) })
 	for _, c := range containers {
 		network := cmp.Or(labels.OfUser(&c, labels.Trust{}, labels.Network), c.Annotations[labels.Network])
 		fact := check.DockerContainer{
@@ -52,8 +55,11 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 		case c.Docker.Err != nil && !in(""):
 			fact.Unreadable = c.Docker.Err.Error()
 		case network == "" && c.Docker.Service != "":
-			fact.Project, fact.Service = labels.Printable(c.Docker.Project), labels.Printable(c.Docker.Service)
-			fact.Missing = slices.DeleteFunc(counterparts(c.Docker.Networks, networks), in)
+			fact.Missing = filter(c.Docker.Networks, func(ofDocker string) bool {
+				name := compose.NetworkName(ofDocker)
+				nodeHasNetwork := slices.ContainsFunc(networks, func(s ipam.Subnet) bool { return s.Network == name })
+				return nodeHasNetwork && !in(name) && needsConnecting(ofDocker, dockerNetworks())
+			})
 		}
 		facts.Containers = append(facts.Containers, fact)
 		i := slices.IndexFunc(endpoints, func(e agent.Endpoint) bool {
@@ -78,14 +84,25 @@ func (b *Backend) dockerRenumberings(ctx context.Context) []firewall.Renumbering
 	return changes
 }
 
-// counterparts returns those of this node's networks that `stellar compose` puts beside networks of Docker.
-func counterparts(ofDocker []string, networks []ipam.Subnet) (names []string) {
-	for _, n := range ofDocker {
-		if name := compose.NetworkName(n); slices.ContainsFunc(networks, func(s ipam.Subnet) bool { return s.Network == name }) {
-			names = append(names, name)
-		}
+// dockerNetworks lists Docker's networks. It returns nothing if dockerd does not answer in time.
+func (b *Backend) dockerNetworks(ctx context.Context) []api.DockerNetwork {
+	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
+	defer cancel()
+	list, err := b.node.ListDockerNetworks(ctx)
+	if err != nil {
+		b.log.Debug("cannot list Docker's networks", "err", err)
 	}
-	return names
+	return list
+}
+
+// needsConnecting reports whether `stellar docker connect` is the fix for a container that has no endpoint in the named
+// Docker network. It is not if the network is already connected or managed, or has its own docker-network finding.
+func needsConnecting(name string, all []api.DockerNetwork) bool {
+	i := slices.IndexFunc(all, func(n api.DockerNetwork) bool { return n.Name == name })
+	if i < 0 {
+		return true
+	}
+	return all[i].State == api.DockerPlain && all[i].Problem == ""
 }
 
 // openDockerNetworks returns a note for each network of this node's Docker containers that is open to the LAN.

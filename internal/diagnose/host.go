@@ -69,14 +69,14 @@ func (b *Backend) checkHosts(ctx context.Context, allNodes bool) (api.CheckRepor
 		default:
 			node.Error = a.Err.Error()
 		}
-		own.Nodes, own.Items = append(own.Nodes, node), appendFindings(own.Items, a.Value.Items)
+		own.Nodes, own.Items = append(own.Nodes, node), append(own.Items, a.Value.Items...)
 		for _, note := range a.Value.Notes {
 			own.Notes = append(own.Notes, a.Node.Name+": "+note)
 		}
 		own.Advice = append(own.Advice, a.Value.Advice...)
 	}
 	slices.SortFunc(own.Nodes, func(x, y api.CheckedNode) int { return strings.Compare(x.Node, y.Node) })
-	own.Items, own.Advice = check.ExplainAcross(own.Items), slices.Compact(slices.Sorted(slices.Values(own.Advice)))
+	own.Items, own.Advice = check.MergeAcross(check.ExplainAcross(own.Items)), slices.Compact(slices.Sorted(slices.Values(own.Advice)))
 	return own, nil
 }
 
@@ -241,6 +241,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	}
 	g.Docker = b.dockerFacts(ctx, p, endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
+	g.Names = containerNames(endpoints, g.Facts)
 	g.Placements, g.Adopted = p.Networks.Placements(), p.Networks.Projects().Adopted
 	b.knownPorts(p, &g.Facts)
 	g.Takeover, g.Clients = p.TakeoverHint(), p.clients()

@@ -118,3 +118,18 @@ func sidecarFacts(list []agent.DetachedSidecar) (out []check.Sidecar) {
 	}
 	return out
 }
+
+// containerNames maps NAMESPACE/ID to the name that Docker or nerdctl has given the container.
+func containerNames(endpoints []agent.Endpoint, f check.Facts) map[string]string {
+	names := map[string]string{}
+	for _, c := range f.Docker.Containers {
+		names[c.Who] = c.Name
+	}
+	for _, e := range endpoints {
+		names[e.Key.String()] = e.Name
+	}
+	for _, s := range f.Sidecars {
+		names[s.Who] = s.Name
+	}
+	return names
+}

@@ -14,7 +14,6 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -62,7 +61,7 @@ func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	switch {
 	case s.Disabled:
 		f.Message = s.Reason + ": its containers have IPv4 only"
-		f.Mend = "sysctl -w net.ipv6.conf.all.disable_ipv6=0; to keep it, remove that setting from /etc/sysctl.d and ipv6.disable from the kernel command line"
+		f.Mend = "sysctl -w net.ipv6.conf.all.disable_ipv6=0; to keep it, remove that setting from /etc/sysctl.d"
 		if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
 			f.Mend = enableKernelIPv6
 		}
@@ -99,7 +98,7 @@ func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint
 		out.Problem.Mend = fmt.Sprintf("raise the MTU between the nodes to at least %d: IPv6 needs %d, and WireGuard adds up to %d", minIPv6MTU+wireGuardOverhead, minIPv6MTU, wireGuardOverhead)
 	default:
 		out.ClosedPort = port
-		out.Problem.Mend = fmt.Sprintf("open %d/udp on both nodes, each for the other's address: %s", out.ClosedPort, firewall.OpenPort("ADDRESS", out.ClosedPort, "udp"))
+		out.Problem.Mend = fmt.Sprintf("open %d/udp in the firewalls of both nodes and between them", out.ClosedPort)
 	}
 	return out
 }

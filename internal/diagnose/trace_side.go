@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -69,6 +70,10 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	counters := trace.Counters(f, place) // Read the interface counters before the DNS query increments them.
 	queryDNS(ctx, f, place, s.Probe)
+	if f.Query != nil {
+		status, err := b.node.RawStatus(ctx)
+		f.DNSServerFails = err == nil && check.DNSServerFails(status.Checks)
+	}
 	side := trace.Side(f)
 	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
 	for _, hops := range [][]api.TraceHop{side.Leave, side.Enter} {

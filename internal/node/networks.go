@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -63,6 +64,11 @@ func (n *Node) newDockerKeeper() *dockernet.Keeper {
 // DockerRenumberings implements diagnose.Node.
 func (n *Node) DockerRenumberings(ctx context.Context) ([]firewall.Renumbering, error) {
 	return n.docker.Renumberings(ctx)
+}
+
+// ListDockerNetworks implements diagnose.Node.
+func (n *Node) ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, error) {
+	return n.docker.List(ctx, "")
 }
 
 // networkParts returns the parts that the backend of the networks needs.

@@ -20,45 +20,43 @@ const (
 	// FixRoutes restores the routes to other nodes.
 	FixRoutes = "stellar route sync"
 	// FixOverlap is the fix for the cause RangeOverlap.
-	FixOverlap = "ip route show table all shows what uses it; give that another range, or this node another subnet: stellar cluster leave, and join again"
-	// FixDNS is for a DNS query that fails without a known cause.
-	FixDNS = "if stellar status warns of the DNS server: systemctl restart stellar-dns; otherwise look for a rule that drops or redirects port 53: nft list ruleset"
+	FixOverlap = "move the host's own interface or route to another range; ip route show table all lists the routes"
+	// fixDNSServer restarts the DNS server.
+	fixDNSServer = "systemctl restart stellar-dns"
 	// FixDefaultRoute is the fix for a host that has no default route.
-	FixDefaultRoute = "ip route add default via ROUTER; or, where there is nothing outside: stellar agent config set masquerade false && " + FixRestart
+	FixDefaultRoute = "ip route add default via ROUTER"
 )
 
 // FixEndpoint restores a container's link, with its addresses, routes and neighbours on both sides.
 func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 
-// FixUnattached returns the fix for a container that did not get its network. code is the agent's rejection code. It is
-// empty if the container is not running or the agent is still retrying.
-func FixUnattached(who, code string) string {
-	var fix string
+// FixUnattached returns the fix for a container that did not get its network. code is the agent's rejection code, or "" if the agent
+// retries the attach.
+func FixUnattached(code string) string {
 	switch code {
 	case "":
-		fix = "start the container if it does not run; otherwise journalctl -u stellar -n 50 shows the attempts"
+		return "journalctl -u stellar -n 50 shows the attempts"
 	case "subnet-full", "node-full":
-		fix = "delete containers that you do not need, or start this one on another node; stellar ipam check finds leaked addresses"
+		return "delete containers that you do not need on this node"
 	case "address-taken", "address-reserved", "address":
-		fix = "recreate the container with a free address of this node's subnet, or without a fixed one; stellar ipam show IP names an address's owner"
+		return "recreate the container with a free address of this node's subnet"
 	case "mac-taken":
-		fix = "recreate the container with another MAC address, or without a fixed one"
+		return "recreate the container with another MAC address"
 	case "port-taken":
-		fix = "stop the container or program that has the port, or publish another port"
+		return "publish another port of the host"
 	case "network", "network-denied":
-		fix = "recreate the container in a network that it may use: stellar network ls; or create the network, or allow the container's namespace in it; for a compose project: stellar compose up -d"
+		return "recreate the container in a network that it may use: stellar network ls"
 	case "host-network":
-		fix = "recreate the container without the host's network, or without Stellar's labels"
+		return "recreate the container without the host's network"
 	case "runtime":
-		fix = "recreate the container with the runtime runc or crun"
+		return "recreate the container with the runtime runc or crun"
 	case "image-label", "image-unreadable":
-		fix = "recreate the container with that label as an annotation"
+		return "recreate the container with that label as an annotation"
 	case "interface", "route":
-		fix = "recreate the container without its other network, or without the interface or route that the message names"
+		return "recreate the container without the interface or route that the message names"
 	default:
-		fix = "recreate the container with a correct value for the label or option that the message names"
+		return "recreate the container with a correct value for the label or option that the message names"
 	}
-	return fix + "; details: stellar endpoint inspect " + who
 }
 
 // FixLinkDown is for a bridge or an uplink that is down.
@@ -102,7 +100,7 @@ func FixHostRoute(a netip.Addr, link string) string {
 
 // FixForeignRoute returns the fix for another program's route that overrides Stellar's route to a subnet.
 func FixForeignRoute(subnet netip.Prefix) string {
-	return fmt.Sprintf("ip route show to match %[1]s and ip route show to root %[1]s list them; delete the one that is not Stellar's, or give its network another range", subnet)
+	return fmt.Sprintf("delete the route that is not Stellar's: ip route show to match %[1]s and ip route show to root %[1]s list the routes", subnet)
 }
 
 // FixRuleTo returns the command that adds a policy rule to route packets to containers through the main table. first is
@@ -125,12 +123,12 @@ func FixNotAdjacent(node netip.Addr) string {
 	if !node.IsValid() {
 		return "stellar check --all-nodes shows which node lacks an address or WireGuard"
 	}
-	return fmt.Sprintf("ip route get %s shows the route; let the node advertise an address on a common link, there: stellar agent config set advertise ADDRESS && %s", node, FixRestart)
+	return fmt.Sprintf("replace %s with an address on a common link, on that node: stellar agent config set advertise ADDRESS && %s", node, FixRestart)
 }
 
 // FixRouterNotAdjacent returns the fix for an infrastructure router that shares no link with this node.
 func FixRouterNotAdjacent(router netip.Addr) string {
-	return fmt.Sprintf("ip route get %s shows the route; name an address that the router has on a link of this node", router)
+	return fmt.Sprintf("replace %s with an address that the router has on a link of this node", router)
 }
 
 // FixDuplicate is for an address that several machines have.
@@ -140,17 +138,17 @@ func FixDuplicate(a netip.Addr, link string) string {
 
 // FixPeer is for a node that does not answer at all.
 func FixPeer(node string) string {
-	return fmt.Sprintf("start the machine, or on node %s: stellar check", node)
+	return fmt.Sprintf("make sure that the machine runs; then, on node %s: stellar check", node)
 }
 
 // FixPeerAgent returns the fix for a node whose machine is reachable but whose agent does not answer.
 func FixPeerAgent(node string) string {
-	return fmt.Sprintf("on node %s: %s; stellar check", node, FixRestart)
+	return fmt.Sprintf("on node %s: %s", node, FixRestart)
 }
 
 // FixUplinkMTU returns the fix for a container whose MTU exceeds the MTU of the host's uplink.
-func FixUplinkMTU(uplink string, uplinkMTU int, who string, mtu int) string {
-	return fmt.Sprintf("ip link set %s mtu %d, if the network supports it; or restart %s, which then gets %d unless mtu is configured", uplink, mtu, who, uplinkMTU)
+func FixUplinkMTU(uplink string, mtu int) string {
+	return fmt.Sprintf("if the network supports it: ip link set %s mtu %d", uplink, mtu)
 }
 
 // FixPathMTU is for a path between nodes that loses packets above mtu.
@@ -160,20 +158,33 @@ func FixPathMTU(mtu int) string {
 
 // FixPacketsLost returns the fix for unanswered probes to another node, when no local cause was found.
 func FixPacketsLost(node string) string {
-	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines, and at a provider's check of source addresses", node)
+	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines", node)
 }
 
 // FixNotProbed is for a node that cannot make a temporary endpoint.
 func FixNotProbed(node string) string {
-	return fmt.Sprintf("on node %s: stellar status; if a network is full there, remove its stopped containers", node)
+	return fmt.Sprintf("on node %s: stellar status", node)
 }
 
-// FixDockerNames returns the fix for a Docker container that cannot resolve the cluster's DNS names.
-func FixDockerNames(container string) string {
-	return "if the container has flushed its own nftables rules: docker restart " + container + "; else: systemctl restart stellar-dns"
+// FixDNS returns the fix for a DNS query that fails although no rule is known to drop it. serverFails is true if the agent's status
+// warns about the DNS server.
+func FixDNS(serverFails bool) string {
+	if serverFails {
+		return fixDNSServer
+	}
+	return "look for a rule that drops or redirects port 53: nft list ruleset"
+}
+
+// FixDockerNames returns the fix for a Docker container that gets no answer for the cluster's names. If the DNS server works, the
+// container has lost the nftables rules that redirect its queries, and a restart restores them.
+func FixDockerNames(container string, serverFails bool) string {
+	if serverFails {
+		return fixDNSServer
+	}
+	return "docker restart " + container
 }
 
 // FixDockerStopped returns the fix for a Docker container that has exited or keeps restarting.
 func FixDockerStopped(container string) string {
-	return "docker logs --tail 20 " + container + " shows why it has ended; to start it: docker start " + container
+	return "docker logs --tail 20 " + container + " shows why it has ended"
 }

@@ -32,7 +32,7 @@ func (n *Member) checkRaft(add AddCheck) {
 	s := n.Store.Stats()
 	switch {
 	case s.FSMError != nil:
-		add("raft", api.Err, fmt.Sprintf("stopped: %v (%s)", s.FSMError, stoppedHint(s.FSMError)))
+		add("raft", api.Err, fmt.Sprintf("stopped: %v; %s", s.FSMError, stoppedHint(s.FSMError)))
 	case s.State == "following" && s.Following == "":
 		add("raft", api.Warn, "follows no server: none is reachable; using the last known state")
 	case s.State == "following":
@@ -66,7 +66,7 @@ func (n *Member) leaderHint() string {
 		return ""
 	}
 	slices.Sort(dialled)
-	return fmt.Sprintf("; this node dials %s (tcp): `stellar check` shows whether a firewall or a stopped agent is the cause; if a server has a new address: `stellar cluster join ADDRESS`",
+	return fmt.Sprintf("; this node dials %s (tcp): `stellar check` shows the cause",
 		strings.Join(dialled, ", "))
 }
 

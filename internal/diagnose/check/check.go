@@ -30,6 +30,7 @@ func Judge(f Facts) []api.CheckFinding {
 		j.insides()
 	}
 	j.f = f
+	j.uplinkMTU()
 	j.resolvConfs()
 	j.docker()
 	j.renumbered()
@@ -66,7 +67,7 @@ func Judge(f Facts) []api.CheckFinding {
 	slices.SortStableFunc(found, func(a, b api.CheckFinding) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(cause.Place(a.Code), cause.Place(b.Code)), cmp.Compare(a.Subject, b.Subject))
 	})
-	return found
+	return f.mergeByCause(found)
 }
 
 // judgement collects findings.

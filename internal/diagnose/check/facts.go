@@ -56,6 +56,7 @@ type Facts struct {
 	MACs        map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
 	Insides     []Inside              // of the containers that run, as far as an agent knows them
 	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
+	Names       map[string]string     // the engines' names of the containers, by NAMESPACE/ID
 	Docker      Docker
 	Sidecars    []Sidecar
 	Placements  []api.Placement  // of the whole cluster

@@ -60,7 +60,7 @@ func TestJudgeIPv6(t *testing.T) {
 		{"no uplink", func(f *Facts) { noDefault(f); f.IPv6.Addrs = nil }, "", ""},
 		{"a home network with a unique local prefix", func(f *Facts) { noDefault(f); f.IPv6.Addrs[0].Prefix = netip.MustParsePrefix("fd99::1/64") }, "", ""},
 		{"a global address on another program's bridge", func(f *Facts) { noDefault(f); f.IPv6.Addrs[0].Index = 9 }, "", ""},
-		{"lost default route", noDefault, cause.DefaultRoute, "via ROUTER dev eth0"},
+		{"lost default route", noDefault, cause.DefaultRoute, "advertisements to eth0"},
 		{"advertisements ignored", func(f *Facts) { noDefault(f); f.IPv6.IgnoresRA = map[string]bool{"eth0": true} }, cause.DefaultRoute, "with the next advertisement"},
 		{"a disabled host explains its containers", func(f *Facts) {
 			f.IPv6.Host, f.IPv6.Lacking = cause.Finding{Code: cause.IPv6Host, Mend: "enable it"}, []NoIPv6{{Who: "default/a1"}}
@@ -75,10 +75,10 @@ func TestJudgeIPv6(t *testing.T) {
 			listener("[::]:5432:5432")(f)
 			f.IPv6.Published, f.IPv6.IPv4Only = []Published{f.IPv6.IPv4Only[0].Published}, nil
 		}, cause.PortOpen, "need no published port"},
-		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[f.IPv6.Peers[0].sample()] = "eth0" }, cause.RouteMissing, "overrides it"},
+		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[f.IPv6.Peers[0].sample()] = "eth0" }, cause.RouteMissing, cause.FixRoutes},
 		{"no masquerade", func(f *Facts) { f.IPv6.Filters = firewall.Ruleset{} }, cause.Masquerade, cause.FixRestart},
 		{"no path", noPath, cause.IPv6Peer, "open it"},
-		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, "stellar check"},
+		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixRestart},
 		{"everything dropped", ip6tables("-A FORWARD -j DROP"), cause.ForwardDrop, "-i wg -o stellar0 -s fd12::/96 -d fd12::/96 -j ACCEPT"},
 		{"egress dropped", ip6tables("-A FORWARD -o eth0 -j DROP"), cause.ForwardDrop, "-i eth0 -o stellar0 -d fd12::/96 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"},
 		{"egress limited on purpose", ip6tables("-A FORWARD -p tcp -m tcp --dport 443 -j ACCEPT\n-A FORWARD -o eth0 -j DROP"), "", ""},

@@ -38,6 +38,5 @@ func (j *judgement) copiesOf(own api.Placement, service string) {
 	}
 	j.warn(cause.ServiceCopies, own.Project+"/"+service,
 		fmt.Sprintf("the service %s of project %s runs on %s, %s", service, own.Project, strings.Join(copies.Nodes, " and "), detail),
-		fmt.Sprintf("in the project's folder, on the machine whose copy is not wanted: stellar compose down %s; to keep all copies, on %s: stellar compose up -d %[1]s",
-			service, strings.Join(copies.Unnamed, " and ")))
+		"in the project's folder, on the machine whose copy is not wanted: stellar compose down "+service)
 }

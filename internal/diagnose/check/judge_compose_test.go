@@ -26,7 +26,7 @@ func TestServiceCopies(t *testing.T) {
 		tt.change(&home, &cloud)
 		j := judgement{f: Facts{Placements: []api.Placement{cloud, home}}}
 		j.serviceCopies()
-		if len(j.found) > 0 != tt.warns || tt.warns && !strings.Contains(j.found[0].Mend, "on cloud: stellar compose up -d db") {
+		if len(j.found) > 0 != tt.warns || tt.warns && !strings.Contains(j.found[0].Mend, "stellar compose down db") {
 			t.Errorf("%s: %+v", name, j.found)
 		}
 	}

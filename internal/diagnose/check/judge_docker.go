@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -37,9 +38,8 @@ type DockerContainer struct {
 	Who, Name  string
 	Asks       bool   // for a network of Stellar
 	Unreadable string // why its labels cannot be read; "" if they can, or it has an endpoint
-	// Missing are the networks of its compose Project that this node has, if it has no label for them.
-	Project, Service string
-	Missing          []string
+	// Missing lists the container's Docker networks that have a Stellar network on this node, but are not connected to it.
+	Missing []string
 }
 
 func (j *judgement) docker() {
@@ -49,26 +49,46 @@ func (j *judgement) docker() {
 	}
 	for _, p := range slices.Compact(d.Blocked) {
 		j.error(cause.DockerPort, p.Name, fmt.Sprintf("the Docker container %s does not start, because %s holds the port %d that it publishes", p.Name, p.Program, p.Port),
-			"publish another port or one address of the host, or move Stellar's with `stellar agent config set`; then: docker start "+p.Name)
+			"recreate the container with another published port")
 	}
 	for _, c := range d.Nameless {
 		j.error(cause.DNSUnreachable, c.Who, fmt.Sprintf("the Docker container %s resolves no names of other machines: a query to 127.0.0.11 failed (%s)%s", c.Name, c.Problem, j.f.dnsWarning()),
-			cause.FixDockerNames(c.Name))
+			cause.FixDockerNames(c.Name, DNSServerFails(j.f.Status)))
 	}
 	for _, c := range d.Containers {
-		switch {
-		case d.Ignored && c.Asks:
+		if d.Ignored && c.Asks {
 			j.warn(cause.DockerIgnored, c.Who,
 				fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name), config.WatchDockerHint)
-		case !d.Ignored && len(c.Missing) > 0:
-			j.warn(cause.ComposeOverride, c.Who,
-				fmt.Sprintf("the container %s of project %s is not in %s, as after `stellar docker revert` or `disconnect`: other machines do not reach it", c.Name, c.Project, strings.Join(c.Missing, ", ")),
-				"to connect the container, in the project's folder: stellar compose up -d --no-deps "+c.Service+
-					"; to leave it disconnected, label the service stellar.io/network=false; if you have reverted in order to uninstall Stellar, ignore this warning")
 		}
 	}
+	j.unconnectedNetworks()
 	if i := slices.IndexFunc(d.Containers, func(c DockerContainer) bool { return c.Unreadable != "" }); i >= 0 && !d.Ignored {
 		j.warn(cause.DockerUnreadable, j.f.Node, "the agent cannot read the labels of Docker's containers: "+d.Containers[i].Unreadable,
 			"if Docker's data-root is under /home or /root, set ProtectHome=read-only with `systemctl edit stellar`, and restart stellar")
 	}
+}
+
+// unconnectedNetworks reports, in one finding, the Docker networks that are not connected to their Stellar networks.
+// The facts do not show whether the networks were ever connected. The subject is the first affected container.
+func (j *judgement) unconnectedNetworks() {
+	affected := slices.DeleteFunc(slices.Clone(j.f.Docker.Containers), func(c DockerContainer) bool { return len(c.Missing) == 0 })
+	if len(affected) == 0 || j.f.Docker.Ignored {
+		return
+	}
+	slices.SortFunc(affected, func(a, b DockerContainer) int { return strings.Compare(a.Name, b.Name) })
+	var networks, names []string
+	for _, c := range affected {
+		networks, names = append(networks, c.Missing...), append(names, c.Name)
+	}
+	slices.Sort(networks)
+	networks = slices.Compact(networks)
+	format := "Docker's network %s is not connected to Stellar, so other machines do not reach it"
+	if len(networks) > 1 {
+		format = "Docker's networks %s are not connected to Stellar, so other machines do not reach them"
+	}
+	fix := "stellar docker connect"
+	for _, name := range networks {
+		fix += " " + runline.Quote(name)
+	}
+	j.warn(cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", "))+listAffected("container", names), fix)
 }

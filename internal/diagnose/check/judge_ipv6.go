@@ -57,9 +57,16 @@ func (j *judgement) hasError(subject string) bool {
 
 // LacksIPv6 describes a running container without an IPv6 address.
 func LacksIPv6(c NoIPv6) cause.Finding {
+	fix := cause.FixEndpoint(c.Who)
+	switch { // The reason may come from another node, so only its text is available.
+	case strings.Contains(c.Reason, "the MTU is"):
+		fix = "recreate the container with an MTU of at least 1280"
+	case strings.Contains(c.Reason, "disabled"):
+		fix = "recreate the container without the sysctl disable_ipv6"
+	}
 	return cause.Finding{
 		Code: cause.IPv6Container, Subject: c.Who, Message: fmt.Sprintf("container %s has no IPv6 address: %s", cmp.Or(c.Name, c.Who), c.Reason),
-		Mend: "stellar endpoint repair " + c.Who + "; if the container has IPv6 disabled or an MTU below 1280, recreate it without that setting",
+		Mend: fix,
 	}
 }
 
@@ -85,10 +92,7 @@ func (j *judgement) kernel6() {
 		}
 	}
 	for _, g := range guests {
-		repair := "stellar endpoint repair " + g.who()
-		if f.AgentDown != "" {
-			repair = cause.FixRestart
-		}
+		repair := f.repair(cause.FixEndpoint(g.who()))
 		switch {
 		case j.hasError(g.who()), j.hasError(g.door):
 		case v.Routes[g.addr] != g.door:
@@ -100,7 +104,7 @@ func (j *judgement) kernel6() {
 	for _, p := range v.Peers {
 		if by, asked := v.Routes[p.sample()]; asked && p.Problem.Code == "" && f.Tunnel != "" && by != f.Tunnel && !j.hasError(p.Name) {
 			j.error(cause.RouteMissing, p.Subnet.String(), fmt.Sprintf("the route to %s of node %s is missing, or does not use %s", p.Subnet, p.Name, f.Tunnel),
-				"stellar route sync; if the route is there, ip -6 rule shows what overrides it")
+				f.repair(cause.FixRoutes))
 		}
 	}
 }
@@ -130,7 +134,7 @@ func (j *judgement) defaultRoute6() {
 	if !addr.IsValid() || j.f.uplink6() != "" {
 		return
 	}
-	why, fix := "", "check that the router sends advertisements; or: ip -6 route add default via ROUTER dev "+name
+	why, fix := "", "check that the router sends advertisements to "+name
 	if j.f.IPv6.IgnoresRA[name] {
 		why = fmt.Sprintf("; %s ignores router advertisements, because it forwards and has accept_ra=1", name)
 		fix = fmt.Sprintf("sysctl -w %s=2 (to keep it, add it to /etc/sysctl.d); the route returns with the next advertisement", strings.Replace(cause.Sysctl(name, "accept_ra"), "ipv4", "ipv6", 1))
@@ -141,7 +145,7 @@ func (j *judgement) defaultRoute6() {
 func (j *judgement) ipv4Only(p IPv4Only) {
 	fix := fmt.Sprintf("make it listen on [::]:%d", p.Port)
 	if p.ServesIPv4() && p.Reach() == publish.Anyone { // 0.0.0.0 would open a private port to all
-		fix += fmt.Sprintf("; or publish the port for IPv4 only, with the label stellar.io/publish=0.0.0.0:%d:%d/%s", p.HostPort+p.Port-p.Container, p.Port, p.ProtocolName())
+		fix = fmt.Sprintf("publish the port for IPv4 only, with the label stellar.io/publish=0.0.0.0:%d:%d/%s", p.HostPort+p.Port-p.Container, p.Port, p.ProtocolName())
 	}
 	j.warn(cause.IPv4Only, p.Who, fmt.Sprintf("%s in container %s listens on IPv4 only at port %d, so IPv6 clients of the published port %s are refused",
 		cmp.Or(p.Program, "a program"), p.container(), p.Port, p.Range), fix)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -13,19 +14,10 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// repair is how what the agent keeps right comes to be right again: by itself while
-// the agent runs.
-func (f Facts) repair(byHand string) string {
+// repair returns the fix for something that the agent maintains. If the agent is down, starting it restores everything.
+func (f Facts) repair(fix string) string {
 	if f.AgentDown != "" {
-		return "systemctl start stellar, which restores it; or now: " + byHand
-	}
-	return byHand
-}
-
-// byAgent is repair for a fix that needs the agent.
-func (f Facts) byAgent(fix, byHand string) string {
-	if f.AgentDown != "" {
-		return f.repair(byHand)
+		return cause.FixRestart
 	}
 	return fix
 }
@@ -44,7 +36,7 @@ func (j *judgement) links() {
 	}
 	// The snapshot has IPv4 addresses only.
 	if a := f.Address.Addr(); a.Is4() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
-		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, the address that this node advertises", a), "ip address add "+a.String()+"/PREFIX dev IFACE; or advertise another address: "+config.SetCommand("advertise", "ADDRESS"))
+		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, the address that this node advertises", a), "advertise an address that this host has: "+config.SetCommand("advertise", "ADDRESS"))
 	}
 	if a, at := f.Advertised.Addr(), f.Listen.Addr(); at.IsValid() && !at.IsUnspecified() && at != a && slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
 		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("this node advertises %s, an address of its own, but listens only at %s", f.Advertised, f.Listen),
@@ -56,17 +48,17 @@ func (j *judgement) links() {
 	switch b, ok := f.Link(f.Bridge); {
 	case f.Routed:
 		if !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == netsetup.RoutedGateway }) {
-			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), f.repair(cause.FixRestart))
+			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), cause.FixRestart)
 		}
 	case !ok:
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), f.repair(cause.FixRestart))
+		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), cause.FixRestart)
 	case b.Kind != "bridge":
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "rename that interface, or choose another name: "+config.SetCommand("bridge", "NAME"))
+		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "choose another name for the bridge: "+config.SetCommand("bridge", "NAME"))
 	case !b.Up():
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair(cause.FixLinkDown(f.Bridge)))
 	case !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Index == b.Index && a.Prefix.Addr() == f.Gateway }):
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s lacks the gateway's address %s", f.Bridge, f.Gateway),
-			f.byAgent(cause.FixRestart, fmt.Sprintf("ip address add %s/%d dev %s", f.Gateway, f.Subnet.Bits(), f.Bridge)))
+			cause.FixRestart)
 	}
 }
 
@@ -82,20 +74,16 @@ func (j *judgement) endpoints() {
 		who := e.Owner.Namespace + "/" + e.Owner.ID
 		switch {
 		case !l.Up():
-			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host interface of %s, is down", l.Name, who), f.byAgent(cause.FixEndpoint(who), cause.FixLinkDown(l.Name)))
+			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host interface of %s, is down", l.Name, who), f.repair(cause.FixEndpoint(who)))
 		case f.Routed && l.MasterIndex != 0:
 			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is a port of %s, so its packets do not reach the host", l.Name, who, f.LinkName(l.MasterIndex)), f.repair(cause.FixEnslaved(l.Name)))
 		case !f.Routed && l.MasterIndex != bridge.Index:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is not a port of %s", l.Name, who, f.Bridge), f.byAgent(cause.FixEndpoint(who), "ip link set "+l.Name+" master "+f.Bridge))
+			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is not a port of %s", l.Name, who, f.Bridge), f.repair(cause.FixEndpoint(who)))
 		case !l.Running():
-			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), f.byAgent(cause.FixEndpoint(who), "inside the container: "+cause.FixLinkDown(e.Ifname)))
+			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), f.repair(cause.FixEndpoint(who)))
 		}
 		if f.Routed {
 			j.routed(e, who)
-		}
-		if up, ok := f.DefaultLink(); ok && up.MTU > 0 && l.MTU > up.MTU {
-			j.error(cause.PathMTU, up.Name, fmt.Sprintf("the MTU of %s is %d, but that of %s is %d: large incoming packets are lost", up.Name, up.MTU, who, l.MTU),
-				cause.FixUplinkMTU(up.Name, up.MTU, who, l.MTU))
 		}
 		mac := cmp.Or(f.MACs[e.Addr], netsetup.MACFor(e.Addr).String())
 		for _, n := range f.Entries {
@@ -107,11 +95,36 @@ func (j *judgement) endpoints() {
 	}
 }
 
+// uplinkMTU reports the containers whose MTU is above the MTU of the default route's interface.
+func (j *judgement) uplinkMTU() {
+	uplink, ok := j.f.DefaultLink()
+	if !ok || uplink.MTU == 0 {
+		return
+	}
+	var names []string
+	largest := 0
+	for _, e := range slices.Concat(j.f.Endpoints, j.f.Beside) {
+		if l, ok := j.f.Link(e.HostIfname); ok && l.MTU > uplink.MTU {
+			names, largest = appendOnce(names, j.f.nameOf(e.Owner.Namespace+"/"+e.Owner.ID)), max(largest, l.MTU)
+		}
+	}
+	if len(names) > 0 {
+		message := fmt.Sprintf("the MTU of %s is %d, but containers have %d: large incoming packets are lost", uplink.Name, uplink.MTU, largest)
+		j.error(cause.PathMTU, uplink.Name, message+listAffected("container", names), cause.FixUplinkMTU(uplink.Name, largest))
+	}
+}
+
 func (j *judgement) forwarding() {
 	doors := j.f.doors()
+	var off, fixes []string
 	for i, name := range slices.Concat(doors, j.f.forwarders()) {
-		if on, known := j.f.Forwarding[name]; known && !on && j.f.Subnet.IsValid() {
-			j.error(cause.Forwarding, name, fmt.Sprintf("IP forwarding is off on %s", name), j.f.repair(cause.FixForwarding(name, i >= len(doors))))
+		if !j.f.forwards(name) && j.f.Subnet.IsValid() {
+			off, fixes = append(off, name), append(fixes, cause.FixForwarding(name, i >= len(doors)))
 		}
+	}
+	if len(off) == 1 {
+		j.error(cause.Forwarding, off[0], "IP forwarding is off on "+off[0], j.f.repair(fixes[0]))
+	} else if len(off) > 1 {
+		j.error(cause.Forwarding, off[0], "IP forwarding is off"+listAffected("interface", off), j.f.repair(strings.Join(fixes, " && ")))
 	}
 }

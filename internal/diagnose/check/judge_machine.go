@@ -46,7 +46,7 @@ func (j *judgement) machine() {
 		if p.Process != "" {
 			by = p.Process
 		}
-		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use), fmt.Sprintf("ss -ltnp sport = :%d shows it; stop it, or choose another port (listen or metrics-listen): %s", p.Address.Port(), config.SetCommand("KEY", "IP:PORT")))
+		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use), fmt.Sprintf("stop that program, which ss -ltnp sport = :%d shows", p.Address.Port()))
 	}
 	for _, n := range m.Managers {
 		name := map[string]string{cause.Networkd: "systemd-networkd", cause.NetworkManager: "NetworkManager"}[n.Code]
@@ -58,7 +58,7 @@ func (j *judgement) machine() {
 		need = len(j.f.Peers)
 	}
 	if m.NeighbourLimit > 0 && need*10 > m.NeighbourLimit*9 {
-		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit), "sysctl -w net.ipv4.neigh.default.gc_thresh3=16384 (packaging/systemd/raise-limits does that at each start)")
+		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit), "sysctl -w net.ipv4.neigh.default.gc_thresh3=16384")
 	}
 }
 
@@ -91,7 +91,7 @@ func (j *judgement) connections() {
 		does, say = "are dropped", j.error
 	}
 	say(cause.Connections, "net.netfilter.nf_conntrack_max", fmt.Sprintf("the conntrack table has %d of at most %d entries: new connections %s", count, limit, does),
-		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d (to keep it, add it to /etc/sysctl.d); conntrack -L lists the connections", 4*limit))
+		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d (to keep it, add it to /etc/sysctl.d)", 4*limit))
 }
 
 // daemons judges containerd and what the agent needs to hold programs.
@@ -99,7 +99,7 @@ func (j *judgement) daemons() {
 	m := j.f.Machine
 	c := m.Containerd
 	if c.Down != "" {
-		fix := cmp.Or(c.DockerFix, "systemctl restart containerd; or name its socket: "+config.SetCommand("containerd.address", "SOCKET"))
+		fix := cmp.Or(c.DockerFix, "systemctl restart containerd")
 		j.warn(cause.ContainerdDown, c.Address, fmt.Sprintf("containerd does not answer at %s: %s; running containers keep their networks", c.Address, c.Down), fix)
 	}
 	if major, minor, ok := version(c.Version); ok && older(major, minor, oldestContainerdMajor, oldestContainerdMinor) {
@@ -109,7 +109,7 @@ func (j *judgement) daemons() {
 		major, minor, ok := version(r.Version)
 		switch {
 		case r.Problem != "":
-			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s %s: its containers cannot start", r.Name, r.Problem), "install runc (apt-get install runc), or correct BinaryName in containerd's configuration; of stellar-runc: STELLAR_RUNC_RUNTIME in containerd's environment")
+			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s %s: its containers cannot start", r.Name, r.Problem), "install the runtime where containerd looks for it")
 		case ok && r.Kind != "" && older(major, minor, oldestRuntimeMajor, oldestRuntimeMinor):
 			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s is %s %s, at least %d.%d is needed", r.Name, r.Kind, r.Version, oldestRuntimeMajor, oldestRuntimeMinor), "install a newer "+r.Kind)
 		}
@@ -120,7 +120,7 @@ func (j *judgement) daemons() {
 // agent takes over what the agent says of itself and nothing else here judges.
 func (j *judgement) agent() {
 	if j.f.AgentDown != "" && j.f.Member {
-		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), "systemctl restart stellar; journalctl -u stellar -n 50")
+		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), cause.FixRestart)
 	}
 	m := j.f.Machine
 	badDisk := m.ReadOnly || m.NoInodes || m.FreeKnown && m.Free < leastFree
@@ -131,11 +131,11 @@ func (j *judgement) agent() {
 		case c.Name == api.CheckLeader && c.State != api.OK:
 			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes; containers still get addresses from this node's subnet", j.f.leaderMend())
 		case c.Name == "addresses" && c.State == api.Err:
-			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leaked addresses; or start containers on another node")
+			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leaked addresses")
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
 		case c.Name == api.CheckIPv6: // Facts.IPv6 has each cause
 		case c.Name == api.CheckNetworkFailed:
-			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and journalctl -u stellar -n 50 shows what the kernel refuses; or remove the network: stellar network rm NAME")
+			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and journalctl -u stellar -n 50 shows what the kernel refuses")
 		case c.Name == cause.NetworkFull:
 			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
 		case c.Name == cause.NetworkOverlap:
@@ -143,7 +143,8 @@ func (j *judgement) agent() {
 		case c.Name == cause.DockerHealth:
 			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+config.SetCommand("docker.address", "SOCKET"))
 		case c.Name == cause.DockerNetwork:
-			j.warn(c.Name, j.f.Node, c.Reason, fixIn(c.Reason))
+			problem, fix := splitReason(c.Reason)
+			j.warn(c.Name, j.f.Node, problem, fix)
 		case c.Name == cause.Discovery:
 			problem, fix, _ := strings.Cut(c.Reason, cause.FixSeparator)
 			j.warn(c.Name, j.f.Node, problem, fix)
@@ -156,29 +157,42 @@ func (j *judgement) agent() {
 			j.refusedSetup(c)
 		case c.Name == cause.FastPath && j.has([]string{cause.FastPath}, ""): // The probe has found the cause.
 		case c.Name == cause.FastPath && c.State != api.OK:
-			j.warn(c.Name, j.f.Node, c.Reason, "the agent retries by itself; or switch the fast path off: "+config.SetCommand("fast-path", "false"))
+			j.warn(c.Name, j.f.Node, c.Reason, "if this lasts, switch the fast path off: "+config.SetCommand("fast-path", "false"))
 		case c.Name == cause.HostNames:
-			j.warn(c.Name, j.f.Node, c.Reason, "resolvectl status shows its servers: if it has none, set DNS= in /etc/systemd/resolved.conf; then: systemctl restart systemd-resolved; or do without names on the host: "+config.SetCommand("dns.systemd-resolved", "false"))
+			j.warn(c.Name, j.f.Node, c.Reason, "if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: systemctl restart systemd-resolved")
 		case c.State == api.Err:
-			j.error(c.Name, c.Name, c.Reason, fixIn(c.Reason))
+			problem, fix := splitReason(c.Reason)
+			j.error(c.Name, c.Name, problem, fix)
 		}
 	}
 }
 
-var quotedCommand = regexp.MustCompile("`([^`]+)`")
-
-// fixIn returns the commands that the reason of a failed status check names. They are alternatives,
-// unless the reason lists steps.
-func fixIn(reason string) string {
-	if i := strings.LastIndex(reason, cause.FirstStep); i >= 0 {
-		return reason[i:]
+// splitReason divides the reason of a failed status check into the problem and the fix. The fix begins with the first
+// step of a procedure, or else with the first clause that names a command.
+func splitReason(reason string) (problem, fix string) {
+	if i := strings.LastIndex(reason, cause.FirstStep); i > 0 {
+		return strings.TrimRight(reason[:i], ";:,. "), reason[i:]
 	}
-	var commands []string
-	for _, m := range quotedCommand.FindAllStringSubmatch(reason, -1) {
-		commands = append(commands, m[1])
+	before, _, hasCommand := strings.Cut(reason, "`")
+	if !hasCommand {
+		before, _, hasCommand = strings.Cut(reason, ": stellar ")
 	}
-	return cmp.Or(strings.Join(commands, "; or "), "stellar status; journalctl -u stellar -n 50")
+	start := max(strings.LastIndex(before, "; "), strings.LastIndex(before, ". "))
+	if start < 0 {
+		start = strings.LastIndex(before, ": ")
+	}
+	if !hasCommand || start < 0 {
+		return reason, "journalctl -u stellar -n 50"
+	}
+	problem, fix = reason[:start], reason[start+len("; "):]
+	if command := onlyCommand.FindStringSubmatch(fix); command != nil {
+		return problem, command[1]
+	}
+	return problem, fix
 }
+
+// onlyCommand matches a fix that consists of one quoted command.
+var onlyCommand = regexp.MustCompile("^(?:type )?`([^`]+)`$")
 
 // version reads the first two numbers of a version.
 func version(s string) (major, minor int, ok bool) {

@@ -31,10 +31,10 @@ func (j *judgement) nameConflicts() {
 		}
 		if c.Record != "" {
 			j.warn(cause.NameShadowed, c.Name, fmt.Sprintf("the record %s of stellar dns set is shadowed by %s, a name of %s", c.Record, c.Name, who),
-				"rename the container, or: stellar dns rm "+c.Record)
+				"stellar dns rm "+c.Record)
 			continue
 		}
 		j.warn(cause.NameShared, c.Name, fmt.Sprintf("unrelated containers share the name %s, so a client reaches any of them: %s", c.Name, who),
-			"rename all but one, or give replicas the same label stellar.io/service")
+			"rename all but one of the containers")
 	}
 }

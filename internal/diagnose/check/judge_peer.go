@@ -123,7 +123,7 @@ func (j *judgement) clocks() {
 			agree = append(agree, p)
 		}
 	}
-	const mend = "systemctl restart systemd-timesyncd or chronyd; timedatectl shows the clock"
+	const mend = "synchronize the clock by NTP; timedatectl shows its state"
 	if len(differ) > len(agree) {
 		p := differ[0]
 		with := "node " + p.Name

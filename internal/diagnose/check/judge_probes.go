@@ -71,7 +71,7 @@ func (j *judgement) probes() {
 		case p.Peer == "":
 			if !j.has(append([]string{cause.DNSUnreachable, statusDNS}, localCauses...), "") {
 				j.error(cause.DNSUnreachable, j.f.Node, fmt.Sprintf("containers of network %s resolve no names: a query to the DNS server at %s failed (%s)%s", p.Network, p.Target, p.Problem, j.f.dnsWarning()),
-					cause.FixDNS)
+					cause.FixDNS(DNSServerFails(j.f.Status)))
 			}
 		case j.relayIsDown(p.Peer):
 		case !j.has(pathCauses, p.Peer) && !(p.Target.Is6() && j.has([]string{cause.IPv6Host}, "")):
@@ -104,6 +104,11 @@ func (j *judgement) unsent() {
 			j.warn(cause.NotProbed, node, "cannot send "+u.String(), cause.FixNotProbed(node))
 		}
 	}
+}
+
+// DNSServerFails reports whether the agent's status shows a problem of the DNS server.
+func DNSServerFails(status []api.Check) bool {
+	return slices.ContainsFunc(status, func(c api.Check) bool { return c.Name == statusDNS && c.State != api.OK })
 }
 
 // dnsWarning returns what the agent says against its DNS server, as the end of a message.

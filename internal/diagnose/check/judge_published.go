@@ -54,7 +54,7 @@ func (j *judgement) published() {
 			program = "a program"
 		}
 		j.warn(cause.PortShadowed, s.Who, fmt.Sprintf("%s listens on port %d, but gets no connections: the port is published for container %s", program, s.Port, s.container()),
-			fmt.Sprintf("stop it, or publish another port of the host, such as %d:%d", s.Port+10000, s.Container))
+			fmt.Sprintf("publish another port of the host, such as %d:%d", s.Port+10000, s.Container))
 	}
 }
 
@@ -67,7 +67,7 @@ func (j *judgement) translated(p Published) {
 	for range p.Count {
 		if d, found := h.ForeignDNAT(j.f.Filters, links, port, firewall.Container{Addr: p.Address, Namespace: namespace, ID: id}); found {
 			j.warn(cause.PortShadowed, p.Who, fmt.Sprintf("another program's NAT rule also forwards port %d/%s of container %s, and only one of them gets the clients: %s", port.HostPort, port.ProtocolName(), p.container(), d),
-				"remove that rule or its container, or publish another port of the host")
+				"publish another port of the host")
 			return
 		}
 		port.HostPort++
@@ -83,7 +83,7 @@ func (j *judgement) exposed(p Published) {
 		host, port := p.HostPort+i, p.Container+i
 		if name := databases[port]; name != "" {
 			j.warn(cause.PortOpen, p.Who, fmt.Sprintf("%s in container %s is open to anyone who reaches this host, on port %d", name, p.container(), host),
-				fmt.Sprintf("publish it as 127.0.0.1:%d:%d, or by the label stellar.io/publish=private:%[1]d:%[2]d; other containers need no published port", host, port))
+				fmt.Sprintf("publish it as 127.0.0.1:%d:%d; other containers need no published port", host, port))
 		}
 	}
 }

@@ -19,6 +19,6 @@ func (j *judgement) resolvConfs() {
 	for _, c := range j.f.ResolvConfs {
 		j.warn(cause.ContainerResolver, c.Who,
 			fmt.Sprintf("%s lacks Stellar's resolv.conf and cannot resolve container names: %s", cmp.Or(c.Name, c.Who), c.Reason),
-			cmp.Or(c.Remedy, "stellar endpoint repair "+c.Who)+"; or keep its own file with the label stellar.io/dns=false")
+			cmp.Or(c.Remedy, cause.FixEndpoint(c.Who)))
 	}
 }

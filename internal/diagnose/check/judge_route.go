@@ -30,11 +30,11 @@ func (j *judgement) routes() {
 		case routes.Missing:
 			if r.Kind == routes.Unreachable {
 				j.warn(cause.RouteMissing, subject, fmt.Sprintf("the unreachable route for unassigned subnets is missing: %s", r.Reason),
-					f.byAgent(cause.FixRoutes, fmt.Sprintf("ip route add unreachable %s metric 4294967295 proto 147", subject)))
+					f.repair(cause.FixRoutes))
 				continue
 			}
 			j.error(cause.RouteMissing, subject, fmt.Sprintf("the route to %s of %s is missing: %s", subject, node, r.Reason),
-				f.byAgent(cause.FixRoutes, fmt.Sprintf("ip route add %s via %s dev %s proto 147", subject, r.Gateway, r.Device)))
+				f.repair(cause.FixRoutes))
 		case routes.Conflict:
 			if f.overlapped(r.Destination) {
 				continue // told as what it is

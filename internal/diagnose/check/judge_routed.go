@@ -103,7 +103,7 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 	for _, n := range f.Neighbours {
 		if pins(n, e) && mac != "" && n.HardwareAddr.String() != mac {
 			j.error(cause.Neighbour, who, fmt.Sprintf("the host's static neighbour entry for %s of %s is %s, but the container has %s", e.Addr, who, n.HardwareAddr, mac),
-				f.byAgent(cause.FixEndpoint(who), fmt.Sprintf("ip neigh replace %s lladdr %s dev %s nud permanent", e.Addr, mac, e.HostIfname)))
+				f.repair(cause.FixEndpoint(who)))
 		}
 	}
 }

@@ -39,20 +39,16 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 		if p.Voter && j.f.leaderless() {
 			message, report = message+"; so this node has no leader", j.error
 		}
-		report(cause.PortFiltered, p.Name, message, fmt.Sprintf("on node %s: stellar check finds a local firewall; %s; also check your provider's firewall", p.Name, OpenPort(p.Address.Port())))
+		report(cause.PortFiltered, p.Name, message, fmt.Sprintf("on node %s: stellar check; if that finds no cause, open %d/tcp in the provider's firewall", p.Name, p.Address.Port()))
 	case p.Closed:
 		what := fmt.Sprintf("does not answer at %s (tcp)", p.Address)
 		if tunnelDown {
 			what = fmt.Sprintf("answers neither at %s (tcp) nor by the tunnel", p.Address)
 		}
 		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, its uplink is down, or a firewall closes the port%s", p.Name, what, j.f.relayed(p)),
-			fmt.Sprintf("%s; open the port there, %s%s", cause.FixPeer(p.Name), OpenPort(p.Address.Port()), p.movedMend()))
+			cause.FixPeer(p.Name)+p.movedMend())
 	case p.BehindNAT && tunnelDown:
-		mend := cause.FixPeer(p.Name)
-		if j.f.Advertised.IsValid() && !p.CannotDial {
-			mend += fmt.Sprintf("; if it does not know this node's address, there: stellar cluster join %s", j.f.Advertised)
-		}
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, or its uplink is down", p.Name), mend)
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, or its uplink is down", p.Name), cause.FixPeer(p.Name))
 	case p.BehindNAT && alive:
 		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the machine of node %s answers by the tunnel, its agent does not: it is stopped, or a firewall keeps it from the servers' port; its containers keep their networks", p.Name), restart)
 	case tunnelDown:
@@ -122,6 +118,7 @@ func (j *judgement) tunnels() {
 				continue
 			} else if i >= 0 {
 				t.Message += j.f.relayed(j.f.Peers[i])
+				t.Mend += j.f.openTunnelPort(j.f.Peers[i])
 			}
 			if j.f.leaderless() {
 				t.Message += "; if that node has rebooted, its tunnels return with the leader"
@@ -129,6 +126,22 @@ func (j *judgement) tunnels() {
 		}
 		j.error(t.Code, t.Subject, t.Message, t.Mend)
 	}
+}
+
+// openTunnelPort returns a suffix for a fix, with the command that lets a peer's handshakes through this host's
+// firewall. It returns "" if that firewall is not the obstacle.
+func (f Facts) openTunnelPort(p Peer) string {
+	if p.CannotDial || !f.Address.Addr().Is4() {
+		return ""
+	}
+	handshake := f.fromStranger()
+	if from := p.Address.Addr(); from.Is4() {
+		handshake.Src, handshake.AnySource = from, false
+	}
+	if closed := f.closed(handshake, 0, f.TunnelPort); closed.ports != nil {
+		return "; on this node: " + closed.Mend
+	}
+	return ""
 }
 
 func (f Facts) leaderless() bool {
@@ -139,24 +152,17 @@ func (f Facts) leaderless() bool {
 // cut off, so it is mentioned last.
 func (f Facts) leaderMend() string {
 	var silent []string
-	voters, moved := 0, ""
 	for _, p := range f.Peers {
-		if !p.Voter {
-			continue
-		}
-		if voters++; p.Silent != "" && p.Address.IsValid() {
-			silent, moved = append(silent, fmt.Sprintf("%s (%s, tcp)", p.Name, p.Address)), "; if one has a new address: stellar cluster join ADDRESS"
+		if p.Voter && p.Silent != "" && p.Address.IsValid() {
+			silent = append(silent, fmt.Sprintf("%s (%s, tcp)", p.Name, p.Address))
 		}
 	}
-	mend := "stellar raft peers shows who answers"
-	switch {
-	case len(silent) == 1 && voters == 1:
-		mend = "start the machine and the agent of " + silent[0] + ", and open that port; if it has a new address: stellar cluster join ADDRESS"
-	case len(silent) > 0:
-		mend += "; start the machines and agents of " + strings.Join(silent, ", ") + ", and open those ports" + moved
+	if len(silent) == 0 {
+		return "stellar raft peers shows who answers"
 	}
-	if f.Takeover != "" && len(silent) > 0 {
-		mend += "; " + f.Takeover
+	fix := "start the machine and the agent of " + strings.Join(silent, " and of ") + ", and open that port"
+	if f.Takeover != "" {
+		fix += "; " + f.Takeover
 	}
-	return mend
+	return fix
 }

@@ -35,7 +35,7 @@ func TestEventsAtHome(t *testing.T) {
 		{"healthy", func(*Facts) {}, "", nil},
 		{"UDP is blocked", func(f *Facts) { noTunnel(f, server) }, "udp-filtered a", []string{"the relay to c"}},
 		{"UDP is blocked in the other home", func(f *Facts) { noTunnel(f, home) }, "udp-filtered c", nil},
-		{"TCP is blocked", func(f *Facts) { noLeader(f, true) }, "port-filtered a", []string{"192.0.2.1:9640", "no leader", "ufw allow"}},
+		{"TCP is blocked", func(f *Facts) { noLeader(f, true) }, "port-filtered a", []string{"192.0.2.1:9640", "no leader", "on node a: stellar check"}},
 		{"this node's firewall rejects calls", func(f *Facts) {
 			noLeader(f, false)
 			iptablesRules("*filter\n:OUTPUT ACCEPT [0:0]\n-A OUTPUT -p tcp -m tcp --dport 9640 -j REJECT\nCOMMIT\n")(f)
@@ -94,5 +94,18 @@ func TestClosedPortForHome(t *testing.T) {
 	nft(9640)(&f)
 	if found := Judge(f); len(found) != 1 || found[0].Code != cause.PortFiltered || !strings.Contains(found[0].Mend, "198.51.100.7") {
 		t.Errorf("%+v", found)
+	}
+}
+
+// TestSilentTunnelNamesOwnFirewall checks that the fix has a firewall command only if this host drops the handshakes.
+func TestSilentTunnelNamesOwnFirewall(t *testing.T) {
+	t.Parallel()
+	for droppedPort, want := range map[string]bool{"9640": true, "123": false} {
+		f := healthy()
+		f.TunnelPort, f.Tunnels = 9640, []cause.Finding{{Code: cause.UDPFiltered, Subject: "b", Mend: "open it"}}
+		iptablesRules("*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p udp -m udp --dport " + droppedPort + " -j DROP\nCOMMIT\n")(&f)
+		if found := Judge(f); len(found) != 1 || strings.Contains(found[0].Mend, "-p udp --dport 9640") != want {
+			t.Errorf("port %s is dropped: %+v", droppedPort, found)
+		}
 	}
 }

@@ -20,9 +20,9 @@ func (j *judgement) unattached() {
 			who = fmt.Sprintf("%s (%s)", c.Name, c.Who)
 		}
 		if c.Retrying {
-			j.warn(cause.Endpoint, c.Who, fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason), cause.FixUnattached(c.Who, ""))
+			j.warn(cause.Endpoint, c.Who, fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason), cause.FixUnattached(""))
 		} else {
-			j.error(cause.Endpoint, c.Who, fmt.Sprintf("container %s is rejected: %s", who, c.Reason), cause.FixUnattached(c.Who, c.Code))
+			j.error(cause.Endpoint, c.Who, fmt.Sprintf("container %s is rejected: %s", who, c.Reason), cause.FixUnattached(c.Code))
 		}
 	}
 }

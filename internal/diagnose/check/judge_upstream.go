@@ -23,7 +23,7 @@ func (j *judgement) upstreams() {
 	for _, u := range j.f.Upstreams {
 		if u.Problem != "" {
 			report(cause.DNSUpstream, u.Address.String(), fmt.Sprintf("the host's resolver %s %s; %s", u.Address, u.Problem, effect),
-				"start that resolver, or correct the nameserver lines of /etc/resolv.conf; with systemd-resolved, see resolvectl status")
+				"make that resolver answer, or remove it from the host's DNS settings")
 		}
 	}
 }

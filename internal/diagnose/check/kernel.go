@@ -1,7 +1,6 @@
 package check
 
 import (
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -37,12 +36,6 @@ func (f Facts) KernelAdvice() (advice []string) {
 	return advice
 }
 
-// hasSubnet reports whether the node has a subnet. Such a node can change its mode only while its current mode works,
-// so switching to mode routed cannot work around a missing feature.
-func (f Facts) hasSubnet() bool {
-	return f.Member || slices.ContainsFunc(f.Status, func(c api.Check) bool { return c.Name == cause.Kernel })
-}
-
 // kernelFeatures reports the features that the kernel lacks or refuses.
 func (j *judgement) kernelFeatures() {
 	inContainer := j.f.Machine.InContainer
@@ -51,9 +44,7 @@ func (j *judgement) kernelFeatures() {
 		switch {
 		case j.f.isAdvisory(m):
 		case m.Feature == feature.BPF:
-			j.warn(cause.FastPath, j.f.Node, "all traffic takes the ordinary path: "+m.Error(), "switch the fast path off: "+config.SetCommand("fast-path", "false")+"; or "+remedy)
-		case m.Need == feature.InBridgeMode && !j.f.hasSubnet():
-			j.error(cause.Kernel, m.Name, m.Error(), remedy+"; or run this node without a bridge: "+config.SetCommand("mode", config.ModeRouted))
+			j.warn(cause.FastPath, j.f.Node, "all traffic takes the ordinary path: "+m.Error(), "switch the fast path off: "+config.SetCommand("fast-path", "false"))
 		case m.Essential(j.f.Routed):
 			j.error(cause.Kernel, m.Name, m.Error(), remedy)
 		default:
@@ -76,9 +67,9 @@ func (j *judgement) ptrace() {
 	if m.Ptrace == "" || m.HoldOff {
 		return
 	}
-	remedy := "give the agent CAP_SYS_PTRACE (systemctl cat stellar shows its capabilities)"
+	remedy := "give the agent CAP_SYS_PTRACE"
 	if m.InContainer {
 		remedy += ", and allow ptrace for this container on its host"
 	}
-	j.warn(cause.Ptrace, "ptrace", m.Ptrace+": a program may start before its network is up", remedy+", or switch holding off: "+config.SetCommand("hold.enabled", "false"))
+	j.warn(cause.Ptrace, "ptrace", m.Ptrace+": a program may start before its network is up", remedy)
 }

@@ -30,10 +30,25 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 		}
 		r.Items = slices.DeleteFunc(r.Items, func(f api.CheckFinding) bool { return followsFrom(f, s, services) })
 		if !slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return explainsService(f, s) }) {
-			r.Items = insertFinding(r.Items, *s.Problem)
+			r.Items = insertFinding(r.Items, withAffected(s, services))
 		}
 	}
 	return r
+}
+
+// withAffected returns the problem of an instance. If the finding also stands for other containers, it lists them all.
+func withAffected(s api.ServiceInstance, all []api.ServiceInstance) api.CheckFinding {
+	finding := *s.Problem
+	var names []string
+	for _, other := range all {
+		if other.Problem != nil && explainsService(finding, other) {
+			names = append(names, other.Name)
+		}
+	}
+	if len(names) > 1 {
+		finding.Message += listAffected("container", names)
+	}
+	return finding
 }
 
 // followsFrom reports whether a finding is a consequence of an instance's problem.
@@ -48,9 +63,9 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:
-		// Hide the advice to run `stellar compose up` for a stray container. A stray container duplicates another node's
-		// service, but has separate data. The command would send clients to the wrong data.
-		return s.Copy == api.CopyStray && isAbout(f, s)
+		// Do not advise connecting a stray container, which duplicates another node's service but has separate data.
+		// The finding stays if other containers need the advice.
+		return s.Copy == api.CopyStray && isAbout(f, s) && len(affectedBy(f)) <= 1
 	}
 	return false
 }
@@ -72,7 +87,8 @@ func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
 }
 
 func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
-	namesContainer := f.Subject == s.Name || f.Subject == s.Namespace+"/"+s.Container
+	subjects := append(affectedBy(f), f.Subject)
+	namesContainer := slices.Contains(subjects, s.Name) || slices.Contains(subjects, s.Namespace+"/"+s.Container)
 	return f.Node == s.Node && namesContainer
 }
 

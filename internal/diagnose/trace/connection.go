@@ -12,7 +12,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/service/inventory"
 )
 
 // WhatConnection labels the hop that tests the TCP port in a trace to NAME:PORT.
@@ -90,7 +89,7 @@ func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {
 	case len(atPort) > 0:
 		return broken(cause.PortClosed, listen, "the program listens only on %s", socketList(atPort))
 	case len(atOtherPorts) > 0:
-		return broken(cause.PortClosed, "connect to a port on which the container listens, or "+listen,
+		return broken(cause.PortClosed, "connect to a port on which the container listens",
 			"the container listens on %s, and not on port %d", socketList(atOtherPorts), target.Port())
 	}
 	return broken(cause.PortClosed, listen, "the container listens on no TCP port")
@@ -136,7 +135,7 @@ func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop
 		if len(service.ExposedPorts) > 0 {
 			h.Detail += "; service " + service.Service + " exposes " + strings.Join(service.ExposedPorts, ", ")
 		}
-		h.Node, h.Mend = service.Node, h.Mend+"; `"+inventory.EngineCommand(*service, "logs --tail 50")+"` shows its log"
+		h.Node = service.Node
 	}
 	return withHop(t, h)
 }

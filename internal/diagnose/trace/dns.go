@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"net/netip"
 
 	"stellar.io/stellar/api"
@@ -42,7 +43,7 @@ func Names(f *Facts) []api.TraceHop {
 	case f.Queried && f.Query == nil:
 		v = fine("answers by UDP and TCP")
 	case f.Queried && v.state == api.TraceOK:
-		v = broken(cause.DNSUnreachable, cause.FixDNS, "a query failed (%v)", f.Query)
+		v = broken(cause.DNSUnreachable, cause.FixDNS(f.DNSServerFails), "a query failed (%v)", f.Query)
 	}
 	p.add(whatDNS, f.DNS.String(), v)
 	return p.hops
@@ -55,7 +56,7 @@ func (p *path) relayedQuery() verdict {
 	case !p.f.Queried:
 		return unknown("not queried")
 	case p.f.Query != nil:
-		return broken(cause.DNSUnreachable, cause.FixDockerNames(p.f.Local.Container), "a query failed (%v)", p.f.Query)
+		return broken(cause.DNSUnreachable, cause.FixDockerNames(cmp.Or(p.f.Endpoint.Name, p.f.Local.Container), p.f.DNSServerFails), "a query failed (%v)", p.f.Query)
 	}
 	return fine("answers")
 }

@@ -54,6 +54,8 @@ type Facts struct {
 	// Query is why a query of Local to DNS has failed, nil if it was answered; see Queried.
 	Query   error
 	Queried bool
+	// DNSServerFails is true if the query has failed and the agent's status warns about the DNS server.
+	DNSServerFails bool
 	// Routed: there is no bridge, each container has a route and a gateway of its own.
 	Routed     bool
 	Masquerade bool // as configured

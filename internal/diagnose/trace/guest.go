@@ -28,6 +28,14 @@ func (p *path) inside(command string) string {
 	return fmt.Sprintf("nsenter -t %d -n %s", p.f.Guest.PID, command)
 }
 
+// fix returns the fix for an endpoint that is not up.
+func (e Endpoint) fix() string {
+	if e.Reason == "" && e.RejectCode == "" {
+		return "start the container"
+	}
+	return cause.FixUnattached(e.RejectCode)
+}
+
 // endpoint is what the agent says of the container.
 func (p *path) endpoint() {
 	e, name := p.f.Endpoint, p.f.Local.String()
@@ -38,7 +46,7 @@ func (p *path) endpoint() {
 		known := cmp.Or(e.Name, p.f.Local.Container)
 		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixDockerStopped(known), "%s does not run", known))
 	case !e.Up:
-		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name, e.RejectCode), "%s: %s", e.State, cmp.Or(e.Reason, "the container does not run")))
+		p.add(whatEndpoint, name, broken(cause.Endpoint, e.fix(), "%s: %s", e.State, cmp.Or(e.Reason, "the container does not run")))
 	case p.f.Lease.IsValid() && p.f.ConnectedAddress.IsValid():
 		p.add(whatEndpoint, name, fine("%s, %s; it reaches this destination from Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case p.f.Lease.IsValid():

@@ -266,7 +266,7 @@ func (p *path) uplink(l Link, hook string) {
 	}
 	v := linkDown(l)
 	if v.state == api.TraceOK && hook == "egress" && f.Guest != nil && f.Guest.Link.MTU > l.MTU && l.Name == f.Host.DefaultLink {
-		v = broken(cause.PathMTU, cause.FixUplinkMTU(l.Name, l.MTU, f.Local.String(), f.Guest.Link.MTU),
+		v = broken(cause.PathMTU, cause.FixUplinkMTU(l.Name, f.Guest.Link.MTU),
 			"mtu %d is below the container's mtu %d", l.MTU, f.Guest.Link.MTU)
 	}
 	pkt, filters, verb := p.packet("", l.Name), f.Host.TC[l.Name].Egress, "sends"

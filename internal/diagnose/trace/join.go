@@ -248,7 +248,7 @@ func Vanished(sent int, here, there [2][]api.TraceCounter) string {
 func NoAddress(from, to, end api.TraceEnd, e Endpoint) api.Trace {
 	t := api.Trace{From: from, To: to, Hops: []api.TraceHop{{
 		Hop: 1, Direction: api.TraceThere, Node: end.Node, What: whatEndpoint, Subject: end.String(), State: api.TraceBroken,
-		Detail: "the container has no address: " + e.State + ": " + e.Reason, Code: cause.Endpoint, Mend: cause.FixUnattached(end.String(), e.RejectCode),
+		Detail: "the container has no address: " + e.State + ": " + e.Reason, Code: cause.Endpoint, Mend: e.fix(),
 	}}}
 	conclude(&t)
 	return t

@@ -173,7 +173,7 @@ func (p *path) outsideRoute(r Route) verdict {
 		return p.byRule(r, netip.Addr{})
 	}
 	if f.IPv6 {
-		return broken(cause.DefaultRoute, "use IPv4, or connect the host to IPv6; stellar check tells whether it has lost its default route",
+		return broken(cause.DefaultRoute, "stellar check tells whether the host has lost its default route",
 			"the host has no IPv6 uplink: no route to %s", f.Remote.Address)
 	}
 	return broken(cause.DefaultRoute, cause.FixDefaultRoute, "the host has no route to %s: %s", f.Remote.Address, r.Err)

@@ -83,7 +83,7 @@ func serviceVerdict(s api.ServiceInstance) verdict {
 		return broken(cause.ServiceStopped, onNode+inventory.EngineCommand(s, "unpause"), "%s is paused on node %s", who, s.Node)
 	case api.ServiceRunning:
 		if s.PlainEngine {
-			return broken(cause.Endpoint, up+inventory.ConnectHint(s), "%s runs on node %s, but only in its engine's own networks", who, s.Node)
+			return broken(cause.Endpoint, up, "%s runs on node %s, but only in its engine's own networks", who, s.Node)
 		}
 		return broken(cause.Endpoint, onNode+"stellar check", "%s runs on node %s, but has no Stellar address", who, s.Node)
 	}

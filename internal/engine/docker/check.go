@@ -175,7 +175,7 @@ func overrideDefect(path string, project *compose.Project, local *compose.LocalS
 	return ""
 }
 
-// checkNetworks adds a warning for each network that no longer matches the compose file.
+// checkNetworks adds one warning about the networks that no longer match the compose file.
 func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) error {
 	changed, err := k.changedNetworks(ctx, project, plan)
 	if err != nil || len(changed) == 0 {
@@ -189,6 +189,7 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 	if err := yaml.Unmarshal(text, &written); err != nil {
 		return err
 	}
+	var names []string
 	for _, n := range changed {
 		if variableReference.MatchString(fmt.Sprint(written.Networks[n.Key])) {
 			// The mismatch may be a false alarm: the variables may have had other values when the project started.
@@ -196,8 +197,16 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 			err = fmt.Errorf("network %s depends on variables; if you have changed it, type `%s up -d`", n.Key, k.files.Command)
 			continue
 		}
-		k.report(cause.DockerNetwork, n.Source, "the network %s no longer matches the compose file of project %s, and a plain `docker compose up` does not apply the change", n.Source, k.own.Project)
+		names = append(names, n.Source)
 	}
+	if len(names) == 0 {
+		return err
+	}
+	mismatch := "the network " + names[0] + " no longer matches"
+	if len(names) > 1 {
+		mismatch = "each of the networks " + strings.Join(names, ", ") + " no longer matches"
+	}
+	k.report(cause.DockerNetwork, names[0], "%s the compose file of project %s, and a plain `docker compose up` does not apply the change", mismatch, k.own.Project)
 	return err
 }
 

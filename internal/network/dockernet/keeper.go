@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -257,7 +256,7 @@ func (k *Keeper) Problems() []string {
 	if converting := k.converting.Load(); converting != nil {
 		return []string{*converting}
 	}
-	problems := slices.Sorted(maps.Values(*k.problems.Load()))
+	problems := mergeProblems(*k.problems.Load())
 	if s := k.stalled.Load(); s != nil {
 		return slices.Insert(problems, 0, s.problem()+"; "+restartHint)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // round runs one pass of background maintenance on Docker's networks. It never restarts a container, and it returns
@@ -73,7 +72,7 @@ func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, 
 	isInstalled := err == nil
 	for name := range wanted {
 		if isInstalled && c.Bridges[dockerstate.BridgeName(name)] == "" {
-			problems[name] = fmt.Sprintf("the agent cannot create Docker's network %s: %s", name, reason)
+			problems[name] = cannotCreate(name) + reason
 		}
 	}
 	for name, problem := range k.networkProblems {
@@ -123,13 +122,12 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
 		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
-			"type `stellar compose up -d` in their project, or remove them", name, q.spec.Network), nil
+			"type `stellar compose up -d` in their project", name, q.spec.Network), nil
 	case needsCommand && canConnect:
-		return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s; "+
-			"type `stellar docker connect %s`", name, q.spec.Network, runline.Quote(name)), nil
+		return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s", name, q.spec.Network) + connectHint(name), nil
 	case needsCommand:
 		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
-			"type `stellar compose up -d` in a project that uses it, or remove its containers and then `docker network rm %[1]s`", name, q.spec.Network), nil
+			"type `stellar compose up -d` in a project that uses it", name, q.spec.Network), nil
 	}
 	decisions, err := k.decideAll(ctx, []request{q}, cluster, &h)
 	if err != nil {

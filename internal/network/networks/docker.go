@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
@@ -121,15 +120,16 @@ func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 	return ""
 }
 
-func (m *Manager) checkDocker() []api.Check {
+// checkDocker returns one status check for each problem of Docker's networks, because each problem has its own fix.
+func (m *Manager) checkDocker() (checks []api.Check) {
 	if m.cfg.Docker == nil {
 		return nil
 	}
 	problems := m.cfg.Docker.Problems()
-	if len(problems) == 0 {
-		return nil
+	for _, problem := range problems[:min(len(problems), maxListed)] {
+		checks = append(checks, api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: problem})
 	}
-	return []api.Check{{Name: cause.DockerNetwork, State: api.Warn, Reason: strings.Join(problems[:min(len(problems), maxListed)], "; ")}}
+	return checks
 }
 
 // DockerPending returns an error while a running dockerd lacks a network that has the --docker option. Networks that

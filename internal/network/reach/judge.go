@@ -11,10 +11,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/feature"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -169,7 +167,7 @@ func (k known) tunnels() (out []cause.Finding) {
 		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
 			out = append(out, cause.Finding{
 				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s accepts inbound connections, and no node can relay", p.Node),
-				Mend: "join a machine with a public address, or forward a UDP port on the router and type: " + config.SetCommand("advertise", "ADDRESS:PORT"),
+				Mend: "join a machine with a public address",
 			})
 		case p.Path == routes.NoPath, p.Why == routes.WhyNoTunnel && !p.SameLAN:
 			why := "is not on this node's LAN"
@@ -197,7 +195,7 @@ func (k known) tunnels() (out []cause.Finding) {
 			} else if !silent && k.overdue[p.Node].Plain.Path != "" {
 				out = append(out, cause.Finding{
 					Code: cause.AgentDown, Subject: p.Node, Message: fmt.Sprintf("node %s has not confirmed encrypt=always: this node drops its unencrypted packets", p.Node),
-					Mend: fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Node),
+					Mend: cause.FixPeerAgent(p.Node),
 				})
 			}
 		}
@@ -208,7 +206,7 @@ func (k known) tunnels() (out []cause.Finding) {
 	if err := cmp.Or(k.lack, k.trouble); err != nil {
 		f := cause.Finding{Code: cause.WireGuard, Subject: k.self, Message: fmt.Sprintf("no tunnel to %s: %v", strings.Join(beyond, ", "), err), Mend: wireGuardRemedy()}
 		if !errors.Is(err, tunnel.ErrUnsupported) {
-			f.Mend = "systemctl restart stellar; if it fails again, journalctl -u stellar -n 50 shows the step"
+			f.Mend = cause.FixRestart
 		}
 		if errors.Is(err, tunnel.ErrPortTaken) {
 			f.Code, f.Mend = cause.PortTaken, fmt.Sprintf("ss -lnup sport %d names the other program", k.port)
@@ -251,7 +249,6 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	}
 	return cause.Finding{
 		Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer through the tunnel: %s", p.Node, at),
-		Mend: fmt.Sprintf("open %d/udp on both nodes and on firewalls between them, for the other node's address (for any address if it is behind a NAT): %s; also check your provider's firewall",
-			k.port, firewall.OpenPort("ADDRESS", k.port, "udp")),
+		Mend: fmt.Sprintf("open %d/udp in the firewalls of both nodes and between them", k.port),
 	}, true
 }

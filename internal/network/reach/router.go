@@ -165,6 +165,6 @@ func judgeRouter(router netip.Addr, silent []behind, answered bool, up func(behi
 	o := silent[i]
 	return []cause.Finding{{
 		Code: cause.Router, Subject: o.name, Message: fmt.Sprintf("the router %s does not forward packets to and from %s of node %s, although the node is up", router, o.subnet, o.name),
-		Mend: fmt.Sprintf("on the router: stellar route ls, or if it has no agent: ip route get %s; `stellar route export` prints the required routes", o.host),
+		Mend: "give the router the routes that `stellar route export` prints",
 	}}
 }

@@ -64,8 +64,12 @@ func node(s scrape, n Node) {
 	if err != nil {
 		return
 	}
+	worst := map[string]float64{} // Several checks can have the same name, but a series must be unique.
 	for _, check := range report.Checks {
 		number := map[api.CheckState]float64{api.OK: 0, api.Warn: 1, api.Err: 2}[check.State]
-		s.gauge("stellar_check_state", "What `stellar status` says: 0 OK, 1 WARN, 2 ERR.", number, "check", check.Name)
+		worst[check.Name] = max(worst[check.Name], number)
+	}
+	for name, number := range worst {
+		s.gauge("stellar_check_state", "What `stellar status` says: 0 OK, 1 WARN, 2 ERR.", number, "check", name)
 	}
 }

@@ -34,7 +34,7 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 	case s.Copy == api.CopyStray:
 		return finding(cause.ServiceStray,
 			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
-			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s; or accept it, with its empty or old data: stellar compose up -d %[1]s", runline.Quote(s.Service)))
+			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", runline.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
 	case s.State == api.ServiceCrashed:
@@ -45,18 +45,9 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		return finding(cause.ServiceUnhealthy, "is unhealthy on "+s.Node, logs)
 	case s.State == api.ServiceRunning && s.PlainEngine && isInSplitProject(s, placements):
 		return finding(cause.ComposeOverride, "runs on "+s.Node+" without Stellar's networks, so the project's other machines do not reach it",
-			", in the project's folder: stellar compose up -d"+ConnectHint(s))
+			", in the project's folder: stellar compose up -d")
 	}
 	return nil
-}
-
-// ConnectHint returns a suffix for a hint that recommends `stellar compose up`. The suffix offers `stellar docker
-// connect` as an alternative. It is empty unless Docker runs the container.
-func ConnectHint(s api.ServiceInstance) string {
-	if s.Namespace != dockerstate.Namespace {
-		return ""
-	}
-	return "; or, without a restart, for each of the container's networks in `stellar docker ls`: stellar docker connect NETWORK"
 }
 
 // isInSplitProject reports whether s belongs to a compose project that is split across nodes. That is the case if
