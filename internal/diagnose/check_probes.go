@@ -13,14 +13,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// checkProbes are the probes of one check: from a temporary endpoint in the default network and one in
-// a named network, to the DNS server and to the other nodes' temporary endpoints.
+// checkProbes sends the probes of one `stellar check`. It uses a temporary endpoint in the default network and another
+// in a named network. Each endpoint probes the DNS server and the other nodes' temporary endpoints.
 type checkProbes struct {
 	b       *Backend
 	p       *parts
-	network string // the named one, or the default network if there is none
+	network string // the named network to probe, or the default network if the node has no other
 	own     []api.ConnectivityEndpoint
-	made    []*probeEndpoint // the temporary ones of own
+	made    []*probeEndpoint // the temporary endpoints that close must release
 	unsent  []check.Unsent
 }
 
@@ -36,8 +36,8 @@ func (b *Backend) openProbes(ctx context.Context, p *parts, network string) *che
 
 func (c *checkProbes) close() { c.b.probes.release(c.made) }
 
-// probedNetwork returns the named network of this node that has subnets on the most nodes. Internal
-// networks come last: they say nothing about the way out.
+// probedNetwork chooses the named network to probe. Among this node's networks, it picks the one that spans the most
+// nodes. In a tie it avoids internal networks, because they cannot test the path to the outside.
 func (p *parts) probedNetwork() string {
 	named := p.Networks.Subnets()[1:]
 	if len(named) == 0 {
@@ -69,13 +69,14 @@ func (c *checkProbes) sources() (out []check.Source) {
 	return out
 }
 
-// run sends the probes. Peers whose agents are silent are left out: that is a finding of its own.
+// run sends the probes and returns their results. It skips peers whose agents do not answer, because those get a
+// separate finding.
 func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe {
 	if len(c.own) == 0 {
 		return nil
 	}
-	loans, giveBack := c.borrowTargets(ctx, peers)
-	defer giveBack()
+	targets, release := c.requestTargets(ctx, peers)
+	defer release()
 	var results []check.Probe
 	var probes []api.ConnectivityProbe
 	add := func(from api.ConnectivityEndpoint, r check.Probe, listens bool) {
@@ -86,7 +87,7 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 	}
 	for _, from := range c.own {
 		add(from, check.Probe{Target: c.p.dnsServer()}, false)
-		for _, l := range loans {
+		for _, l := range targets {
 			to, ok := endpointIn(l, from.Network)
 			if !ok {
 				continue
@@ -108,7 +109,8 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 	return results
 }
 
-// endpointIn returns the endpoint that a node has lent in a network. Earlier releases lend endpoints of the default network, and do not say so.
+// endpointIn returns a node's probe endpoint in the given network. Earlier releases leave the network's name empty,
+// which means the default network.
 func endpointIn(n api.ConnectivityNode, network string) (api.ConnectivityEndpoint, bool) {
 	for _, e := range n.Endpoints {
 		if cmp.Or(e.Network, ipam.DefaultNetwork) == network {
@@ -118,11 +120,12 @@ func endpointIn(n api.ConnectivityNode, network string) (api.ConnectivityEndpoin
 	return api.ConnectivityEndpoint{}, false
 }
 
-// probeLevel is the first ipam.Level whose nodes all lend temporary endpoints.
+// probeLevel is the lowest ipam.Level at which every node can provide temporary endpoints for a check.
 const probeLevel = 4
 
-// borrowTargets returns the peers' temporary endpoints, which stay until giveBack.
-func (c *checkProbes) borrowTargets(ctx context.Context, peers []check.Peer) (nodes []api.ConnectivityNode, giveBack func()) {
+// requestTargets asks the peers to create temporary endpoints, and returns them. The endpoints exist until the caller
+// calls release.
+func (c *checkProbes) requestTargets(ctx context.Context, peers []check.Peer) (nodes []api.ConnectivityNode, release func()) {
 	var members []ipam.Node
 	c.p.View(func(s *ipam.State) { members = slices.Collect(s.Nodes()) })
 	var testers []tester
@@ -135,7 +138,7 @@ func (c *checkProbes) borrowTargets(ctx context.Context, peers []check.Peer) (no
 			c.unsent = append(c.unsent, check.Unsent{Peer: q.Name, Reason: "it or this node has no address"})
 		default:
 			older[q.Name] = members[i].Version.Level() < probeLevel
-			testers = append(testers, c.lender(q.Name, c.p.RelayTo(ctx, members[i].ID, members[i].Address)))
+			testers = append(testers, c.targetProvider(q.Name, c.p.RelayTo(ctx, members[i].ID, members[i].Address)))
 		}
 	}
 	b := borrow(ctx, testers, api.ConnectivityTest{})
@@ -160,8 +163,8 @@ func (c *checkProbes) borrowTargets(ctx context.Context, peers []check.Peer) (no
 	}
 }
 
-// lender is a peer as a tester that sends no probes itself.
-func (c *checkProbes) lender(name string, peer *client.Client) tester {
+// targetProvider returns a tester that only asks the peer for probe endpoints. The tester cannot send probes.
+func (c *checkProbes) targetProvider(name string, peer *client.Client) tester {
 	lend := func(ctx context.Context, t api.ConnectivityTest, send func(api.ConnectivityLoan)) error {
 		return peer.LendForCheck(ctx, c.network, t.Limit, send)
 	}

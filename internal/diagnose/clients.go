@@ -15,8 +15,8 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// clientNamespace marks an end of a trace that is a WireGuard client, as in client/laptop. Between
-// nodes such an end has the kind of a container, which it is for all nodes but its own.
+// clientNamespace is the namespace of a WireGuard client in a trace, as in client/laptop. Requests between nodes
+// describe a client as a container, because only the client's own node treats it differently.
 const clientNamespace = "client"
 
 // clients returns the WireGuard clients of this node.
@@ -31,7 +31,7 @@ func (p *parts) clients() (out []check.Client) {
 	if len(out) == 0 {
 		return nil
 	}
-	contacts, _ := p.Ways.Look() // a broken device is a finding of its own
+	contacts, _ := p.Ways.Look() // A broken tunnel device gets a separate finding.
 	for i, c := range out {
 		if k := slices.IndexFunc(contacts, func(t tunnel.Contact) bool { return t.Node == routes.ClientPeer(c.Name) }); k >= 0 {
 			out[i].Contact, out[i].Connected = contacts[k], contacts[k].Alive(time.Now())
@@ -40,7 +40,7 @@ func (p *parts) clients() (out []check.Client) {
 	return out
 }
 
-// isClient reports whether an address is that of any node's WireGuard client.
+// isClient reports whether the address belongs to a WireGuard client of any node.
 func (p *parts) isClient(a netip.Addr) (yes bool) {
 	p.View(func(s *ipam.State) {
 		l, ok := s.Lease(a)
@@ -49,7 +49,8 @@ func (p *parts) isClient(a netip.Addr) (yes bool) {
 	return yes
 }
 
-// placeClients lets the tunnel stand for the host end of each end that is a client of this node.
+// placeClients adjusts a trace whose source or destination is a WireGuard client of this node. The tunnel device serves
+// as the client's host interface.
 func (b *Backend) placeClients(ctx context.Context, p *parts, f *trace.Facts, place *trace.Place) {
 	device := b.cfg.Tunnel.Interface
 	for _, c := range p.clients() {
@@ -69,7 +70,8 @@ func (b *Backend) placeClients(ctx context.Context, p *parts, f *trace.Facts, pl
 	}
 }
 
-// checkClientEnds refuses a trace of a path that no client has.
+// checkClientEnds returns an error if the trace asks for something that a WireGuard client cannot do: use IPv6, reach
+// an address outside the cluster, or send probes.
 func (w *tracing) checkClientEnds(ipv6, probe bool) error {
 	for _, ends := range [][2]*traceEnd{{&w.from, &w.to}, {&w.to, &w.from}} {
 		client, other := ends[0], ends[1]
@@ -89,7 +91,7 @@ func (w *tracing) checkClientEnds(ipv6, probe bool) error {
 	return nil
 }
 
-// shown returns the end as the result of a trace has it.
+// shown converts the source or destination to the form in which the trace's result shows it.
 func (e traceEnd) shown() api.TraceEnd {
 	if e.client {
 		e.Kind, e.Namespace = api.TraceClient, ""

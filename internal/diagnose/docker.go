@@ -19,8 +19,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// dockerFacts describes Docker's running containers. It returns none if containerd does not answer,
-// which is a finding of its own.
+// dockerFacts collects the facts about Docker's running containers. If containerd does not answer, the list of
+// containers is empty, and a separate finding reports the failure.
 func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.Endpoint) check.Docker {
 	cfg, networks := b.cfg.Containerd, p.Networks.Subnets()
 	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx)}
@@ -32,15 +32,15 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 		}
 		bridge := e.Owner.Interface
 		if e.DockerAddress.IsValid() && !slices.ContainsFunc(facts.Senders, func(s check.Source) bool { return s.HostIfname == bridge }) {
-			facts.Senders = append(facts.Senders, check.Source{Network: e.Network, Addr: e.DockerAddress, HostIfname: bridge, Internal: true}) // the way out is Docker's
+			facts.Senders = append(facts.Senders, check.Source{Network: e.Network, Addr: e.DockerAddress, HostIfname: bridge, Internal: true}) // Internal skips the egress check, which is Docker's job.
 		}
 	}
 	client, err := events.New(events.Config{Address: cfg.Address, CallTimeout: nowTimeout, KeepLabel: labels.Matters})
 	if err != nil {
 		return facts
 	}
-	defer func() { _ = client.Close() }()         // it has only read
-	containers, _ := client.DockerContainers(ctx) // none after an error
+	defer func() { _ = client.Close() }()         // The client has only read, so a close error does not matter.
+	containers, _ := client.DockerContainers(ctx) // The list is empty after an error.
 	dockerNetworks := sync.OnceValue(func() []api.DockerNetwork { return b.dockerNetworks(ctx) })
 	for _, c := range containers {
 		network := cmp.Or(labels.OfUser(&c, labels.Trust{}, labels.Network), c.Annotations[labels.Network])
@@ -73,7 +73,8 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 	return facts
 }
 
-// dockerRenumberings returns nothing if dockerd does not answer in time.
+// dockerRenumberings returns the old and new addresses of the managed Docker networks, or nothing if dockerd does not
+// answer in time.
 func (b *Backend) dockerRenumberings(ctx context.Context) []firewall.Renumbering {
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
@@ -105,7 +106,7 @@ func needsConnecting(name string, all []api.DockerNetwork) bool {
 	return all[i].State == api.DockerPlain && all[i].Problem == ""
 }
 
-// openDockerNetworks returns a note for each network of this node's Docker containers that is open to the LAN.
+// openDockerNetworks returns a note for each network that is open to the LAN and has Docker containers on this node.
 func openDockerNetworks(p *parts) (notes []string) {
 	var names []string
 	for _, e := range p.Agent.Endpoints() {

@@ -20,7 +20,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// blockedDockerPorts returns the ports that Docker could not publish, and that a socket of Stellar holds.
+// blockedDockerPorts returns the ports that Docker could not publish because Stellar listens on them.
 func (b *Backend) blockedDockerPorts(ctx context.Context) (blocked []check.BlockedPort) {
 	docker := dockerstate.NewAPI(b.cfg.Docker.Address)
 	if docker.DaemonPID() == "" {
@@ -28,12 +28,14 @@ func (b *Backend) blockedDockerPorts(ctx context.Context) (blocked []check.Block
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.Listen.Port(), config.DefaultPort) // the kernel's socket has no program
+	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.Listen.Port(), config.DefaultPort) // Kernel WireGuard has no process, so match it by port.
 	for name, ports := range docker.RefusedPorts(ctx) {
 		var table publish.Table[string]
 		table.Set(name, ports)
 		for l, err := range procfs.Listeners(&table, nil) {
-			if err == nil && (strings.HasPrefix(l.Program, "stellar") || l.Program == "" && l.Protocol == unix.IPPROTO_UDP && l.HostPort == tunnel) {
+			isKernelTunnel := l.Program == "" && l.Protocol == unix.IPPROTO_UDP && l.HostPort == tunnel
+			isStellars := strings.HasPrefix(l.Program, "stellar") || isKernelTunnel
+			if err == nil && isStellars {
 				blocked = append(blocked, check.BlockedPort{Name: labels.Printable(name), Port: l.HostPort, Program: cmp.Or(l.Program, "Stellar's tunnel")})
 			}
 		}
@@ -41,10 +43,11 @@ func (b *Backend) blockedDockerPorts(ctx context.Context) (blocked []check.Block
 	return blocked
 }
 
-// maxNameProbes bounds how many of Docker's containers one check asks from.
+// maxNameProbes is the maximum number of Docker containers from which one check sends a DNS query.
 const maxNameProbes = 16
 
-// probeDockerNames asks for the cluster's domain from inside the containers that have Docker's DNS server, and returns those that get no answer.
+// probeDockerNames queries 127.0.0.11 for the cluster's domain from inside each container. It returns the containers
+// that get no answer.
 func (p *parts) probeDockerNames(ctx context.Context, endpoints []agent.Endpoint) []check.Nameless {
 	endpoints = endpoints[:min(len(endpoints), maxNameProbes)]
 	found := make([]check.Nameless, len(endpoints))
@@ -53,9 +56,9 @@ func (p *parts) probeDockerNames(ctx context.Context, endpoints []agent.Endpoint
 		probes.Go(func() {
 			ns, err := p.namespace(ctx, api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Network: e.Network})
 			if err != nil {
-				return // the container has ended, or has a finding of its own
+				return // The container has ended, or its problem gets a separate finding.
 			}
-			defer func() { _ = ns.Close() }() // it was only entered
+			defer func() { _ = ns.Close() }() // The namespace was not modified, so a close error does not matter.
 			if err := ns.Do(func() error { return control.ProbeRelay(ctx) }); err != nil && ctx.Err() == nil {
 				found[i] = check.Nameless{Who: e.Key.String(), Name: e.Name, Problem: err.Error()}
 			}

@@ -11,10 +11,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// insidesOf says what each running container should have in its namespace. dns is zero where names
-// are switched off.
+// insidesOf returns the expected network configuration of each running container. dns is the DNS server's address, or
+// zero if DNS is disabled.
 func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out []check.Inside) {
-	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e agent.Endpoint) bool { return e.DockerAddress.IsValid() }) // Docker has set those up
+	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e agent.Endpoint) bool { return e.DockerAddress.IsValid() }) // Docker configures these interfaces.
 	containers := map[events.Key][]agent.Endpoint{}
 	for _, e := range endpoints {
 		if isUp(e) {
@@ -29,7 +29,7 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 		all := containers[e.Key]
 		in := check.Inside{
 			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
-			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.judgesDefault(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
+			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.checksDefaultRoute(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
 		}
 		if e.ConnectedNetwork != "" {
 			in.SkipDefault = true // The default route is Docker's.
@@ -53,9 +53,9 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 	return out
 }
 
-// judgesDefault reports whether e is the endpoint that answers for its container's default route.
-// A container whose networks are all internal needs none.
-func (t topology) judgesDefault(e agent.Endpoint, all []agent.Endpoint) bool {
+// checksDefaultRoute reports whether the container's default route should be checked at endpoint e. That is true for at
+// most one endpoint of a container. A container that is only in internal networks needs no default route.
+func (t topology) checksDefaultRoute(e agent.Endpoint, all []agent.Endpoint) bool {
 	i := slices.IndexFunc(all, func(o agent.Endpoint) bool { return o.DefaultRoute })
 	if i < 0 {
 		i = slices.IndexFunc(all, func(o agent.Endpoint) bool { return !t.internal[o.Network] })
@@ -63,8 +63,8 @@ func (t topology) judgesDefault(e agent.Endpoint, all []agent.Endpoint) bool {
 	return i >= 0 && all[i].Ifname == e.Ifname
 }
 
-// targets returns the networks that an endpoint leads to: its own, and those of its grants that the
-// container is not in.
+// targets returns sample addresses that the container must reach through endpoint e. They are in e's own network, and
+// in the networks to which that network has a grant.
 func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[string][]netip.Addr) (out []check.Target) {
 	for _, network := range append([]string{e.Network}, t.grants[e.Network]...) {
 		by := map[route][]string{}
@@ -77,7 +77,7 @@ func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[st
 			allowed = by[granted]
 		}
 		if len(allowed) == 0 || allowed[0] != e.Ifname {
-			continue // another endpoint has this target
+			continue // Another endpoint of the container leads to this network.
 		}
 		for _, a := range samples[network] {
 			out = append(out, check.Target{What: "network " + network, Addr: a, By: allowed})
@@ -86,8 +86,8 @@ func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[st
 	return out
 }
 
-// sampleAddresses returns by network an address of each prefix that no container has. Other networks
-// lie inside the default network's prefix, so its sample is from a subnet that a node holds.
+// sampleAddresses returns addresses for route lookups, by network name. A named network gets one address per prefix.
+// The default network's prefix contains other networks, so its addresses are taken from the nodes' subnets instead.
 func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 	samples := map[string][]netip.Addr{}
 	c, _ := s.Cluster()
@@ -98,7 +98,7 @@ func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 	}
 	delete(samples, ipam.DefaultNetwork)
 	for sub := range s.Subnets() {
-		if sub.Network == ipam.DefaultNetwork && sub.State == ipam.Held && len(samples[sub.Network]) < 2 { // one of two is remote
+		if sub.Network == ipam.DefaultNetwork && sub.State == ipam.Held && len(samples[sub.Network]) < 2 { // With two subnets, at least one is remote.
 			samples[sub.Network] = append(samples[sub.Network], sub.Prefix.Addr().Next().Next())
 		}
 	}

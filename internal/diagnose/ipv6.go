@@ -24,22 +24,22 @@ const minIPv6MTU = 1280
 
 var errIPv6Off = api.Errorf(api.CodeConflict, "IPv6 is off in this cluster").WithHint("turn it on with `stellar cluster set ipv6=on`")
 
-// enableKernelIPv6 is the fix for a kernel without IPv6, which has no sysctls for it either.
+// enableKernelIPv6 is the fix for a kernel that was booted without IPv6. No sysctl can enable IPv6 on such a kernel.
 const enableKernelIPv6 = "remove ipv6.disable=1 from the kernel command line, and reboot"
 
 func errNoSubnet(name string) error {
 	return api.Errorf(api.CodeInvalid, "%s has no IPv6 address in the cluster: only containers and nodes with a subnet have one", name).WithHint("leave out -6, or give an IPv6 address")
 }
 
-// prefix returns the cluster's IPv6 prefix, zero while IPv6 is off. Before the node has the state,
-// that is the prefix in force.
+// prefix returns the cluster's IPv6 prefix, or zero while IPv6 is off. Until the node has received the cluster's state,
+// it returns the prefix that is configured on the host.
 func (p *parts) prefix() (prefix ula.Prefix) {
 	p.View(func(s *ipam.State) { prefix = ula.From(cmp.Or(s.IPv6(), p.Net.IPv6().Prefix)) })
 	return prefix
 }
 
-// usesIPv6 decides the family for the ends that a user has typed: IPv6 if asked for, or if one is an
-// IPv6 address.
+// usesIPv6 reports whether a ping or trace should use IPv6. It should if the user has asked for IPv6 or has typed an
+// IPv6 address. Combining that with an IPv4 address is an error.
 func usesIPv6(asked bool, ends ...string) (bool, error) {
 	var v4 string
 	for _, end := range ends {
@@ -55,7 +55,8 @@ func usesIPv6(asked bool, ends ...string) (bool, error) {
 	return asked, nil
 }
 
-// hostProblem returns why this host does not have the cluster's prefix; zero if it does.
+// hostProblem explains why the cluster's IPv6 prefix is not set up on this host. It returns zero if the prefix is set
+// up.
 func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	f := cause.Finding{Code: cause.IPv6Host, Mend: "journalctl -u stellar -n 50; the agent retries by itself"}
 	switch {
@@ -75,7 +76,8 @@ func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	return f
 }
 
-// endpointProblem returns why an endpoint that is up has no IPv6 address; zero if it has one.
+// endpointProblem explains why a running endpoint has no IPv6 address. It returns zero if the endpoint has one or is
+// not up.
 func endpointProblem(e agent.Endpoint) cause.Finding {
 	if !isUp(e) || e.IPv6Address.IsValid() {
 		return cause.Finding{}
@@ -83,8 +85,8 @@ func endpointProblem(e agent.Endpoint) cause.Finding {
 	return check.LacksIPv6(check.NoIPv6{Who: e.Key.String(), Name: e.Name, Reason: cmp.Or(e.IPv6Reason, "the agent has not added it yet")})
 }
 
-// ipv6Peer returns a peer's IPv6 subnet, and why no path leads there. planned are the paths before
-// any handshake or measurement, and port is the tunnel's.
+// ipv6Peer returns a peer's IPv6 subnet, together with the problem if IPv6 cannot reach the peer. planned holds the
+// paths according to the cluster's state alone, without handshakes or MTU measurements. port is the tunnel's UDP port.
 func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint16) check.IPv6Peer {
 	out := check.IPv6Peer{Name: r.Node, Subnet: prefix.Subnet(r.Subnet)}
 	if byTunnel(r.IPv6.Path) {
@@ -103,7 +105,7 @@ func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint
 	return out
 }
 
-// wireGuardOverhead is what the tunnel adds to a packet on an IPv6 uplink; on IPv4 it is 60.
+// wireGuardOverhead is the number of bytes that WireGuard adds to a packet over an IPv6 uplink. Over IPv4 it adds 60.
 const wireGuardOverhead = 80
 
 // ipv6Peers returns the IPv6 paths to the other nodes.
@@ -120,7 +122,7 @@ func (b *Backend) ipv6Peers(p *parts, prefix ula.Prefix) (out []check.IPv6Peer) 
 	return out
 }
 
-// knownIPv6 returns what the agent knows of IPv6.
+// knownIPv6 returns the IPv6 facts that come from the running agent.
 func (b *Backend) knownIPv6(p *parts) check.IPv6 {
 	v := check.IPv6{Prefix: p.prefix()}
 	if !v.Prefix.IsValid() {
@@ -141,7 +143,7 @@ func (b *Backend) knownIPv6(p *parts) check.IPv6 {
 	return v
 }
 
-// offlineIPv6 is knownIPv6 without an agent.
+// offlineIPv6 returns the IPv6 facts that are available while the agent is down.
 func offlineIPv6(s *ipam.State) check.IPv6 {
 	v := check.IPv6{Prefix: ula.From(s.IPv6())}
 	if v.Prefix.IsValid() && check.IPv6Disabled() {
@@ -150,8 +152,8 @@ func offlineIPv6(s *ipam.State) check.IPv6 {
 	return v
 }
 
-// pingTarget returns the IPv6 address to ping for what a user has typed, which the directory has
-// found at to.
+// pingTarget returns the IPv6 address to ping. `typed` is the user's argument, and `to` is the container or node to
+// which it resolved.
 func pingTarget(prefix ula.Prefix, typed string, to place) (netip.Addr, error) {
 	if a, err := api.ParseAddress(typed); err == nil {
 		return a, nil
@@ -165,8 +167,8 @@ func pingTarget(prefix ula.Prefix, typed string, to place) (netip.Addr, error) {
 	return netip.Addr{}, errIPv6Off
 }
 
-// requireIPv6 returns an error that says why a container has no IPv6 address. If its node does not
-// answer, the packets will tell.
+// requireIPv6 returns an error if the container is known to have no IPv6 address. It returns nil if the container's
+// node does not answer, so that the ping is still attempted.
 func (b *Backend) requireIPv6(ctx context.Context, p *parts, at place) error {
 	var problem cause.Finding
 	switch {

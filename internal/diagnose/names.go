@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// nameConflicts returns those of the whole cluster, by this node's copy of the state.
+// nameConflicts returns the DNS name conflicts in the whole cluster, according to this node's copy of the state.
 func (b *Backend) nameConflicts() (out []check.NameConflict) {
 	p, err := b.parts()
 	if err != nil || !b.cfg.DNS.Enabled {

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// nowTimeout is how long another agent may take to say that it is there: longer than
-	// a busy machine's pause, shorter than an operator's patience.
+	// nowTimeout limits a quick call to another agent or to a local daemon. It is long enough for a busy machine, and
+	// short enough for an interactive command.
 	nowTimeout = 3 * time.Second
-	// nowMost bounds for how long all of them together are asked.
-	nowMost = 8 * time.Second
+	// askPeersTimeout limits the total time for calling all other agents.
+	askPeersTimeout = 8 * time.Second
 )
 
-// dialAddress returns where self can dial the agent of m; zero: nowhere, for m is behind a NAT.
-// Its private address may belong to another machine here, and is of no use in a hint.
+// dialAddress returns the address at which node self can dial the agent of node m. It returns zero if m is behind
+// another NAT, because m's private address may belong to a different machine on this LAN.
 func dialAddress(s *ipam.State, self ipam.NodeID, m ipam.Node) netip.AddrPort {
 	at, _ := netip.ParseAddrPort(m.Address)
 	own, _ := s.Facts(self)
@@ -40,8 +40,8 @@ func dialAddress(s *ipam.State, self ipam.NodeID, m ipam.Node) netip.AddrPort {
 	return at
 }
 
-// localAddress returns the address of this host at which other nodes' connections arrive. Behind
-// a NAT that is not the advertised one.
+// localAddress returns the local address at which other nodes' connections arrive. Behind a NAT, it differs from the
+// advertised address.
 func localAddress(advertised, listen netip.AddrPort) netip.AddrPort {
 	if !advertised.IsValid() || hostaddr.InterfaceOf(advertised.Addr()) != "" {
 		return advertised
@@ -58,7 +58,7 @@ func localAddress(advertised, listen netip.AddrPort) netip.AddrPort {
 // byTunnel reports whether a path leads through WireGuard.
 func byTunnel(p routes.Path) bool { return p == routes.Tunnel || p == routes.Relay }
 
-// peersOf returns the other nodes by name, as far as the state and the routes know them.
+// peersOf describes the other nodes from the cluster's state and the desired routes. The map's key is the node's name.
 func peersOf(s *ipam.State, self ipam.NodeID, w routes.Wants) map[string]check.Peer {
 	own, _ := s.Facts(self)
 	out := map[string]check.Peer{}
@@ -86,10 +86,10 @@ func peersOf(s *ipam.State, self ipam.NodeID, w routes.Wants) map[string]check.P
 	return out
 }
 
-// askPeers asks the agents of all other members what time it is, and meanwhile has the monitor
-// probe the tunnels. It returns the peers by their names, and the monitor's results.
+// askPeers calls every other agent to check that it answers and to read its clock. Concurrently, the monitor probes the
+// tunnels. askPeers returns the peers sorted by name, and the monitor's results.
 func (b *Backend) askPeers(ctx context.Context, p *parts, w routes.Wants) ([]check.Peer, monitor.Snapshot) {
-	ctx, cancel := context.WithTimeout(ctx, nowMost)
+	ctx, cancel := context.WithTimeout(ctx, askPeersTimeout)
 	defer cancel()
 	probed := make(chan monitor.Snapshot, 1)
 	go func() {
@@ -99,7 +99,7 @@ func (b *Backend) askPeers(ctx context.Context, p *parts, w routes.Wants) ([]che
 	p.View(func(s *ipam.State) { peers = peersOf(s, b.id.ID, w) })
 	unnamed := p.UnnamedVoters()
 	for _, m := range unnamed {
-		at, _ := netip.ParseAddrPort(m.Address) // zero for a DNS name
+		at, _ := netip.ParseAddrPort(m.Address) // The result is zero if the address is a DNS name.
 		peers[m.Name] = check.Peer{Name: m.Name, Address: at, Server: true}
 	}
 	var mu sync.Mutex // guards out
@@ -107,7 +107,7 @@ func (b *Backend) askPeers(ctx context.Context, p *parts, w routes.Wants) ([]che
 	ask := func(m ipam.Node) {
 		q, known := peers[m.Name]
 		if !known {
-			return // it has just joined
+			return // The node joined after the peers were listed.
 		}
 		if p.Address().IsValid() && m.Address != "" && ctx.Err() == nil {
 			p.ask(ctx, m, &q)
@@ -134,11 +134,12 @@ func (b *Backend) askPeers(ctx context.Context, p *parts, w routes.Wants) ([]che
 	return out, snapshot
 }
 
-// ask fills in what the agent of m says, or why it is silent.
+// ask calls the agent of node m. It records the node's clock offset and MAC addresses in q, or the reason why the agent
+// did not answer.
 func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 	timeout := nowTimeout
 	if q.BehindNAT && q.CannotDial {
-		timeout *= 2 // the call passes a server
+		timeout *= 2 // A server relays the call.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -149,7 +150,7 @@ func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 	switch {
 	case err == nil:
 		q.Ahead, q.Within, q.MACs = there.Sub(before.Add(took/2)), took/2, macs
-	case !isSilence(err): // an older agent answers, and does not know the question
+	case !isSilence(err): // The agent has answered with an error, for example because it is too old for this call.
 	case q.Address.IsValid():
 		q.Silent, q.Closed = err.Error(), check.Closed(ctx, q.Address)
 	default:
@@ -157,16 +158,17 @@ func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 	}
 }
 
-// noConnection replaces the error of a call to a node behind a NAT, which names its private address.
+// noConnection is shown when a call to a node behind a NAT fails. The original error would mislead, because it names
+// the node's private address.
 const noConnection = "it is behind a NAT, and has no working connection to this node or a server"
 
-// isSilence reports whether a call has failed for want of an answer.
+// isSilence reports whether a call has failed because the other agent did not answer.
 func isSilence(err error) bool {
 	code := api.CodeOf(err)
 	return code == api.CodeUnreachable || code == api.CodeTimeout
 }
 
-// dialAddressOf is dialAddress for this node.
+// dialAddressOf returns the address at which this node can dial the given node, or zero if it cannot.
 func (b *Backend) dialAddressOf(p *parts, id ipam.NodeID) (at netip.AddrPort) {
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(id)
@@ -175,8 +177,8 @@ func (b *Backend) dialAddressOf(p *parts, id ipam.NodeID) (at netip.AddrPort) {
 	return at
 }
 
-// pathMTU returns the MTU of the route into the tunnel for an address, or mtu if that is less or
-// there is no such route. The host tells senders of larger packets, so they are no fault.
+// pathMTU lowers mtu to the tunnel's MTU if the destination is reached through the tunnel. The tunnel's smaller MTU is
+// not a fault, because the host announces it to senders by ICMP.
 func pathMTU(w routes.Wants, to netip.Addr, mtu int) int {
 	for _, r := range w.Peers {
 		if ula.From(w.IPv6).Subnet(r.Subnet).Contains(to) && w.Tunnel.MTU > 0 {

@@ -17,17 +17,17 @@ import (
 
 const probeIfname = "eth0"
 
-// probePool has this node's temporary endpoints, which concurrent checks and tests share. Such an
-// endpoint has no lease, and only this process holds its network namespace. So it needs neither
-// disk nor leader, and nothing of it outlives the process. It is safe for concurrent use.
+// probePool manages this node's temporary endpoints, which concurrent checks and connectivity tests share. A temporary
+// endpoint has no lease, so creating it needs neither the disk nor a leader. Only this process holds the endpoint's
+// network namespace, so the endpoint disappears when the process exits. The pool is safe for concurrent use.
 type probePool struct {
 	log *slog.Logger
 
-	mu   sync.Mutex // guards open and its users; held during an attach
+	mu   sync.Mutex // guards open and each endpoint's user count; held during an attach
 	open map[probeSlot]*probeEndpoint
 }
 
-// probeSlot tells apart the endpoints that one user has in a network.
+// probeSlot identifies a temporary endpoint. The number lets one caller have several endpoints in the same network.
 type probeSlot struct {
 	network string
 	number  int
@@ -37,14 +37,14 @@ type probeEndpoint struct {
 	api.ConnectivityEndpoint
 	slot       probeSlot
 	hostIfname string
-	file       *os.File // the namespace
+	file       *os.File // keeps the network namespace alive
 	users      int
-	detach     func() // removes the interface and returns the address; idempotent
+	detach     func() // removes the interface and frees the address; idempotent
 }
 
 func (e *probeEndpoint) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), e.file.Fd()) }
 
-// acquire returns the endpoint of a slot, and attaches it if it has no user. The caller releases it.
+// acquire returns the slot's endpoint, and creates the endpoint if it does not exist yet. The caller must release it.
 func (pool *probePool) acquire(ctx context.Context, p *parts, slot probeSlot) (*probeEndpoint, error) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
@@ -56,7 +56,7 @@ func (pool *probePool) acquire(ctx context.Context, p *parts, slot probeSlot) (*
 		}
 		e = &probeEndpoint{slot: slot, file: file}
 		if err := pool.attach(ctx, p, e); err != nil {
-			_ = file.Close() // nothing was written
+			_ = file.Close() // Nothing was written, so a close error does not matter.
 			return nil, err
 		}
 		pool.open[slot] = e
@@ -71,18 +71,18 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 		return err
 	}
 	defer ns.Close()
-	addr, giveBack, err := p.Networks.Borrow(e.slot.network, func() { go pool.revoke(e) })
+	addr, freeAddress, err := p.Networks.Borrow(e.slot.network, func() { go pool.revoke(e) })
 	if err != nil {
 		return err
 	}
 	owner := ipam.Owner{Kind: ipam.OwnerCNI, Namespace: netsetup.ProbeNamespace, ID: strings.ToLower(rand.Text()[:12]), Interface: probeIfname}
 	stopListening := func() {}
 	e.detach = sync.OnceFunc(func() {
-		defer giveBack()
+		defer freeAddress()
 		stopListening()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeBackTime)
 		defer cancel()
-		if err := p.Net.Detach(ctx, owner); err != nil { // the link ends with its namespace
+		if err := p.Net.Detach(ctx, owner); err != nil { // The kernel still deletes the link together with the namespace.
 			pool.log.Warn("cannot detach a temporary endpoint", "address", addr, "err", err)
 		}
 	})
@@ -110,7 +110,8 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 	return err
 }
 
-// revoke frees an endpoint's address for a container. Its users' probes fail.
+// revoke removes a temporary endpoint because a container needs its address. Probes that still use the endpoint will
+// fail.
 func (pool *probePool) revoke(e *probeEndpoint) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
@@ -125,20 +126,20 @@ func (pool *probePool) remove(e *probeEndpoint) {
 	e.detach()
 }
 
-// release returns when the endpoints without other users are gone.
+// release drops one reference to each endpoint, and removes the endpoints that are no longer used. It blocks until they
+// are gone.
 func (pool *probePool) release(list []*probeEndpoint) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, e := range list {
 		if e.users--; e.users == 0 {
 			pool.remove(e)
-			_ = e.file.Close() // nothing was written
+			_ = e.file.Close() // Nothing was written, so a close error does not matter.
 		}
 	}
 }
 
-// namespace opens the network namespace of a temporary endpoint, or else of a container. The caller
-// closes it.
+// namespace opens the network namespace of a temporary endpoint or a container. The caller must close it.
 func (pool *probePool) namespace(ctx context.Context, p *parts, ref api.EndpointRef) (*netsetup.Namespace, error) {
 	if ref.Namespace != netsetup.ProbeNamespace {
 		return p.namespace(ctx, ref)

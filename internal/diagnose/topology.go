@@ -12,7 +12,7 @@ import (
 
 // topology says which networks may connect to which. The zero value has no grants.
 type topology struct {
-	grants   map[string][]string // the networks that each may connect to
+	grants   map[string][]string // maps each network to the networks that it may connect to
 	internal map[string]bool
 }
 
@@ -30,17 +30,17 @@ func topologyOf(s *ipam.State) topology {
 	return t
 }
 
-// A route is how one network reaches another, the best first.
+// A route classifies how one network reaches another. Lower values are preferred.
 type route int
 
 const (
 	sameNetwork route = iota
 	granted
-	outbound // only by the default route
+	outbound // reachable only through the default route
 	isolated
 )
 
-// route rates the way between two networks. to is "" for a host or an outside address.
+// route classifies the path between two networks. The destination is "" for a host or an outside address.
 func (t topology) route(from, to string) route {
 	switch {
 	case from != "" && from == to:
@@ -53,8 +53,8 @@ func (t topology) route(from, to string) route {
 	return isolated
 }
 
-// pair returns the endpoints by which two containers talk: those in the first of from's networks
-// that they share, else those that a grant joins, else the one with from's default route.
+// pair chooses the endpoints through which two containers communicate. It prefers the first network that they share,
+// then two networks with a grant between them, and finally the source's first network that is not internal.
 func (t topology) pair(from, to place) (src, dst place) {
 	best := isolated + 1
 	for _, f := range from.alternatives() {
@@ -67,7 +67,7 @@ func (t topology) pair(from, to place) (src, dst place) {
 	return src, dst
 }
 
-// alternatives returns the endpoints that the place may stand for.
+// alternatives returns all matching endpoints of a container. For any other place, it returns the place itself.
 func (p place) alternatives() []place {
 	if len(p.endpoints) == 0 {
 		return []place{p}
@@ -75,7 +75,8 @@ func (p place) alternatives() []place {
 	return p.endpoints
 }
 
-// byContainer merges the endpoints of each container into one place, which is its first that works.
+// byContainer groups endpoints by container, and returns one place for each container. That place is the container's
+// first working endpoint, and its endpoints field lists the alternatives.
 func byContainer(all []place) (out []place) {
 	type key struct {
 		node                 ipam.NodeID
@@ -91,7 +92,7 @@ func byContainer(all []place) (out []place) {
 	}
 	for i := range out {
 		list := out[i].endpoints
-		// Of another node's containers only the names of the interfaces tell the order.
+		// The position is unknown for another node's endpoints, so fall back to the order of the interface names.
 		slices.SortStableFunc(list, func(a, b place) int {
 			return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(len(a.ref.Ifname), len(b.ref.Ifname)), cmp.Compare(a.ref.Ifname, b.ref.Ifname))
 		})
@@ -113,8 +114,8 @@ func (p *parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
 
 func isUp(e agent.Endpoint) bool { return api.Endpoint{State: string(e.State)}.Up() }
 
-// sendsUnbound reports whether e is the one of a container's endpoints that a socket without a
-// source address must use towards an address.
+// sendsUnbound reports whether the container should route packets for the address through endpoint e, if the socket is
+// not bound to a source address.
 func (p *parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
 	n, inside := p.networkOf(to)
 	if !inside {

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/egress"
 )
 
-// onDockerBridges corrects the facts for the ends on this node that use Docker's interface. The host's routes and
-// filters see such a container under Docker's address, on Docker's bridge.
+// onDockerBridges adjusts the facts if the source or destination is a local container in a managed Docker network. The
+// host's routes and firewall see such a container with its Docker address, on Docker's bridge.
 func (p *parts) onDockerBridges(f *trace.Facts) {
 	bridgeOf := func(end *api.TraceEnd) (bridge string, lease netip.Addr) {
 		e, ok := p.endpointAt(end.Address)

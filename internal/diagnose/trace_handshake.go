@@ -9,9 +9,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// handshake connects from a temporary endpoint to one on another node: in the given network if both nodes
-// have it, and else in the default network. It finds what no rule shows, such as a stateful firewall that sees one
-// direction of a flow. Unlike the two containers, temporary endpoints have a known port and no filters of their own.
+// handshake opens a TCP connection between temporary endpoints on this node and on another node. It uses the given
+// network if both nodes have it, and the default network otherwise.
+//
+// A real connection finds faults that reading the rules cannot, such as a stateful firewall that sees only one
+// direction. Temporary endpoints are used because, unlike containers, they listen on a known port and have no firewall.
 func (b *Backend) handshake(ctx context.Context, p *parts, node, network string, ipv6 bool) trace.Handshake {
 	wants := p.Routes.Wants()
 	var peer check.Peer
@@ -19,14 +21,14 @@ func (b *Backend) handshake(ctx context.Context, p *parts, node, network string,
 	peer.Asked = true
 	probes := b.openProbes(ctx, p, network)
 	defer probes.close()
-	loans, giveBack := probes.borrowTargets(ctx, []check.Peer{peer})
-	defer giveBack()
+	targets, release := probes.requestTargets(ctx, []check.Peer{peer})
+	defer release()
 	out := trace.Handshake{Node: b.id.Name, Peer: node, Unsent: "the two nodes have no temporary endpoints in one network"}
 	for _, u := range probes.unsent {
 		out.Unsent = u.Reason
 	}
 	for _, from := range slices.Backward(probes.own) {
-		for _, l := range loans {
+		for _, l := range targets {
 			to, ok := endpointIn(l, from.Network)
 			if ipv6 {
 				to.Address, ok = to.IPv6Address, to.IPv6Address.IsValid() && from.IPv6Address.IsValid()

@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// useIPv6 gives the ends their IPv6 addresses. A host's follows from its address in its subnet.
+// useIPv6 replaces the source and destination addresses with their IPv6 equivalents. A node's IPv6 address is derived
+// from the node's address in its own subnet.
 func (w *tracing) useIPv6() (err error) {
 	prefix := w.p.prefix()
 	w.p.View(func(s *ipam.State) {
@@ -29,7 +30,8 @@ func (w *tracing) useIPv6() (err error) {
 	return err
 }
 
-// unmapped returns an end of the cluster with its IPv4 address, by which the state and the agent know it.
+// unmapped converts a cluster IPv6 address in end back to IPv4, because the cluster's state and the agent look up
+// endpoints by IPv4 address.
 func unmapped(prefix ula.Prefix, end api.TraceEnd) api.TraceEnd {
 	if v4, ok := prefix.IPv4(end.Address); ok {
 		end.Address = v4
@@ -37,7 +39,8 @@ func unmapped(prefix ula.Prefix, end api.TraceEnd) api.TraceEnd {
 	return end
 }
 
-// lacksIPv6 returns why an unmapped end on this node has no IPv6 address; zero if it has one.
+// lacksIPv6 explains why this host or a local container has no IPv6 address, or returns zero if it has one. The caller
+// passes end with its IPv4 address.
 func (p *parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 	if !prefix.IsValid() {
 		return cause.Finding{Code: cause.IPv6Host, Message: "this node has not learned that IPv6 is on", Mend: "stellar status shows whether it has a leader"}
@@ -51,11 +54,11 @@ func (p *parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 	return cause.Finding{}
 }
 
-// traceIPv6 turns the facts for unmapped ends into those of an IPv6 trace.
+// traceIPv6 converts facts that were prepared for IPv4 addresses into the facts of an IPv6 trace.
 func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f *trace.Facts) {
 	if f.PeerSubnet.IsValid() {
 		f.Tunnel, _ = p.wayTo(ctx, f.Remote.Node, b.id.Name)
-		if f.Tunnel.Device == "" { // what is wrong with a plain IPv4 path does not matter
+		if f.Tunnel.Device == "" { // IPv6 always uses the tunnel, so ignore problems of a direct IPv4 path.
 			f.Tunnel = trace.Tunnel{Device: p.Routes.Wants().Tunnel.Device}
 		}
 		for _, peer := range b.ipv6Peers(p, prefix) {

@@ -12,13 +12,13 @@ import (
 	"stellar.io/stellar/internal/service/portadmin"
 )
 
-// splitPort reads NAME:PORT or [IPV6]:PORT. No name of a container has a colon, and an IPv6 address has several.
+// splitPort parses NAME:PORT or [IPV6]:PORT. It returns false for a plain name and for a plain IPv6 address.
 func splitPort(to string) (host, port string, ok bool) {
 	host, port, err := net.SplitHostPort(to)
 	return host, port, err == nil
 }
 
-// nodeCalled returns the name of the node that has host as its name, its link's address or its public address.
+// nodeCalled looks up a node by its name, its LAN address or its public address, and returns the node's name.
 func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
 	_, forwarding := p.Forwards.Routes()
 	address, err := api.ParseAddress(host)
@@ -37,7 +37,7 @@ func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
 	return "", false
 }
 
-// tracePort traces a client's way through a forwarded port.
+// tracePort traces a client's connection through a forwarded port.
 func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from, node, port string) (api.Trace, error) {
 	var at place
 	client, err := api.ParseAddress(from)
@@ -78,7 +78,8 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 	return withTargetService(trace.Port(client, f), f, names.services()), nil
 }
 
-// containerProblem says why a container does not reach a forwarded port that other clients reach; nil: it does.
+// containerProblem explains why this particular container cannot reach a forwarded port. It returns nil if the
+// container reaches the port like any other client.
 func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFinding {
 	problem := api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Node: f.Node, Subject: from.name}
 	switch {
@@ -94,12 +95,13 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 	return &problem
 }
 
-// mentionPort adds to a refusal of an outside source that the container has a forwarded port.
+// mentionPort extends a trace in which --allow-from has refused an outside source. If the destination has a forwarded
+// port, it adds the command that traces that port.
 func (w *tracing) mentionPort(ctx context.Context, t *api.Trace) {
 	if t.Cause == nil || t.Cause.Code != cause.AllowFrom {
 		return
 	}
-	all, _ := w.b.node.PortForwards(ctx, api.PortForwardQuery{}) // none after an error
+	all, _ := w.b.node.PortForwards(ctx, api.PortForwardQuery{}) // The list is empty after an error.
 	if i := slices.IndexFunc(all, func(f api.PortForward) bool { return f.TargetNode == t.To.Node && f.Container == t.To.String() }); i >= 0 {
 		f := all[i]
 		note := fmt.Sprintf("; for its forwarded port: stellar trace %s %s:%d/%s", t.From.Address, f.Node, f.HostPort, f.Protocol)

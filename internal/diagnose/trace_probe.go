@@ -32,13 +32,13 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 	}
 	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, pathMTU(p.Routes.Wants(), f.Remote.Address, mtu), f.Tunnel.RTT)
 	if err != nil && r.Received == 0 && ctx.Err() == nil && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
-		return &r, nil // without its address nothing can be sent under it
+		return &r, nil // The container has lost its address, which another hop reports.
 	}
 	return &r, err
 }
 
-// queryDNS sends a query from the local container, if probes are wanted. On a bridge of Docker the query does not
-// leave the container, and is always sent.
+// queryDNS sends a DNS query from the local container, and records the result in f. It normally does so only for `trace
+// --probe`. In a Docker network the query stays inside the container's namespace, so it is always sent.
 func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool) {
 	if f.Queried = (probe || f.UsesDNSRelay()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
 		return

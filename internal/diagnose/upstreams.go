@@ -9,10 +9,11 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// upstreamTimeout is longer than the DNS server waits for an upstream.
+// upstreamTimeout must be longer than the DNS server's own timeout for an upstream resolver.
 const upstreamTimeout = 7 * time.Second
 
-// collect is check.Collect, while the DNS server probes its upstreams.
+// collect runs check.Collect. Concurrently, it asks the DNS server to probe its upstream resolvers, and adds the
+// results to the facts.
 func collect(ctx context.Context, cfg config.Config, g check.Given) (check.Facts, error) {
 	upstreams := make(chan []check.Upstream, 1)
 	go func() { upstreams <- probeUpstreams(ctx, cfg) }()
@@ -29,7 +30,7 @@ func probeUpstreams(ctx context.Context, cfg config.Config) (out []check.Upstrea
 	defer cancel()
 	cl := control.NewClient(control.SocketOf(cfg.SocketPath()))
 	defer cl.Close()
-	list, _ := cl.ProbeUpstreams(ctx) // the status reports a server that is down or too old
+	list, _ := cl.ProbeUpstreams(ctx) // If the DNS server is down or too old, the agent's status reports that.
 	for _, u := range list {
 		out = append(out, check.Upstream(u))
 	}

@@ -23,8 +23,8 @@ type ConnectedContainer struct {
 	FirewallBlocks bool
 }
 
-// connected reports what keeps a container of a connected network from talking to other machines. It returns true if
-// the container's own firewall or routes are the cause, because `stellar endpoint repair` cannot help then.
+// connected reports why a container in a connected network cannot talk to other machines. It returns true if the cause
+// is the container's own firewall or routes, which `stellar endpoint repair` cannot fix.
 func (j *judgement) connected(in Inside) (ownCause bool) {
 	c := in.Connected
 	if !c.Address.IsValid() {

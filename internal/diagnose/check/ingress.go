@@ -13,19 +13,22 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// NetworkSources is a network with the sources that it allows.
+// NetworkSources holds a network's --allow-from and --internal settings.
 type NetworkSources struct {
 	Name      string
 	AllowFrom ipam.AllowFrom
 	Internal  bool
 }
 
-// maxOpenNetworks bounds the warnings about networks that accept any source.
+// maxOpenNetworks is the maximum number of warnings about networks that accept any source.
 const maxOpenNetworks = 10
 
-// ingress finds the missing rules for --allow-from, if a network needs them. A running agent gets time to restore them.
+// ingress finds the missing parts of the nftables rules that enforce --allow-from. It does nothing unless a network
+// restricts its sources. If the agent runs, ingress retries for a few seconds, so that the agent can restore the rules.
 func (c *collector) ingress(ctx context.Context) error {
-	if !slices.ContainsFunc(c.f.Sources, func(n NetworkSources) bool { return n.AllowFrom != ipam.AllowAny }) || len(c.f.Endpoints)+len(c.f.Beside) == 0 {
+	restricted := slices.ContainsFunc(c.f.Sources, func(n NetworkSources) bool { return n.AllowFrom != ipam.AllowAny })
+	hasContainers := len(c.f.Endpoints)+len(c.f.Beside) > 0
+	if !restricted || !hasContainers {
 		return nil
 	}
 	for attempt := 1; ; attempt++ {
@@ -40,8 +43,8 @@ func (c *collector) ingress(ctx context.Context) error {
 	}
 }
 
-// ingress reports limits that are not in force, and networks without one on a node with a
-// public address.
+// ingress reports an error if --allow-from is not enforced. On a node with a public address, it also warns about each
+// network that accepts any source.
 func (j *judgement) ingress() {
 	if missing := j.f.IngressMissing; len(missing) > 0 {
 		j.error(cause.Guard, missing[0], "--allow-from is not enforced: any machine with a route reaches the containers; missing: "+strings.Join(missing, ", "), cause.FixRestart)
@@ -65,12 +68,14 @@ func (j *judgement) ingress() {
 	}
 }
 
-// publicAddress returns an address of the host outside the private ranges and the cluster's own
-// links; zero if it has none.
+// publicAddress returns a public address of the host, or the zero address if there is none. It ignores Stellar's bridge
+// and tunnel.
 func (f Facts) publicAddress() netip.Addr {
 	for _, a := range f.Addrs {
 		name, addr := f.LinkName(a.Index), a.Prefix.Addr()
-		if addr.IsGlobalUnicast() && !ipam.AllowPrivate.Contains(addr) && addr != f.Gateway && name != f.Bridge && name != f.Tunnel {
+		isPublic := addr.IsGlobalUnicast() && !ipam.AllowPrivate.Contains(addr)
+		isStellars := addr == f.Gateway || name == f.Bridge || name == f.Tunnel
+		if isPublic && !isStellars {
 			return addr
 		}
 	}

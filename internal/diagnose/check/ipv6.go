@@ -15,27 +15,27 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// IPv6 are the facts of a cluster that has IPv6 on; zero while it is off.
+// IPv6 holds the facts about IPv6 on this node. It is zero while IPv6 is off in the cluster.
 type IPv6 struct {
 	Prefix ula.Prefix
-	// Host is why the host does not have the prefix; zero if it does.
+	// Host explains why IPv6 is not set up on this host. It is zero if IPv6 is set up.
 	Host      cause.Finding
-	Lacking   []NoIPv6    // running containers without their address
-	Peers     []IPv6Peer  // of the default network
+	Lacking   []NoIPv6    // running containers that have no IPv6 address
+	Peers     []IPv6Peer  // the other nodes' subnets in the default network
 	Published []Published // the ports that are open to IPv6 clients
 
 	// Collect fills in the rest.
 	host.Snapshot
 	Filters     firewall.Ruleset
 	FiltersRead bool
-	Forwarding  map[string]bool       // by the interface on which packets arrive
-	IgnoresRA   map[string]bool       // by uplink: it ignores router advertisements because it forwards
-	Routes      map[netip.Addr]string // the interface by which the host sends to containers and peers; "": none
+	Forwarding  map[string]bool       // whether IPv6 is forwarded, by incoming interface
+	IgnoresRA   map[string]bool       // the uplinks that ignore router advertisements because forwarding is on
+	Routes      map[netip.Addr]string // the outgoing interface for each container and peer, or "" without a route
 	Insides     []IPv6Inside
 	IPv4Only    []IPv4Only
 }
 
-// only returns the ports that are not also in Facts.Published.
+// only returns the ports that are published for IPv6 only.
 func (v IPv6) only() []Published {
 	return slices.DeleteFunc(slices.Clone(v.Published), func(p Published) bool { return p.ServesIPv4() })
 }
@@ -47,7 +47,7 @@ type NoIPv6 struct{ Who, Name, Reason string }
 type IPv6Peer struct {
 	Name    string
 	Subnet  netip.Prefix
-	Problem cause.Finding // why there is no path; zero: the tunnel leads there
+	Problem cause.Finding // why IPv6 cannot reach the peer; zero if the tunnel works
 	// ClosedPort is the tunnel's UDP port if the problem is that the peer's handshakes do not arrive.
 	ClosedPort uint16
 }
@@ -55,31 +55,31 @@ type IPv6Peer struct {
 // sample returns an address that a container of the peer may have.
 func (p IPv6Peer) sample() netip.Addr { return p.Subnet.Addr().Next().Next() }
 
-// IPv6Inside is what a container that should have an IPv6 address has.
+// IPv6Inside describes the IPv6 configuration that was found inside a container.
 type IPv6Inside struct {
 	Who                           string
 	Address                       netip.Addr
-	HasAddress, HasRoute, HasNext bool // HasNext: the gateway's neighbour entry
+	HasAddress, HasRoute, HasNext bool // HasNext is true if the gateway's neighbour entry exists.
 }
 
-// IPv4Only is a published port behind which a program listens on IPv4 and not on IPv6.
+// IPv4Only is a published port whose program listens on IPv4 but not on IPv6.
 type IPv4Only struct {
 	Published
-	Port    uint16 // in the container
-	Program string // "": not known
+	Port    uint16 // the port inside the container
+	Program string // empty if the program is unknown
 }
 
-// guest6 is a container with an IPv6 address, and the host's interface towards it.
+// guest6 holds a container's IPv6 address, and the host interface that leads to the container.
 type guest6 struct {
 	netsetup.Endpoint
-	addr netip.Addr
-	door string
+	addr   netip.Addr
+	device string
 }
 
 func (g guest6) who() string { return g.Owner.Namespace + "/" + g.Owner.ID }
 
-// guests6 returns the containers that have an IPv6 address: the agent says so, or the host has a
-// route or a neighbour entry for it. It omits those whose link has gone since they were listed.
+// guests6 returns the containers that have an IPv6 address, according to the agent or to the host's routes and
+// neighbour entries. It omits containers whose host interface has disappeared in the meantime.
 func (f Facts) guests6() (out []guest6) {
 	known := map[netip.Addr]bool{}
 	for _, in := range f.Insides {
@@ -94,7 +94,7 @@ func (f Facts) guests6() (out []guest6) {
 	for i, e := range slices.Concat(f.Endpoints, f.Beside) {
 		g := guest6{e, f.IPv6.Prefix.Addr(e.Addr), e.HostIfname}
 		if !f.Routed && i < len(f.Endpoints) {
-			g.door = f.Bridge
+			g.device = f.Bridge
 		}
 		if _, there := f.IPv6.Link(e.HostIfname); there && known[g.addr] && len(out) < samples {
 			out = append(out, g)
@@ -108,7 +108,7 @@ func isStatic(s host.Snapshot, a netip.Addr) bool {
 	return slices.ContainsFunc(s.Neighbours, func(n netlink.Neigh) bool { return n.State&unix.NUD_PERMANENT != 0 && nlx.IP(n.IP) == a })
 }
 
-// uplink6 returns the interface of the host's IPv6 default route, in any table; "" if it has none.
+// uplink6 returns the interface of the host's IPv6 default route, or "" if no routing table has such a route.
 func (f Facts) uplink6() string {
 	if main := f.IPv6.Defaults(); len(main) > 0 {
 		return f.LinkName(main[0].Index)
@@ -121,13 +121,16 @@ func (f Facts) uplink6() string {
 	return ""
 }
 
-// globalUnicastBits is the length of 2000::/3, which some hosts route in place of a default.
+// globalUnicastBits is the prefix length of 2000::/3. Some hosts have a route to that prefix instead of a default
+// route.
 const globalUnicastBits = 3
 
-// outsider6 and neighbour6 stand for IPv6 clients with a global and with a private address.
+// outsider6 and neighbour6 are sample client addresses for evaluating firewall rules. The first is global, and the
+// second is private.
 var outsider6, neighbour6 = netip.MustParseAddr("2001:db8:77::77"), netip.MustParseAddr("fd77:7777:7777::77")
 
-// globalAddress returns a global IPv6 address of an uplink, and that interface; zero if there is none.
+// globalAddress returns a global IPv6 address of the host and the name of its uplink. Both are zero if no uplink has
+// such an address.
 func (f Facts) globalAddress() (netip.Addr, string) {
 	for _, a := range f.IPv6.Addrs {
 		if addr, name := a.Prefix.Addr(), f.LinkName(a.Index); addr.IsGlobalUnicast() && !addr.IsPrivate() && slices.Contains(f.Uplinks, name) {
@@ -140,7 +143,7 @@ func (f Facts) globalAddress() (netip.Addr, string) {
 // forwarders6 returns the interfaces on which IPv6 packets of containers arrive.
 func (f Facts) forwarders6(guests []guest6) (names []string) {
 	for _, g := range guests {
-		names = append(names, g.door)
+		names = append(names, g.device)
 	}
 	if len(guests) > 0 {
 		names = append(names, f.uplink6())

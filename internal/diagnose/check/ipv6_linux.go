@@ -21,8 +21,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// listenerTime bounds the search for IPv4-only listeners: reading one socket table takes the kernel
-// up to tens of milliseconds.
+// listenerTime limits the search for IPv4-only listeners, because reading one container's socket table can take tens of
+// milliseconds.
 const listenerTime = 4 * time.Second
 
 // IPv6Disabled reports whether the calling thread's namespace has IPv6 disabled, or the kernel lacks it.
@@ -31,7 +31,7 @@ func IPv6Disabled() bool {
 	return disabled != "0"
 }
 
-// ipv6 collects Facts.IPv6. A running agent gets time to repair what it keeps.
+// ipv6 fills in Facts.IPv6. If it finds a fault that the running agent would repair, it retries for a few seconds.
 func (c *collector) ipv6(ctx context.Context) (err error) {
 	v := &c.f.IPv6
 	if !v.Prefix.IsValid() || v.Host.Code != "" {
@@ -126,7 +126,7 @@ func (c *collector) insides6() error {
 	return nil
 }
 
-// listeners6 finds the programs that do not listen on IPv6 behind ports that IPv6 clients can reach.
+// listeners6 finds the published ports that IPv6 clients can reach, but whose programs listen only on IPv4.
 func (c *collector) listeners6() error {
 	global, _ := c.f.globalAddress()
 	called := global.IsValid() || c.f.uplink6() != ""
@@ -155,8 +155,8 @@ func (c *collector) listeners6() error {
 	return nil
 }
 
-// ipv4Only compares a container's ports with the sockets of the calling thread's namespace. It returns
-// at most one port of each range.
+// ipv4Only returns the published ports that have an IPv4 listener but no IPv6 listener, at most one per port range. The
+// calling thread must be in the container's network namespace.
 func ipv4Only(ports []Published, own netip.Addr) (found []IPv4Only, err error) {
 	type place struct {
 		protocol string

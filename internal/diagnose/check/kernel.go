@@ -14,7 +14,7 @@ func (f Facts) wantsFeature(candidate feature.Feature) bool {
 	switch candidate {
 	case feature.BPF:
 		return f.Machine.FastPath
-	case feature.WireGuard: // A member reports the nodes that it cannot reach without WireGuard, in Facts.Tunnels.
+	case feature.WireGuard: // A cluster member needs no probe, because Facts.Tunnels already reports missing WireGuard.
 		_, hasDevice := f.Link(f.Machine.TunnelInterface)
 		return !f.Member && !hasDevice
 	}
@@ -53,7 +53,8 @@ func (j *judgement) kernelFeatures() {
 	}
 }
 
-// refusedSetup reports the status of an agent that cannot set the host up, unless the probe has found the cause.
+// refusedSetup reports that the kernel has refused the agent's setup of the host. It does nothing if a missing kernel
+// feature is already reported.
 func (j *judgement) refusedSetup(status api.Check) {
 	if !j.has([]string{cause.Kernel}, "") {
 		problem, fix, _ := strings.Cut(status.Reason, cause.FixSeparator)

@@ -21,7 +21,8 @@ type TrafficFilter struct {
 	Handle   uint32
 }
 
-// traffic reads the tc filters of the endpoints' host ends, which only Stellar should configure.
+// traffic collects other programs' tc filters on the containers' host interfaces. Only Stellar should configure those
+// interfaces.
 func (c *collector) traffic() error {
 	c.f.Traffic = map[string][]TrafficFilter{}
 	for _, e := range c.f.Endpoints {
@@ -36,8 +37,8 @@ func (c *collector) traffic() error {
 	return nil
 }
 
-// foreignFilters returns the filters of a link's clsact or ingress qdisc, without
-// Stellar's own. A link that is gone has none.
+// foreignFilters returns the filters on a link's clsact or ingress qdisc, except for Stellar's own. It returns nothing
+// if the link no longer exists.
 func foreignFilters(c *nlx.Conn, index int) (found []TrafficFilter, err error) {
 	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
 		filters, err := c.Filters(index, parent)
@@ -61,8 +62,8 @@ func (c *collector) ipsec() (err error) {
 	return err
 }
 
-// ipsecPolicies returns the IPv4 policies that drop packets, and those that let packets of all
-// protocols pass; none on a kernel without IPsec.
+// ipsecPolicies returns the IPv4 IPsec policies that block packets, and the policies that allow all protocols. Both
+// lists are empty on a kernel without IPsec.
 func ipsecPolicies(ns netns.NsHandle) (blocks, allows []firewall.XfrmPolicy, err error) {
 	c, err := nlx.Dial(ns, unix.NETLINK_XFRM)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {

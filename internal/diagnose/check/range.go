@@ -5,10 +5,11 @@ import (
 	"net/netip"
 )
 
-// ranges returns the prefixes of all networks, the cluster's range first.
+// ranges returns the cluster's range, followed by the prefixes of the named networks.
 func (f Facts) ranges() []netip.Prefix { return append([]netip.Prefix{f.Network}, f.Others...) }
 
-// rangeOf returns the network outside the cluster's range that has a, else the cluster's range.
+// rangeOf returns the cluster's range, unless the address belongs to a named network outside that range. In that case
+// it returns the network's prefix.
 func (f Facts) rangeOf(a netip.Addr) netip.Prefix {
 	if !f.Network.Contains(a) {
 		for _, p := range f.Others {
@@ -20,7 +21,8 @@ func (f Facts) rangeOf(a netip.Addr) netip.Prefix {
 	return f.Network
 }
 
-// networkOf returns the prefix of the named network that has a, else the cluster's range.
+// networkOf returns the prefix of the named network that contains the address. For any other address it returns the
+// cluster's range.
 func (f Facts) networkOf(a netip.Addr) netip.Prefix {
 	for _, p := range f.Others {
 		if p.Contains(a) {
@@ -30,7 +32,8 @@ func (f Facts) networkOf(a netip.Addr) netip.Prefix {
 	return f.Network
 }
 
-// subnetOverlapping describes a node's subnet, of any network, that overlaps p; "": none does.
+// subnetOverlapping looks for a node's subnet that overlaps p, and describes it for a message. It returns "" if there
+// is none.
 func (f Facts) subnetOverlapping(p netip.Prefix) string {
 	for _, subnet := range append([]netip.Prefix{f.Subnet}, f.Own...) {
 		if subnet.Overlaps(p) {

@@ -6,7 +6,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Source is a temporary endpoint of this node.
+// Source is a temporary endpoint or a container on this node, whose address is used to evaluate routes and firewall
+// rules.
 type Source struct {
 	Network    string
 	Internal   bool
@@ -14,21 +15,21 @@ type Source struct {
 	HostIfname string
 }
 
-// sender stands for the containers of one network.
+// sender is a sample source address that represents all local containers of one network.
 type sender struct {
 	addr     netip.Addr
-	door     string // see Facts.door
+	door     string // the host interface on which the sender's packets arrive
 	internal bool
 }
 
-// Exit is the kernel's decision about a container's packets to the outside.
+// Exit is the kernel's route lookup for a container's packet to the outside.
 type Exit struct {
 	from   sender
 	answer nlx.Lookup
 }
 
-// senders returns one for the default network, and then those of named networks: the temporary
-// endpoints, or else containers. The node has a subnet.
+// senders returns the sender for the default network, followed by senders for named networks and for managed Docker
+// networks. The node must have a subnet.
 func (f Facts) senders() []sender {
 	first := f.guests()[0]
 	out := []sender{{addr: first.addr, door: f.door(first)}}
@@ -40,7 +41,7 @@ func (f Facts) senders() []sender {
 			out[0] = sender{addr: s.Addr, door: s.HostIfname}
 		}
 	}
-	if len(f.Temporary) == 0 && len(f.Beside) > 0 { // whether its network is internal is not known
+	if len(f.Temporary) == 0 && len(f.Beside) > 0 { // The container's network may be internal, so assume that it is.
 		out = append(out, sender{f.Beside[0].Addr, f.Beside[0].HostIfname, true})
 	}
 	for _, s := range f.Docker.Senders {

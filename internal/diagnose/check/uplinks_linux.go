@@ -11,7 +11,8 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// remoteClient stands for a client that only a default route leads to (RFC 2544).
+// remoteClient is a sample address that only a default route should match. It is from the benchmarking range of RFC
+// 2544.
 var remoteClient = netip.MustParseAddr("198.18.77.77")
 
 // sourceRouting asks the kernel how it routes a published port's packets on each uplink that
@@ -37,18 +38,18 @@ func (c *collector) sourceRouting() error {
 				}
 			}
 		}
-		door, ok := f.Link(s.Port.HostIfname)
+		hostLink, ok := f.Link(s.Port.HostIfname)
 		if !ok {
 			continue
 		}
-		if door.MasterIndex != 0 {
-			door.Index = door.MasterIndex
+		if hostLink.MasterIndex != 0 {
+			hostLink.Index = hostLink.MasterIndex
 		}
 		var err error
 		if s.Request, err = c.conn.LookupRoute(nlx.Query{Dst: s.Port.Address, Src: remoteClient, In: a.Link.Index, Mark: mark}); err != nil {
 			return err
 		}
-		if s.Reply, err = c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: s.Port.Address, In: door.Index, Mark: mark}); err != nil {
+		if s.Reply, err = c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: s.Port.Address, In: hostLink.Index, Mark: mark}); err != nil {
 			return err
 		}
 		f.SourceRouted = append(f.SourceRouted, s)

@@ -6,14 +6,14 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// Client is what its node knows of a WireGuard client. The tunnel device is its host end.
+// Client holds the state of a WireGuard client that connects to this node.
 type Client struct {
 	Connected bool
-	Handshake time.Time     // the last one; zero: none
-	Closed    cause.Finding // the rule that drops its handshakes; zero: none
+	Handshake time.Time     // the time of the last handshake, or zero if there was none
+	Closed    cause.Finding // the firewall rule that drops the client's handshakes, if any
 }
 
-// client is the hop between a client and its node.
+// client adds the hop between a WireGuard client and its node.
 func (p *path) client() {
 	f, c := p.f, p.f.Client
 	v := fine("connected by WireGuard, %s", f.Local.Address)

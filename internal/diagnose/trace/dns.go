@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
-// AsksDNS reports whether Local is a container that would look up the other end's name. That takes
-// IPv4, of which a trace of IPv6 has no facts.
+// AsksDNS reports whether the trace should check DNS, which it does if the source is a local container. An IPv6 trace
+// skips the check, because containers query the DNS server over IPv4.
 func (f *Facts) AsksDNS() bool {
 	return f.DNS.IsValid() && f.Local.Kind == api.TraceContainer && !f.Answering && !f.IPv6 && f.Host.HostEnd.Exists
 }
@@ -18,7 +18,8 @@ func (f *Facts) AsksDNS() bool {
 // UsesDNSRelay reports whether Local sends its queries to Docker's DNS address, where Stellar's server intercepts them.
 func (f *Facts) UsesDNSRelay() bool { return f.Lease.IsValid() || f.ConnectedAddress.IsValid() }
 
-// Names judges the way from the local container to its node's DNS server, as one hop. Pure.
+// Names checks the path from the local container to this node's DNS server, and returns it as one hop. It has no side
+// effects.
 func Names(f *Facts) []api.TraceHop {
 	if !f.AsksDNS() {
 		return nil
@@ -49,8 +50,8 @@ func Names(f *Facts) []api.TraceHop {
 	return p.hops
 }
 
-// relayedQuery judges the names of a container on a bridge of Docker. The DNS server has a socket in its
-// namespace, so its queries pass none of the host's filters.
+// relayedQuery evaluates the DNS query of a container in a Docker network. The host's firewall does not apply, because
+// the DNS server listens inside the container's network namespace.
 func (p *path) relayedQuery() verdict {
 	switch {
 	case !p.f.Queried:

@@ -9,11 +9,11 @@ import (
 type Handshake struct {
 	Node, Peer string
 	Network    string
-	Unsent     string // why it was not tried; "": it was
+	Unsent     string // why no connection was attempted; empty if one was
 	Err        error
 }
 
-// Side returns the answer to api.TraceSideSpec.Handshake. Pure.
+// Side converts the result into the response to an api.TraceSideSpec.Handshake request. It has no side effects.
 func (h Handshake) Side() api.TraceSide {
 	v := fine("a TCP connection to node %s passes in network %s", h.Peer, h.Network)
 	switch {
@@ -27,7 +27,8 @@ func (h Handshake) Side() api.TraceSide {
 	return api.TraceSide{Node: h.Node, Leave: p.hops}
 }
 
-// WithHandshake appends the hop of Handshake.Side to a trace without a cause. A node of an earlier release has no such hop. Pure.
+// WithHandshake appends the result of the TCP handshake to a trace. Nodes of earlier releases return no such result,
+// and the trace then stays unchanged. WithHandshake has no side effects.
 func WithHandshake(t api.Trace, side api.TraceSide) api.Trace {
 	for _, h := range side.Leave {
 		if h.What == whatHandshake {

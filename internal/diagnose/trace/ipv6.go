@@ -10,9 +10,9 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// UseIPv6 turns the facts that the caller has given for IPv4 addresses into those for their IPv6
-// addresses. Call it before Collect. IPv6 is routed also on the bridge, with static neighbour
-// entries, and reaches other nodes only through the tunnel.
+// UseIPv6 converts the IPv4 addresses in the facts to their IPv6 equivalents. Call it before Collect. It also adjusts
+// the expected path, because IPv6 is routed even between containers on one bridge, and reaches other nodes only through
+// the tunnel.
 func (f *Facts) UseIPv6(prefix ula.Prefix, gateway netip.Addr) {
 	f.IPv6, f.Gateway = true, gateway
 	for _, end := range []*api.TraceEnd{&f.Local, &f.Remote} {
@@ -25,20 +25,21 @@ func (f *Facts) UseIPv6(prefix ula.Prefix, gateway netip.Addr) {
 	f.NextHop, f.Router, f.HostIP = netip.Addr{}, netip.Addr{}, netip.Addr{}
 }
 
-// NoIPv6 is the side of an end that has no IPv6 address. Its other hops would only repeat that.
+// NoIPv6 returns a node's side of a trace when the local host or container has no IPv6 address. The side has a single
+// broken hop, because all other hops would fail for the same reason.
 func NoIPv6(node string, end api.TraceEnd, why cause.Finding) api.TraceSide {
 	p := path{f: &Facts{Node: node}}
 	p.add(whatEndpoint, end.String(), broken(why.Code, why.Mend, "%s", why.Message))
 	return api.TraceSide{Node: node, Leave: p.hops, Enter: p.hops}
 }
 
-// ipv6Commands selects IPv6 in the ip(8) commands of a fix.
+// ipv6Commands adds the option -6 to the ip(8) commands in a fix.
 var ipv6Commands = strings.NewReplacer("ip route ", "ip -6 route ", "ip rule", "ip -6 rule", "ip neigh ", "ip -6 neigh ")
 
-// staticGateway reports whether the container's neighbour entry for its gateway is the agent's.
+// staticGateway reports whether the agent installs a static neighbour entry for the container's gateway.
 func (f *Facts) staticGateway() bool { return f.Routed || f.IPv6 }
 
-// resolution names the protocol that finds the MAC address for a.
+// resolution returns the name of the protocol that resolves the IP address to a MAC address.
 func resolution(a netip.Addr) string {
 	if a.Is6() {
 		return "neighbour discovery"
@@ -46,8 +47,8 @@ func resolution(a netip.Addr) string {
 	return "ARP"
 }
 
-// forwardingIPv6 is forwarding for IPv6. The fix names no sysctl: all.forwarding would delete the
-// default routes from router advertisements.
+// forwardingIPv6 checks that IPv6 forwarding is on for an interface. The fix restarts the agent, because setting
+// all.forwarding by hand would delete the default routes that came from router advertisements.
 func (p *path) forwardingIPv6(dev string) verdict {
 	switch on, known := p.f.Host.Forwarding[dev]; {
 	case !known:

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// Port returns a client's way through a forwarded port that both of its nodes have inspected. It ends at the
-// node that has found a problem. Pure.
+// Port builds the trace of a client's connection through a forwarded port, from the port's probed status. If the port
+// has a problem, the trace ends at the node that found it. Port has no side effects.
 func Port(client netip.Addr, f api.PortForward) api.Trace {
 	t := api.Trace{From: api.TraceEnd{Kind: api.TraceOutside, Address: client}, To: api.TraceEnd{Kind: api.TraceHost, Node: f.Node}}
 	if namespace, id, ok := strings.Cut(f.Container, "/"); ok {
@@ -42,7 +42,7 @@ func describeForward(f api.PortForward) string {
 	return fmt.Sprintf("%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
 }
 
-// The hops of Port.
+// These constants label the hops in the trace of a forwarded port.
 const (
 	WhatPort    = "forwarded port"
 	WhatPath    = "path"

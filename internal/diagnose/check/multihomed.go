@@ -10,23 +10,26 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Target is an address that a container in several networks must have a route to.
+// Target is an address to which a container needs a route. Targets are checked only for containers in several networks.
 type Target struct {
-	What string // for people
+	What string // describes the target in messages
 	Addr netip.Addr
-	By   []string // the interfaces that lead there
+	By   []string // the container's interfaces that may be used for the target
 
-	Way nlx.Lookup // what was found
+	Way nlx.Lookup // the result of the route lookup in the container
 }
 
-// misrouted reports whether a lookup fails, or leaves by one of Stellar's interfaces outside of
-// allowed. Other interfaces, such as a VPN's, are the program's choice.
+// misrouted reports whether a route lookup has failed, or has chosen a Stellar interface that is not in allowed. It
+// accepts any other interface, such as a VPN's, because the container's program may have set it up on purpose.
 func (in Inside) misrouted(w nlx.Lookup, allowed ...string) bool {
 	dev := in.LinkName(w.Index)
-	return w.Err != nil || !slices.Contains(allowed, dev) && (dev == in.Ifname || slices.Contains(in.Siblings, dev))
+	isStellars := dev == in.Ifname || slices.Contains(in.Siblings, dev)
+	wrongInterface := isStellars && !slices.Contains(allowed, dev)
+	return w.Err != nil || wrongInterface
 }
 
-// missedTarget describes the first target that the container does not reach; "" if there is none.
+// missedTarget describes the first target to which the container has no correct route. It returns "" if all routes are
+// correct.
 func (in Inside) missedTarget() string {
 	for _, t := range in.Targets {
 		switch {
@@ -39,8 +42,8 @@ func (in Inside) missedTarget() string {
 	return ""
 }
 
-// strayReplies describes why replies may leave by another interface than the one with their source
-// address; "" if they do not.
+// strayReplies checks that replies leave by the interface that has their source address. It returns a description of
+// the problem, or "" if there is none.
 func (in Inside) strayReplies() string {
 	if in.Reply == nil || in.Rules == nil {
 		return ""
@@ -56,11 +59,11 @@ func (in Inside) strayReplies() string {
 	return ""
 }
 
-// multihomed judges the routes that a container needs beside another interface.
-func (j *judgement) multihomed(in Inside, mend string) {
+// multihomed checks the additional routes and source rules of a container with several interfaces.
+func (j *judgement) multihomed(in Inside, fix string) {
 	for _, problem := range []string{in.missedTarget(), in.strayReplies()} {
 		if problem != "" {
-			j.error(cause.ContainerRoute, in.Who, problem, mend)
+			j.error(cause.ContainerRoute, in.Who, problem, fix)
 		}
 	}
 }

@@ -10,23 +10,24 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// Probe is what came of packets from a temporary endpoint.
+// Probe is the result of sending test packets from a temporary endpoint.
 type Probe struct {
 	Network string
-	Peer    string // the node whose temporary endpoint has Target; "": Target is the DNS server
+	Peer    string // the node that has the Target, or "" if Target is the DNS server
 	Target  netip.Addr
-	Problem string // "": it was answered
+	Problem string // empty if the probe was answered
 }
 
-// Unsent is why probes could not be sent.
+// Unsent explains why probes could not be sent.
 type Unsent struct {
-	Peer   string // the node that has lent no endpoint; "": the cause is on this node
+	Peer   string // the node that provided no probe endpoint, or "" if the cause is on this node
 	Reason string
-	// Excused: the host is in no cluster, or the peer runs an earlier release, which lends fewer endpoints. That is no finding.
+	// Excused suppresses the finding. It is set if probes cannot be expected to work, for example because the host is
+	// in no cluster or the peer runs an earlier release.
 	Excused bool
 }
 
-// String is the note for api.CheckReport.
+// String formats the reason as a note for api.CheckReport.
 func (u Unsent) String() string {
 	if u.Peer == "" {
 		return api.NoteProbes + ": " + u.Reason
@@ -35,17 +36,18 @@ func (u Unsent) String() string {
 }
 
 var (
-	// localCauses keep containers from their own host.
+	// localCauses are the codes of faults that keep containers from reaching their own host.
 	localCauses = []string{
 		cause.Kernel, cause.BridgeMissing, cause.BridgeDown, cause.GatewayMissing, cause.BridgeDrop, cause.IngressDrop, cause.RangeOverlap,
 		cause.RouteRule, cause.Connections, cause.NetworkFailed, cause.Guard,
 	}
-	// pathCauses keep containers from other nodes, whatever their subject is.
+	// pathCauses are the codes of faults that can explain a failed probe to any other node.
 	pathCauses = append([]string{
 		cause.UplinkDown, cause.NodeAddress, cause.AddressDuplicate, cause.Forwarding, cause.RouteForeign, cause.RouteMissing, cause.RPFilter, cause.XfrmDrop,
 		cause.BrNetfilter, cause.ForwardDrop, cause.WireGuard, cause.TunnelKey, cause.UDPFiltered, cause.NoRelay, cause.Router,
 	}, localCauses...)
-	// transientCauses are also found while a node starts or wakes, or a change spreads.
+	// transientCauses are the codes that can appear briefly while a node starts or resumes, or while a change
+	// propagates.
 	transientCauses = []string{
 		cause.NoLeader, cause.AgentDown, cause.PeerUnreachable, cause.NotAdjacent, cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.RouteMissing,
 		cause.UplinkDown, cause.IPv6Host, cause.IPv6Peer, cause.IPv6Container, cause.DNSUnreachable, cause.PacketsLost, cause.ContainerdDown, statusDNS,
@@ -53,17 +55,17 @@ var (
 	}
 )
 
-// statusDNS is the status check of the DNS server, which is also the code of its finding.
+// statusDNS is the name of the DNS server's status check. It is also the code of the corresponding finding.
 const statusDNS = "dns"
 
-// MaySettle reports whether a finding may be that of a change in progress.
+// MaySettle reports whether any finding may disappear by itself once a change in progress has finished.
 func MaySettle(found []api.CheckFinding) bool {
 	return slices.ContainsFunc(found, func(f api.CheckFinding) bool {
 		return slices.Contains(transientCauses, f.Code) || f.Code == cause.Endpoint && f.Severity == api.SeverityWarning
 	})
 }
 
-// probes reports the failed probes that no finding explains. It comes after all other causes.
+// probes reports the failed probes that no earlier finding explains, so it must run after the other checks.
 func (j *judgement) probes() {
 	for _, p := range j.f.Probes {
 		switch {
@@ -94,7 +96,8 @@ func (j *judgement) relayIsDown(peer string) bool {
 	})
 }
 
-// unsent reports the probes that were not sent, unless the check has an error, or a finding about the same node.
+// unsent warns about probes that could not be sent. It omits the warning if there is already an error, or another
+// finding about the same peer.
 func (j *judgement) unsent() {
 	if slices.ContainsFunc(j.found, func(f api.CheckFinding) bool { return f.Severity == api.SeverityError }) {
 		return
@@ -111,7 +114,7 @@ func DNSServerFails(status []api.Check) bool {
 	return slices.ContainsFunc(status, func(c api.Check) bool { return c.Name == statusDNS && c.State != api.OK })
 }
 
-// dnsWarning returns what the agent says against its DNS server, as the end of a message.
+// dnsWarning returns the agent's warning about the DNS server as a suffix for a message, or "" if there is no warning.
 func (f Facts) dnsWarning() string {
 	if i := slices.IndexFunc(f.Status, func(c api.Check) bool { return c.Name == statusDNS && c.State == api.Warn }); i >= 0 {
 		return "; " + f.Status[i].Reason
@@ -119,7 +122,8 @@ func (f Facts) dnsWarning() string {
 	return ""
 }
 
-// has reports whether a finding has one of the codes, or is about the peer and more than its clock.
+// has reports whether an earlier finding has one of the codes or is about the given peer. A finding about the peer's
+// clock does not count.
 func (j *judgement) has(codes []string, peer string) bool {
 	return slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
 		aboutPeer := peer != "" && f.Subject == peer && f.Code != cause.Clock
@@ -133,8 +137,8 @@ func isCause(f api.CheckFinding, codes []string) bool {
 	return slices.Contains(codes, f.Code) && !optionalFeature
 }
 
-// ExplainAcross removes, from the findings of several nodes, the lost probes to a node that has found
-// the cause.
+// ExplainAcross filters the combined findings of several nodes. It removes a packets-lost finding if the destination
+// node has reported a fault that explains the loss.
 func ExplainAcross(found []api.CheckFinding) []api.CheckFinding {
 	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
 		return f.Code == cause.PacketsLost && slices.ContainsFunc(found, func(o api.CheckFinding) bool {

@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/internal/project/record"
 )
 
-// serviceCopies reports each service that runs on this node and on another, if the user may not have meant that.
+// serviceCopies reports the services that run both on this node and on another node, probably by accident.
 func (j *judgement) serviceCopies() {
 	for _, own := range j.f.Placements {
 		if !own.Local {
@@ -23,8 +23,8 @@ func (j *judgement) serviceCopies() {
 	}
 }
 
-// copiesOf reports copies that share a name but not their data, unless the user has named the service on each node.
-// It also reports a service without data that two agents have recorded before either heard of the other.
+// copiesOf warns if several nodes run a service with separate volumes, unless the user has started the service by name
+// on each node. It also warns if two agents have concurrently recorded the service as their own.
 func (j *judgement) copiesOf(own api.Placement, service string) {
 	copies := project.Of(own, j.f.Placements).CopiesOf(service)
 	var detail string

@@ -11,33 +11,34 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
-// Docker is what is known of Docker's running containers.
+// Docker holds the facts about Docker's running containers.
 type Docker struct {
-	Ignored    bool // the agent ignores their containerd namespace
+	Ignored    bool // true if the agent ignores Docker's containerd namespace
 	Containers []DockerContainer
-	// Senders has one container of each bridge that is a part of a network, with Docker's address and the bridge's name.
+	// Senders holds one sample container for each managed Docker network, with its Docker address and the bridge's
+	// name.
 	Senders   []Source
-	Published []Published // by Docker
+	Published []Published // the ports that Docker publishes
 	Blocked   []BlockedPort
 	Nameless  []Nameless
 	// Renumberings has the old and new addresses of the managed networks.
 	Renumberings []firewall.Renumbering
 }
 
-// BlockedPort is a port of the host that Docker could not publish for a container, and that a Program of Stellar holds.
+// BlockedPort is a host port that Docker could not publish because Stellar listens on it.
 type BlockedPort struct {
 	Name, Program string
 	Port          uint16
 }
 
-// Nameless is a container whose query for a name of the cluster has failed at Docker's address.
+// Nameless is a Docker container that could not resolve a cluster name through 127.0.0.11.
 type Nameless struct{ Who, Name, Problem string }
 
-// DockerContainer is one of them.
+// DockerContainer describes a running Docker container.
 type DockerContainer struct {
 	Who, Name  string
-	Asks       bool   // for a network of Stellar
-	Unreadable string // why its labels cannot be read; "" if they can, or it has an endpoint
+	Asks       bool   // true if a label or annotation requests a Stellar network
+	Unreadable string // the error from reading its labels; set only if the container has no endpoint
 	// Missing lists the container's Docker networks that have a Stellar network on this node, but are not connected to it.
 	Missing []string
 }

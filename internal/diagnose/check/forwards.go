@@ -9,12 +9,13 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// portForwards judges the forwarded ports in which this node has a part. A failed probe is reported only if no
-// other finding explains it, so this comes late.
+// portForwards reports the problems of the forwarded ports that begin or end on this node. It must run after the checks
+// of the network path, because it reports a failed probe only if no earlier finding explains the failure.
 func (j *judgement) portForwards() {
 	for _, f := range j.f.PortForwards {
 		p := f.Problem
-		if p == nil || f.Node != j.f.Node && f.TargetNode != j.f.Node || p.Code == cause.AgentDown {
+		involvesNode := f.Node == j.f.Node || f.TargetNode == j.f.Node
+		if p == nil || !involvesNode || p.Code == cause.AgentDown {
 			continue
 		}
 		other := f.Node

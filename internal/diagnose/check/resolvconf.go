@@ -7,12 +7,12 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// ResolvConf is a running container that lacks Stellar's resolv.conf, not by its user's choice.
+// ResolvConf describes a running container in which the agent has failed to install Stellar's resolv.conf.
 type ResolvConf struct {
 	Who    string
-	Name   string // by its client; "": none
+	Name   string // the name from Docker or nerdctl, if any
 	Reason string
-	Remedy string // "": try again
+	Remedy string // the fix; if empty, `stellar endpoint repair` is suggested
 }
 
 func (j *judgement) resolvConfs() {

@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// silentPeer finds out why the agent of a peer does not answer. onLink: its host answers ARP.
+// silentPeer reports why a peer's agent does not answer. onLink is true if the peer's host answers ARP.
+// The cause follows from how the machine and the agent's TCP port respond:
 //
 //	machine (ARP, monitor)  port     cause
 //	answers                 closed   a firewall
@@ -20,7 +21,7 @@ import (
 //	silent                  closed   the machine is off, cut off or elsewhere
 //	silent                  refuses  the agent is stopped and has not set up its tunnel
 //
-// The port of a peer behind a NAT cannot be tried, so there the machine decides.
+// A peer behind a NAT has no port to dial, so only the machine's response counts.
 func (j *judgement) silentPeer(p Peer, onLink bool) {
 	tunnelDown := j.f.tunnelDown(p)
 	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
@@ -29,7 +30,7 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	case blocked:
 		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
 	case p.BehindNAT && !j.f.canAsk(p) && !tunnelDown, p.Monitor.RelayDown && !p.Address.IsValid():
-		// The finding about the server or the relay explains it.
+		// The server or relay that leads to this peer is down, and has its own finding.
 	case p.Closed && alive:
 		how, report := "by the tunnel", j.warn
 		if onLink {
@@ -58,7 +59,8 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	}
 }
 
-// blocksCall returns the rule of this host that drops connections to a peer's port, or their replies.
+// blocksCall returns the local firewall rule that drops connections to the peer's agent, or the replies on those
+// connections.
 func (f Facts) blocksCall(p Peer) (firewall.Finding, bool) {
 	own, peer := f.Address.Addr(), p.Address.Addr()
 	if !own.Is4() || !peer.Is4() || len(f.Uplinks) == 0 {
@@ -73,7 +75,8 @@ func (f Facts) blocksCall(p Peer) (firewall.Finding, bool) {
 	return firewall.Finding{}, false
 }
 
-// movedMend is the end of a mend for a server that may have another address.
+// movedMend returns a suffix for a fix that says what to do if a server's address has changed. It returns "" for other
+// peers.
 func (p Peer) movedMend() string {
 	if !p.Server {
 		return ""
@@ -81,19 +84,23 @@ func (p Peer) movedMend() string {
 	return fmt.Sprintf("; if %s has a new address, here: stellar cluster join ADDRESS", p.Name)
 }
 
-// tunnelDown reports whether nothing comes back from a peer through WireGuard. An unknown peer
-// may only drop probes, so it counts together with the silence of its agent.
+// tunnelDown reports whether the peer is silent through WireGuard. A peer that has never answered a probe may merely
+// filter probes, so its tunnel counts as down only if its agent is silent too.
 func (f Facts) tunnelDown(p Peer) bool {
-	return p.Monitor.State == monitor.Dead || p.Monitor.State == monitor.Unknown && p.Monitor.Unanswered > 0 && p.Silent != "" ||
-		slices.ContainsFunc(f.Tunnels, func(t cause.Finding) bool { return t.Code == cause.UDPFiltered && t.Subject == p.Name })
+	neverAnswered := p.Monitor.State == monitor.Unknown && p.Monitor.Unanswered > 0
+	whollySilent := neverAnswered && p.Silent != ""
+	udpFiltered := slices.ContainsFunc(f.Tunnels, func(t cause.Finding) bool { return t.Code == cause.UDPFiltered && t.Subject == p.Name })
+	return p.Monitor.State == monitor.Dead || whollySilent || udpFiltered
 }
 
-// canAsk reports whether a call could have reached a peer behind a NAT: between two NATs it needs a server.
+// canAsk reports whether this node has a way to call a peer behind a NAT. If both nodes are behind NATs, the call needs
+// a working server.
 func (f Facts) canAsk(p Peer) bool {
 	return !p.CannotDial || slices.ContainsFunc(f.Peers, func(q Peer) bool { return q.Server && q.Asked && q.Silent == "" })
 }
 
-// relayed is the end of a message about a peer, if others are cut off because it is their relay.
+// relayed returns a suffix for a message that lists the nodes that are unreachable because their relay is down. It
+// returns "" if there are none.
 func (f Facts) relayed(relay Peer) string {
 	var names []string
 	for _, p := range f.Peers {
@@ -107,8 +114,8 @@ func (f Facts) relayed(relay Peer) string {
 	return "; it is the relay to " + strings.Join(names, ", ")
 }
 
-// tunnels adds what is wrong with the paths to nodes on other links. A silent tunnel means blocked
-// UDP only if the peer's agent answers and this host has the route.
+// tunnels reports the problems of the paths to nodes on other links. It blames a silent tunnel on blocked UDP only if
+// the peer's agent answers and this host has a route to the peer.
 func (j *judgement) tunnels() {
 	for _, t := range j.f.Tunnels {
 		if t.Code == cause.UDPFiltered {
@@ -148,8 +155,8 @@ func (f Facts) leaderless() bool {
 	return slices.ContainsFunc(f.Status, func(c api.Check) bool { return c.Name == api.CheckLeader && c.State != api.OK })
 }
 
-// leaderMend says how to get a leader back. A recovery splits the cluster if the voters are only
-// cut off, so it is mentioned last.
+// leaderMend returns the fix for a cluster without a leader. It mentions recovery last, because a recovery splits the
+// cluster if the missing voters are still running.
 func (f Facts) leaderMend() string {
 	var silent []string
 	for _, p := range f.Peers {

@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
-// ipv6 judges a cluster that has IPv6 on. It runs after the IPv4 judgements, and omits what they
-// explain. A host without an IPv6 uplink is healthy.
+// ipv6 reports IPv6 problems if the cluster has IPv6 on. It runs after the IPv4 checks, and omits the problems that
+// their findings explain. A host without an IPv6 uplink counts as healthy.
 func (j *judgement) ipv6() {
 	v := j.f.IPv6
 	if !v.Prefix.IsValid() {
@@ -70,14 +70,14 @@ func LacksIPv6(c NoIPv6) cause.Finding {
 	}
 }
 
-// kernel6 judges what the agent keeps in the kernel.
+// kernel6 checks the IPv6 sysctls, addresses, routes and neighbour entries that the agent maintains.
 func (j *judgement) kernel6() {
 	f, v := j.f, j.f.IPv6
 	guests := f.guests6()
 	for _, name := range f.forwarders6(guests) {
 		if on, known := v.Forwarding[name]; known && !on {
 			j.error(cause.Forwarding, name, "IPv6 forwarding is off on "+name, cause.FixRestart)
-			break // the fix is the same for all
+			break // One restart fixes all interfaces.
 		}
 	}
 	for _, in := range v.Insides {
@@ -94,30 +94,39 @@ func (j *judgement) kernel6() {
 	for _, g := range guests {
 		repair := f.repair(cause.FixEndpoint(g.who()))
 		switch {
-		case j.hasError(g.who()), j.hasError(g.door):
-		case v.Routes[g.addr] != g.door:
-			j.error(cause.HostRoute, g.who(), fmt.Sprintf("the host's route to %s of %s is missing, or does not use %s", g.addr, g.who(), g.door), repair)
+		case j.hasError(g.who()), j.hasError(g.device):
+		case v.Routes[g.addr] != g.device:
+			j.error(cause.HostRoute, g.who(), fmt.Sprintf("the host's route to %s of %s is missing, or does not use %s", g.addr, g.who(), g.device), repair)
 		case !isStatic(v.Snapshot, g.addr):
 			j.error(cause.Neighbour, g.who(), fmt.Sprintf("the host lacks the static neighbour entry for %s of %s", g.addr, g.who()), repair)
 		}
 	}
 	for _, p := range v.Peers {
-		if by, asked := v.Routes[p.sample()]; asked && p.Problem.Code == "" && f.Tunnel != "" && by != f.Tunnel && !j.hasError(p.Name) {
+		device, lookedUp := v.Routes[p.sample()]
+		expectsTunnel := p.Problem.Code == "" && f.Tunnel != ""
+		misrouted := lookedUp && expectsTunnel && device != f.Tunnel
+		if misrouted && !j.hasError(p.Name) {
 			j.error(cause.RouteMissing, p.Subnet.String(), fmt.Sprintf("the route to %s of node %s is missing, or does not use %s", p.Subnet, p.Name, f.Tunnel),
 				f.repair(cause.FixRoutes))
 		}
 	}
 }
 
-// peers6 reports the nodes that IPv4 reaches and IPv6 does not.
+// peers6 reports the nodes that are reachable by IPv4 but not by IPv6.
 func (j *judgement) peers6() {
 	f := j.f
 	for _, p := range f.IPv6.Peers {
 		i := slices.IndexFunc(f.Peers, func(q Peer) bool { return q.Name == p.Name })
-		if p.Problem.Code == "" || i < 0 || f.Peers[i].Silent != "" || j.hasError(p.Name) || f.Peers[i].Monitor.RelayDown {
+		if p.Problem.Code == "" || i < 0 {
 			continue
 		}
-		if from := f.Peers[i].Address.Addr(); p.ClosedPort != 0 && from.Is4() && f.Address.Addr().Is4() && len(f.Uplinks) > 0 {
+		failsByIPv4 := f.Peers[i].Silent != "" || j.hasError(p.Name) || f.Peers[i].Monitor.RelayDown
+		if failsByIPv4 {
+			continue
+		}
+		from := f.Peers[i].Address.Addr()
+		arrivesByIPv4 := from.Is4() && f.Address.Addr().Is4() && len(f.Uplinks) > 0
+		if p.ClosedPort != 0 && arrivesByIPv4 {
 			handshake := firewall.Packet{In: f.Uplinks[0], Src: from, Dst: f.Address.Addr(), Protocol: "udp", Port: p.ClosedPort}
 			if d, dropped := f.dropsInput(handshake); dropped {
 				p.Problem.Message = fmt.Sprintf("no IPv6 path to node %s: IPv6 needs the WireGuard tunnel, and %s drops its port %d/udp: %s", p.Name, d.Where, p.ClosedPort, d.Rule)
@@ -128,7 +137,8 @@ func (j *judgement) peers6() {
 	}
 }
 
-// defaultRoute6 reports a host that has a global address, and so has had an IPv6 uplink.
+// defaultRoute6 warns if the host has a global IPv6 address but no IPv6 default route. Such a host has probably lost
+// the route.
 func (j *judgement) defaultRoute6() {
 	addr, name := j.f.globalAddress()
 	if !addr.IsValid() || j.f.uplink6() != "" {
@@ -144,50 +154,50 @@ func (j *judgement) defaultRoute6() {
 
 func (j *judgement) ipv4Only(p IPv4Only) {
 	fix := fmt.Sprintf("make it listen on [::]:%d", p.Port)
-	if p.ServesIPv4() && p.Reach() == publish.Anyone { // 0.0.0.0 would open a private port to all
+	if p.ServesIPv4() && p.Reach() == publish.Anyone { // Publishing a private port on 0.0.0.0 would open it to everyone.
 		fix = fmt.Sprintf("publish the port for IPv4 only, with the label stellar.io/publish=0.0.0.0:%d:%d/%s", p.HostPort+p.Port-p.Container, p.Port, p.ProtocolName())
 	}
 	j.warn(cause.IPv4Only, p.Who, fmt.Sprintf("%s in container %s listens on IPv4 only at port %d, so IPv6 clients of the published port %s are refused",
 		cmp.Or(p.Program, "a program"), p.container(), p.Port, p.Range), fix)
 }
 
-// filters6 tries IPv6 packets between containers, to the outside and to published ports. Facts.Filters
-// and Facts.Network are those of IPv6.
+// filters6 evaluates the firewall for IPv6 packets between containers, to the outside and to published ports. The
+// caller must first set Facts.Filters and Facts.Network to their IPv6 values.
 func (j *judgement) filters6() {
 	f := j.f
 	guests, uplink := f.guests6(), f.uplink6()
 	for i, g := range guests {
 		for k, p := range f.IPv6.Peers {
 			if p.Problem.Code == "" && f.Tunnel != "" && (i == 0 || k == 0) {
-				j.meets(routed, f.packet(g.door, f.Tunnel, g.addr, p.sample()))
-				j.meets(routed, f.packet(f.Tunnel, g.door, p.sample(), g.addr))
+				j.meets(routed, f.packet(g.device, f.Tunnel, g.addr, p.sample()))
+				j.meets(routed, f.packet(f.Tunnel, g.device, p.sample(), g.addr))
 			}
 		}
-		if first := guests[0]; i > 0 { // routed also on the bridge
-			j.meets(routed, f.packet(first.door, g.door, first.addr, g.addr))
-			j.meets(routed, f.packet(g.door, first.door, g.addr, first.addr))
+		if first := guests[0]; i > 0 { // IPv6 is routed even between containers on the same bridge.
+			j.meets(routed, f.packet(first.device, g.device, first.addr, g.addr))
+			j.meets(routed, f.packet(g.device, first.device, g.addr, first.addr))
 		}
 	}
 	if uplink == "" {
 		return
 	}
-	for _, g := range guests { // second, so that a rule's warning does not hide its error
-		if f.Masquerade && f.Subnet.Contains(g.Addr) { // other networks may be internal
+	for _, g := range guests { // A chain is reported only once, so these warnings must come after the errors above.
+		if f.Masquerade && f.Subnet.Contains(g.Addr) { // Check only the default network, because the others may be internal.
 			j.egress6(g, uplink)
 		}
 		for _, p := range f.IPv6.Published {
 			client := map[string]netip.Addr{publish.Anyone: outsider6, publish.Private: neighbour6}[p.Reach()]
 			if p.Address == g.Addr && client.IsValid() {
-				j.portDropped(p, f.packet(uplink, g.door, client, g.addr), "IPv6 ")
+				j.portDropped(p, f.packet(uplink, g.device, client, g.addr), "IPv6 ")
 			}
 		}
 	}
 }
 
-// egress6 tries a container's connection to the outside.
+// egress6 checks that the firewall forwards and masquerades a container's IPv6 connections to the outside.
 func (j *judgement) egress6(g guest6, uplink string) {
-	packet := j.f.packet(g.door, uplink, g.addr, outsider6)
-	packet.AnyDestination, packet.Protocol, packet.Port = true, "tcp", 443 // a firewall may admit only some ports on purpose
+	packet := j.f.packet(g.device, uplink, g.addr, outsider6)
+	packet.AnyDestination, packet.Protocol, packet.Port = true, "tcp", 443 // Use HTTPS, because other ports may be closed on purpose.
 	for _, hook := range routed.hooks {
 		for _, d := range j.f.Filters.Judge(hook, packet) {
 			if !d.Certain || slices.ContainsFunc(j.found, func(f api.CheckFinding) bool { return f.Subject == d.Where && f.Code == cause.ForwardDrop }) {

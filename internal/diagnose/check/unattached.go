@@ -9,8 +9,8 @@ import (
 // Unattached is a container that asks for a network and does not get it.
 type Unattached struct {
 	Who, Name, Reason string
-	Code              string // of the rejection
-	Retrying          bool   // otherwise it is rejected
+	Code              string // the agent's rejection code
+	Retrying          bool   // true if the agent retries, false if it has rejected the container
 }
 
 func (j *judgement) unattached() {

@@ -16,12 +16,12 @@ type Client struct {
 	Name    string
 	Addr    netip.Addr
 	Contact tunnel.Contact
-	// Connected: its last handshake is still valid.
+	// Connected is true if the client's last handshake is still valid.
 	Connected bool
 }
 
-// clients judges the filters on the clients' paths: to the tunnel's port, to the DNS server, and to the containers of
-// this node and of the others. Clients get no probes, because they may be switched off.
+// clients reports firewall rules that keep WireGuard clients from the tunnel's port, the DNS server or any node's
+// containers. It sends no probes, because a client may be switched off.
 func (j *judgement) clients() {
 	f := j.f
 	if f.Tunnel == "" || !f.Subnet.IsValid() {
@@ -33,7 +33,9 @@ func (j *judgement) clients() {
 	}
 	targets = slices.DeleteFunc(targets, func(t far) bool { return t.device == "" || f.networkOf(t.addr) != f.networkOf(f.Subnet.Addr()) })
 	for _, c := range f.Clients[:min(len(f.Clients), samples)] {
-		if closed, ok := f.ClosedToClient(c); ok && !slices.ContainsFunc(j.found, func(o api.CheckFinding) bool { return o.Code == closed.Code && o.Subject == closed.Subject }) {
+		closed, isClosed := f.ClosedToClient(c)
+		reported := slices.ContainsFunc(j.found, func(o api.CheckFinding) bool { return o.Code == closed.Code && o.Subject == closed.Subject })
+		if isClosed && !reported {
 			j.error(closed.Code, closed.Subject, closed.Message, closed.Mend)
 		}
 		var queries, packets []firewall.Packet
@@ -54,7 +56,7 @@ func (j *judgement) clients() {
 	}
 }
 
-// ClosedToClient returns the rule that drops the handshakes of a client which is not connected.
+// ClosedToClient returns a finding if the client is not connected and this host's firewall drops its handshakes.
 func (f Facts) ClosedToClient(c Client) (cause.Finding, bool) {
 	if c.Connected || !f.Address.Addr().Is4() {
 		return cause.Finding{}, false

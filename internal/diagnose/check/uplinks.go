@@ -12,20 +12,22 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// SourceRouted is a published port at an address whose packets the host routes by a table of
-// their own.
+// SourceRouted is a port that is published on a host address with source-based routing: a policy rule selects a
+// separate routing table for packets from that address.
 type SourceRouted struct {
 	Uplink string
 	Addr   netip.Addr
 	Table  uint32
 	Port   Published
-	// Copyable: the agent can apply the host's rule to replies of containers.
+	// Copyable is true if the agent can copy the host's policy rule, so that the rule also applies to containers'
+	// replies.
 	Copyable bool
-	// Request and Reply are the kernel's decisions about a remote client's packet and its answer.
+	// Request and Reply are the kernel's route lookups for a remote client's packet and for the reply.
 	Request, Reply nlx.Lookup
 }
 
-// uplinkHost returns the host as the agent sees it, and its interfaces that carry container traffic.
+// uplinkHost converts the facts to the input of package uplinks. It also returns the uplinks that carry container
+// traffic.
 func (f Facts) uplinkHost() (uplinks.Host, []nlx.Link) {
 	h := uplinks.Host{Links: f.Links, Addrs: f.Addrs, Rules: f.Rules}
 	for _, r := range f.Tables {
@@ -36,7 +38,7 @@ func (f Facts) uplinkHost() (uplinks.Host, []nlx.Link) {
 	return h, h.Select(f.Arrivals)
 }
 
-// forwarders are the host's interfaces that must forward.
+// forwarders returns the names of the uplinks on which IP forwarding must be on.
 func (f Facts) forwarders() []string {
 	_, links := f.uplinkHost()
 	names := slices.Concat(f.Arrivals, uplinks.Names(links))
@@ -44,8 +46,8 @@ func (f Facts) forwarders() []string {
 	return slices.Compact(names)
 }
 
-// sourceTable returns the table that a source rule chooses for an address, if its default route
-// leaves by the uplink on which the address is called.
+// sourceTable returns the routing table that a source rule selects for a host address. It considers only tables whose
+// default route uses the uplink on which that address receives connections.
 func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
 	for _, r := range f.Rules {
 		if r.Lookup && r.Src.Contains(a.Addr) && slices.ContainsFunc(f.Tables, func(t nlx.TableRoute) bool {
@@ -57,18 +59,18 @@ func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
 	return 0, false
 }
 
-// sourceRouting reports published ports that do not answer by the uplink that they are called on.
+// sourceRouting reports published ports whose replies do not leave by the uplink on which the requests arrive.
 func (j *judgement) sourceRouting() {
 	f := j.f
 	for _, s := range f.SourceRouted {
 		uplink, _ := f.Link(s.Uplink)
-		// A host that marks connections for that table may route the replies itself.
+		// If the host has its own fwmark rule for the table, that rule may already route the replies correctly.
 		ownMarks := slices.ContainsFunc(f.Rules, func(r nlx.PolicyRule) bool {
 			return r.Protocol != uplinks.Protocol && r.Table == s.Table && r.Mask != 0 && !r.Src.IsValid()
 		})
 		port := fmt.Sprintf("the published port %s of container %s", s.Port.Range, s.Port.Who)
 		switch {
-		case !f.Forwarding[s.Uplink]: // reported as such
+		case !f.Forwarding[s.Uplink]: // Disabled forwarding has its own finding.
 		case s.Reply.Err != nil || s.Reply.Index != uplink.Index:
 			if ownMarks {
 				continue

@@ -6,12 +6,12 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// Sidecar is a container that should be in another's network, and is not.
+// Sidecar is a container that should share another container's network namespace, but has lost it.
 type Sidecar struct {
 	Who, Name  string
-	Owner      string // "": it was removed
-	Restart    string // the command that restarts it
-	RestartErr error  // of the agent's attempt
+	Owner      string // the container that owns the namespace, or "" if that container is gone
+	Restart    string // the command that restarts the sidecar
+	RestartErr error  // the error from the agent's attempt to restart the sidecar
 }
 
 func (j *judgement) sidecars() {

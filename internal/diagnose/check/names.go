@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	maxNameConflicts   = 20 // findings
-	maxNamedPerFinding = 4  // containers
+	maxNameConflicts   = 20 // the maximum number of findings about names
+	maxNamedPerFinding = 4  // the maximum number of containers that one finding lists
 )
 
-// NameConflict is a DNS name that unrelated containers share or, with Record, one that shadows
-// that record.
+// NameConflict is a DNS name that unrelated containers share. If Record is set, the conflict is instead between a
+// container's name and that record of `stellar dns set`.
 type NameConflict struct {
 	Name       string
 	Record     string

@@ -11,10 +11,10 @@ import (
 // Upstream is a resolver of the host, to which the DNS server forwards outside names.
 type Upstream struct {
 	Address netip.AddrPort
-	Problem string // such as "does not answer"; "": it works
+	Problem string // for example "does not answer"; empty if the resolver works
 }
 
-// upstreams reports dead resolvers: an error if no other one works.
+// upstreams reports each resolver that fails. The finding is an error if all resolvers fail, and a warning otherwise.
 func (j *judgement) upstreams() {
 	report, effect := j.error, "containers resolve no names outside the cluster"
 	if slices.ContainsFunc(j.f.Upstreams, func(u Upstream) bool { return u.Problem == "" }) {

@@ -14,13 +14,14 @@ import (
 
 // closedPorts are the ports of this node that its firewall drops.
 type closedPorts struct {
-	firewall.Finding          // of the first port, but Mend opens all of them
-	ports            []string // as 9640/tcp
+	firewall.Finding          // the rule that drops the first port; its Mend opens all the ports
+	ports            []string // for example "9640/tcp"
 }
 
 func (c closedPorts) String() string { return strings.Join(c.ports, " and ") }
 
-// closed judges a packet to this node as TCP for the agent, and as UDP for the tunnel. A port 0 is left out.
+// closed evaluates the firewall for an incoming packet to the agent's TCP port and to the tunnel's UDP port. It skips a
+// port that is 0.
 func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out closedPorts) {
 	tcp, udp := packet, packet
 	tcp.Protocol, tcp.Port, udp.Protocol, udp.Port = "tcp", tcpPort, "udp", udpPort
@@ -51,7 +52,8 @@ func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
 	return firewall.Finding{}, false
 }
 
-// ports judges what the other agents send to this one. The fix for the agent's port also opens the tunnel's.
+// ports reports a firewall rule that drops other nodes' connections to this agent. The fix also opens the tunnel's
+// port.
 func (j *judgement) ports() {
 	f := j.f
 	if !f.Address.IsValid() || len(f.Uplinks) == 0 {
@@ -59,13 +61,15 @@ func (j *judgement) ports() {
 	}
 	call := firewall.Packet{In: f.Uplinks[0], Dst: f.Address.Addr()}
 	var first closedPorts
-	var dropped []netip.Addr // by the same rule
+	var dropped []netip.Addr // the peers whose connections the first rule drops
 	for _, p := range f.Peers {
 		call.Src = cmp.Or(p.Address.Addr(), p.From)
 		if p.CannotDial || !call.Src.Is4() || slices.Contains(dropped, call.Src) {
 			continue
 		}
-		if d := f.closed(call, f.Address.Port(), 0); d.ports != nil && (dropped == nil || d.Where == first.Where && d.Rule == first.Rule) {
+		d := f.closed(call, f.Address.Port(), 0)
+		sameRule := d.Where == first.Where && d.Rule == first.Rule
+		if d.ports != nil && (dropped == nil || sameRule) {
 			first, dropped = d, append(dropped, call.Src)
 		}
 	}
@@ -76,11 +80,11 @@ func (j *judgement) ports() {
 	}
 }
 
-// fromStranger returns a packet to this node from a machine that it does not know yet: a neighbour if the
-// node advertises a private address, and else one on the internet.
+// fromStranger returns a sample packet to this node from a machine outside the cluster. The source is on the LAN if
+// the node advertises a private address, and on the internet otherwise.
 func (f Facts) fromStranger() firewall.Packet {
 	p := firewall.Packet{Src: remoteClient, Dst: f.Address.Addr(), AnySource: true}
-	if uplink, ok := f.DefaultLink(); ok { // behind a NAT, no interface has the address
+	if uplink, ok := f.DefaultLink(); ok { // This is the fallback if no interface has the node's address.
 		p.In = uplink.Name
 	}
 	for _, a := range f.Addrs {
@@ -97,7 +101,8 @@ func (f Facts) fromStranger() firewall.Packet {
 	return p
 }
 
-// ClosedToNewNodes returns the rule of a server's firewall that would fail a join, or the new node's tunnel.
+// ClosedToNewNodes returns a finding if this node is a server, and its firewall would block a new node's join or
+// tunnel.
 func (f Facts) ClosedToNewNodes() (api.CheckFinding, bool) {
 	if !f.Server || !f.Address.Addr().Is4() {
 		return api.CheckFinding{}, false
