@@ -45,7 +45,7 @@ func TestJudgePublished(t *testing.T) {
 		mend   string // is in the first one's
 	}{
 		"a web server":              {"8080:80,8443:443", nil, nil, ""},
-		"a database":                {"5432:5432", nil, []string{cause.PortOpen}, "label stellar.io/publish=private:5432:5432"},
+		"a database":                {"5432:5432", nil, []string{cause.PortOpen}, "127.0.0.1:5432:5432"},
 		"at another port":           {"15432:5432", nil, []string{cause.PortOpen}, "127.0.0.1:15432:5432"},
 		"in a range":                {"9199-9201:9199-9201", nil, []string{cause.PortOpen}, "127.0.0.1:9200:9200"},
 		"by datagrams":              {"11211:11211/udp", nil, []string{cause.PortOpen}, ""},

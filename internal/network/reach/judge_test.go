@@ -67,7 +67,7 @@ func TestJudge(t *testing.T) {
 		{name: "a peer joins under encrypt", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true}},
 		{name: "it has no WireGuard", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true, overdue: map[string]peerPath{"b": {}}}, want: "wireguard b", says: "encrypt=always"},
 		{name: "this node joins under encrypt", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true, keyless: true}, want: "tunnel-key self"},
-		{name: "no relay", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath, Why: routes.WhyNoRelay}}}, want: "no-relay b", says: "config set advertise"},
+		{name: "no relay", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath, Why: routes.WhyNoRelay}}}, want: "no-relay b", says: "with a public address"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
