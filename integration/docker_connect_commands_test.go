@@ -113,7 +113,7 @@ func (c dockerConsole) connectsBeforeManaged(server dockerConsole) {
 
 	c.types("serve stopped proxy; docker stop stopped; stellar docker disconnect proxy; stellar network inspect proxy -o json", 0, `"nodes": 1`)
 	c.wantInterfaces("app", 1)
-	c.types("echo n | script -qec 'stellar docker connect proxy' /dev/null", 1, "already on "+server.name, "serve them: app, stopped.", "Really share proxy")
+	c.types("echo n | script -qec 'stellar docker connect proxy' /dev/null", 1, "already on "+server.name, "make them public: app, stopped.", "Really share proxy")
 	c.wantInterfaces("app", 1)
 	c.types("script -qec 'stellar docker connect proxy --yes' /dev/null", 0, "is connected")
 	c.gets("app", map[string]string{"edge": "edge"})
