@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/input"
 )
 
 func (a *app) serviceCommand() *cobra.Command {
@@ -46,7 +47,10 @@ func (a *app) serviceLsCommand() *cobra.Command {
 		if err := a.printServices(stdout, list); err != nil {
 			return err
 		}
-		a.warnOfServices(stderr, project, list)
+		a.warnOfServices(stderr, list)
+		if project != "" && len(list.Items) == 0 {
+			a.noteUnknownProject(ctx, cl, project)
+		}
 		return nil
 	})
 }
@@ -107,15 +111,12 @@ func (a *app) printServices(w io.Writer, list api.ServiceList) error {
 
 // warnOfServices prints a warning for each node that did not report its services. If the output format is a table, it
 // also prints each service's problem and the suggested fix.
-func (a *app) warnOfServices(stderr io.Writer, project string, list api.ServiceList) {
+func (a *app) warnOfServices(stderr io.Writer, list api.ServiceList) {
 	for _, n := range list.Silent {
 		fmt.Fprintf(stderr, "warning: the services of node %s are unknown: %s\n", printable(n.Node), printable(n.Error))
 	}
 	if a.output == formatJSON || a.output == formatName {
 		return
-	}
-	if project != "" && len(list.Items) == 0 {
-		fmt.Fprintf(stderr, "no node reports a project %q; %s\n", project, a.renderHint("`stellar service ls` lists all projects"))
 	}
 	a.noteAbsentProjects(stderr, list.Items)
 	var problems []api.CheckFinding
@@ -125,6 +126,20 @@ func (a *app) warnOfServices(stderr io.Writer, project string, list api.ServiceL
 		}
 	}
 	a.printProblems(stderr, problems)
+}
+
+// noteUnknownProject explains an empty table, and suggests a project with a similar name.
+func (a *app) noteUnknownProject(ctx context.Context, cl *client.Client, project string) {
+	if a.output == formatJSON || a.output == formatName {
+		return
+	}
+	all, _ := cl.Services(ctx, "") // Without the list, the note has the general hint.
+	var known []string
+	for _, s := range all.Items {
+		known = append(known, s.Project)
+	}
+	hint := input.Suggest(project, known, "`stellar service ls` lists all projects")
+	fmt.Fprintf(a.stderr, "no node reports a project %q; %s\n", project, printable(a.renderHint(hint)))
 }
 
 // completeProjects offers the names of the compose projects as the first argument.

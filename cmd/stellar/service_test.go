@@ -30,7 +30,7 @@ func TestRepeatedFixIsPrintedOnce(t *testing.T) {
 		list.Items = append(list.Items, api.ServiceInstance{Problem: &p})
 	}
 	var out strings.Builder
-	(&app{}).warnOfServices(&out, "", list)
+	(&app{}).warnOfServices(&out, list)
 	if want := "warning: a\nwarning: c\n  fix: up\nwarning: b\n  fix: down\n"; out.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &out, want)
 	}

@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/internal/diagnose/trace"
 )
 
-// summarizeTrace prints a trace for a terminal, and returns the command's result: the path if it
-// works, or else the hops that do not.
+// summarizeTrace prints a short form of the trace for a terminal. It shows the path if the path works, and otherwise the
+// broken hops. The returned error determines the command's exit code.
 func summarizeTrace(w io.Writer, spec api.TraceSpec, t api.Trace) error {
 	lines := []string{endLabel(spec.From, t.From) + " → " + endLabel(spec.To, t.To)}
 	if t.Cause == nil {
@@ -36,7 +36,7 @@ func summarizeTrace(w io.Writer, spec api.TraceSpec, t api.Trace) error {
 	return nil
 }
 
-// endLabel names an end as the user has typed it, with its address and node.
+// endLabel formats the trace's source or destination: the name that the user has typed, the address and the node.
 func endLabel(typed string, e api.TraceEnd) string {
 	if !e.Address.IsValid() && e.Kind != api.TraceOutside {
 		return typed + " on " + e.Node
@@ -53,8 +53,8 @@ func endLabel(typed string, e api.TraceEnd) string {
 	return fmt.Sprintf("%s (%s) on %s", typed, addrCell(e.Address), e.Node)
 }
 
-// pathLines lists the interfaces that a request passes, one line for each node, and then what
-// decides about the path besides them.
+// pathLines returns one line for each node, with the interfaces that a request passes there. Further lines describe
+// other parts of the path, such as a tunnel.
 func pathLines(hops []api.TraceHop) (lines []string) {
 	var nodes, notes []string
 	interfaces := map[string][]string{}
@@ -85,8 +85,8 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 	return append(lines, notes...)
 }
 
-// problemLines describes each problem once, although a packet may meet it in both directions. Beside
-// a broken hop it omits warnings and unchecked hops, which mostly follow from that. It always names a service's problem.
+// problemLines describes each problem once, even if it affects both directions. If a hop is broken, warnings and
+// unchecked hops are omitted, because they are usually consequences. A problem of a service is always included.
 func problemLines(t api.Trace) (lines []string) {
 	seen := map[[3]string]bool{}
 	for _, h := range t.Hops {

@@ -184,8 +184,11 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 	becomesPlain := call.ForCompose && call.DryRun
 	switch {
 	case slices.Contains([]string{"bridge", "host", "none"}, name):
-		return api.Errorf(api.CodeInvalid, "Docker's built-in network %s cannot be connected", name).
-			WithHint("put the containers into a network that you create with docker network create, and connect that network")
+		hint := "put the containers into a network that you create with docker network create, and connect that network"
+		if name == "host" {
+			hint = "other machines can reach a container in host mode through a relay container: see /usr/share/doc/stellar/forwarded-ports.md"
+		}
+		return api.Errorf(api.CodeInvalid, "Docker's built-in network %s cannot be connected", name).WithHint(hint)
 	case name == "" || len(name) > maxNameLength:
 		return api.Errorf(api.CodeInvalid, "the name %.40q of a Docker network is empty or longer than %d bytes", name, maxNameLength)
 	case !current.exists() && !call.ForCompose:
