@@ -152,7 +152,8 @@ machine() {
   # ACCEL=tcg: where KVM is there and hangs, as inside some virtual machines.
   [ ! -w /dev/kvm ] || accel=${ACCEL:-kvm}
   case $arch in
-  amd64) emulator=(qemu-system-x86_64 -M pc -accel "$accel" -cpu max -smp 2) parameters="console=ttyS0" ;;
+  # On a busy host, the kernel's test of the timer interrupt fails, and the machine may hang while it boots.
+  amd64) emulator=(qemu-system-x86_64 -M pc -accel "$accel" -cpu max -smp 2) parameters="console=ttyS0 no_timer_check" ;;
   # The Cortex-A72 is the processor of the Raspberry Pi 4. Page table isolation stays on in spite of
   # mitigations=off, and makes each emulated system call slow. With -icount the machine's clock advances
   # 4 ns for each instruction, so a slow or busy host does not make the agent miss its deadlines.
