@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/reach"
@@ -168,7 +169,22 @@ func (p place) fit(typed string) server.Fit {
 	return server.FitOf(typed, p.ref.Container, p.called, "")
 }
 
-const hintTarget = "give a container, NAMESPACE/ID, a DNS name, a node or an IP address; `stellar ps`, `stellar dns ls` and `stellar node ls` list them, and `stellar ipam show` looks up an address"
+const hintTarget = "give a container that `stellar ps` lists, a node or an IP address"
+
+// knownNames returns the short names of the nodes and containers, as candidates for correcting a misspelled name.
+func (d directory) knownNames() (names []string) {
+	for _, n := range d.nodes {
+		names = append(names, n.name)
+	}
+	for _, e := range d.endpoints {
+		names = append(names, cmp.Or(e.called, e.ref.Container))
+		for _, full := range e.dnsNames {
+			short, _, _ := strings.Cut(full, ".")
+			names = append(names, short)
+		}
+	}
+	return names
+}
 
 // find returns what s means: an address, an endpoint by its id, or else a node by its
 // name, or else an endpoint by the name that nerdctl gave it, or else by what others reach it by, or
@@ -220,7 +236,7 @@ func (d directory) find(s string) (place, error) {
 	}
 	switch len(found) {
 	case 0:
-		return place{}, api.Errorf(api.CodeNotFound, "no container, node or address %.80q", s).WithHint(hintTarget + "; if the container does not run, start it")
+		return place{}, api.Errorf(api.CodeNotFound, "no container, node or address %.80q", s).WithHint(input.Suggest(s, d.knownNames(), hintTarget))
 	case 1:
 		return found[0], nil
 	}

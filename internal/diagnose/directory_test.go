@@ -118,3 +118,11 @@ func TestDirectory(t *testing.T) {
 		t.Errorf("a node needs no address to send: %+v, %v", p, err)
 	}
 }
+
+func TestMisspelledNameGetsOneHint(t *testing.T) {
+	t.Parallel()
+	d := directory{endpoints: []place{{ref: api.EndpointRef{Namespace: "default", Container: "c1"}, called: "gallery"}}}
+	if _, err := d.find("galery"); membership.HintOf(err) != ": did you mean gallery?" {
+		t.Errorf("got %v%s", err, membership.HintOf(err))
+	}
+}

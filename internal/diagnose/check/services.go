@@ -19,7 +19,7 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 	r.Items = slices.Clone(r.Items)
 	for _, s := range services {
 		if s.State == api.ServiceUnknown {
-			r.Notes = appendOnce(r.Notes, fmt.Sprintf("the services of project %s on node %s: %s", s.Project, s.Node, s.Reason))
+			r.Notes = appendOnce(r.Notes, fmt.Sprintf("the services on node %s: %s", s.Node, s.Reason))
 		}
 		if s.Copy == api.CopyReplica && s.State == api.ServiceRunning {
 			r.Advice = appendOnce(r.Advice, fmt.Sprintf("the service %s of project %s belongs to another machine, and also runs as a replica on %s; "+
