@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
@@ -173,14 +174,14 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	case s.Protocol < control.ProtocolPlaced:
 		out.Reason = "the DNS server is of an earlier version and hides unhealthy services: `systemctl restart stellar-dns`"
 	case len(s.Silent) > 0:
-		out.Reason = "DNS prefers other replicas to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
+		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":
-		out.Reason = "answering at " + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
+		out.Reason = check.DNSAnswers + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
 	case len(unfetched) > 0: // the check "leader" warns
 		out.State = api.OK
-		out.Reason = "answering at " + s.Listen.String() + "; without a leader, names may be out of date for the containers of " + strings.Join(unfetched, ", ")
+		out.Reason = check.DNSAnswers + s.Listen.String() + "; without a leader, names may be out of date for the containers of " + strings.Join(unfetched, ", ")
 	default:
-		out.State, out.Reason = api.OK, "answering at "+s.Listen.String()
+		out.State, out.Reason = api.OK, check.DNSAnswers+s.Listen.String()
 	}
 	return out
 }

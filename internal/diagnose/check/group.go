@@ -21,7 +21,7 @@ const (
 // causeKey is equal for findings that have the same cause, and differ only in the affected container or route.
 type causeKey struct {
 	code, severity string
-	noun           string // "container" or "route"
+	noun           string // "container", "port" or "route"
 	reason         string // distinguishes causes that have the same code and fix
 	fix            string // the fix for the whole group
 	takesNames     bool   // the containers' names must be appended to the fix
@@ -42,6 +42,10 @@ func (f Facts) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
 	case cause.Endpoint, cause.Sidecar, cause.ContainerResolver, cause.IPv6Container, cause.DefaultRoute:
 		// These messages name the container before the first colon, and give the reason after it.
 		_, key.reason, _ = strings.Cut(found.Message, ": ")
+		return key, true
+	case cause.PortForward:
+		key.noun = "port"
+		_, key.reason, _ = strings.Cut(found.Message, ": ") // The text before the colon names the port.
 		return key, true
 	case cause.RouteMissing:
 		key.noun = "route"

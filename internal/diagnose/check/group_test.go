@@ -129,3 +129,23 @@ func TestMergeAcrossNodes(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// TestPortsOfOneStoppedProxy: the forwarded ports of one missing container share a finding.
+func TestPortsOfOneStoppedProxy(t *testing.T) {
+	t.Parallel()
+	port := func(listen, target string) api.CheckFinding {
+		return api.CheckFinding{Code: cause.PortForward, Subject: "a:" + listen, Message: "port " + listen + " of node a: no running container is called " + target, Mend: "start it"}
+	}
+	got := healthy().mergeByCause([]api.CheckFinding{port("80/tcp", "proxy"), port("443/tcp", "proxy"), port("22/tcp", "git")})
+	if len(got) != 2 || !strings.HasSuffix(got[0].Message, "2 ports: a:443/tcp, a:80/tcp") {
+		t.Errorf("findings: %+v", got)
+	}
+}
+
+// TestDeadUpstreamNeedsNoRestart: a warning about the host's resolvers must not lead to a restart of Stellar's DNS server.
+func TestDeadUpstreamNeedsNoRestart(t *testing.T) {
+	t.Parallel()
+	if DNSServerFails([]api.Check{{Name: statusDNS, State: api.Warn, Reason: DNSAnswers + "172.16.0.1, but 192.0.2.53 does not answer"}}) {
+		t.Error("the DNS server counts as failed")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -109,9 +110,15 @@ func (j *judgement) unsent() {
 	}
 }
 
+// A DNS warning in the agent's status begins with one of these texts if the server itself works.
+const DNSAnswers, DNSPrefersReplicas = "answering at ", "DNS prefers other replicas"
+
 // DNSServerFails reports whether the agent's status shows a problem of the DNS server.
 func DNSServerFails(status []api.Check) bool {
-	return slices.ContainsFunc(status, func(c api.Check) bool { return c.Name == statusDNS && c.State != api.OK })
+	return slices.ContainsFunc(status, func(c api.Check) bool {
+		stillAnswers := strings.HasPrefix(c.Reason, DNSAnswers) || strings.HasPrefix(c.Reason, DNSPrefersReplicas)
+		return c.Name == statusDNS && c.State != api.OK && !stillAnswers
+	})
 }
 
 // dnsWarning returns the agent's warning about the DNS server as a suffix for a message, or "" if there is no warning.
