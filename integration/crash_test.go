@@ -60,7 +60,7 @@ var nodeCrashes = []crashCase{
 	{"come back", (*crashBed).comeBack, []failpoint.Name{
 		failpoint.NodeClaim, failpoint.NodeClaimed, failpoint.NodePrepared, failpoint.NodeUp,
 		failpoint.HolderMerged, failpoint.HolderAdopted, failpoint.AgentAdopt, failpoint.AgentAdopted,
-		failpoint.NetAdopt, failpoint.NetFilter, failpoint.NetFilterSet, failpoint.SnapshotRead, failpoint.SnapshotRestored,
+		failpoint.NetAdopt, failpoint.NetIsolation, failpoint.NetFilter, failpoint.NetFilterSet, failpoint.SnapshotRead, failpoint.SnapshotRestored,
 	}},
 	{"snapshot", (*crashBed).commands, []failpoint.Name{failpoint.SnapshotPersist, failpoint.SnapshotPersisted, failpoint.SnapshotNamed}},
 	{"backup", (*crashBed).backup, []failpoint.Name{failpoint.BackupSave}},

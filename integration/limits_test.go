@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,6 +17,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/failpoint/failctl"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
 )
@@ -109,26 +110,14 @@ func TestAtLimits(t *testing.T) {
 	t.Logf("replacing a network: %s", time.Since(begin))
 }
 
-// TestNetworkFailsAlone: while another process owns the isolation table, the agent starts and the
+// TestNetworkFailsAlone: while the isolation rules cannot be written, the agent starts and the
 // default network attaches. Afterwards the named network recovers without a command.
 func TestNetworkFailsAlone(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, nodeOptions{})
-	nft, start := n.host.Command("nft", "-i")
-	in, err := nft.StdinPipe()
-	if err == nil {
-		err = start()
-	}
-	if err == nil {
-		_, err = io.WriteString(in, "add table ip stellar-networks { flags owner; }\n")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.eventually("nft owns the table", func() error {
-		_, err := n.host.Output("nft", "list", "table", "ip", "stellar-networks")
-		return err
-	})
+	b := newCrashBed(t, testx.NewLAN(t, 1), 0)
+	n := b.node
+	form([]*node{n})
+	b.arm(failpoint.NetIsolation, failctl.Error, 0, 0)
 	n.cli("network", "create", "staging")
 	if err := n.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -140,17 +129,12 @@ func TestNetworkFailsAlone(t *testing.T) {
 	plain := n.start("plain")
 	for _, args := range [][]string{{"status"}, {"check"}, {"endpoint", "ls", "-o", "wide"}} {
 		out, _ := n.run(args...) // the first two exit with an error
-		if !strings.Contains(out, "network staging has failed on this node") || !strings.Contains(out, "stellar-networks") {
+		if !strings.Contains(out, "network staging has failed on this node") || !strings.Contains(out, "write the isolation rules") {
 			t.Errorf("%s does not name the cause:\n%s", args, out)
 		}
 		t.Log(out)
 	}
-	if err := in.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := nft.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	b.table.Disarm()
 	n.await("x", "attached")
 	n.cannot("x", plain.Address)
 	n.finds()

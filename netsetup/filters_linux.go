@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
@@ -97,6 +98,9 @@ func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 }
 
 func (fs *filters) writeNetworks(r *networkList) error {
+	if err := failpoint.Err(failpoint.NetIsolation); err != nil {
+		return err
+	}
 	return fs.rules.Update(func(node *noderules.Node) { node.Networks = r.describe() })
 }
 

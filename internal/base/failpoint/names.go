@@ -168,6 +168,7 @@ const (
 	NetHalfMade    Name = "net/half-made"    // a link without alias is found and to be deleted
 	NetRemove      Name = "net/remove"       // a link is to be deleted
 	NetRemoved     Name = "net/removed"      // it is deleted, its connections are still known
+	NetIsolation   Name = "net/isolation"    // the networks and grants are to be written to the ruleset
 	NetFilter      Name = "net/filter"       // the nftables table is to be replaced
 	NetFilterSet   Name = "net/filter-set"   // the table is replaced, and not read back
 )
@@ -196,7 +197,7 @@ func All() []Point {
 		{MemberChange, true}, {MemberChanged, false}, {TransferBegin, true}, {TransferDone, false}, {CAKeyReceived, true}, {LeaveHandOver, false}, {LeaveBury, true}, {LeaveBuried, false}, {LeaveOut, false},
 		{HoldSeized, false}, {HoldAtExec, false}, {HoldRelease, false}, {HoldDetached, false},
 		{RoutesApply, true}, {RoutesPartial, false}, {RoutesApplied, false},
-		{NetBridge, true}, {NetBridgeSet, true}, {NetBridgeReady, true}, {NetGateway, true}, {NetVeth, true}, {NetSequence, true}, {NetLink, true}, {NetAlias, true}, {NetInside, true}, {NetRunning, true}, {NetAdopt, true}, {NetHalfMade, true}, {NetRemove, true}, {NetRemoved, false}, {NetFilter, true}, {NetFilterSet, true},
+		{NetBridge, true}, {NetBridgeSet, true}, {NetBridgeReady, true}, {NetGateway, true}, {NetVeth, true}, {NetSequence, true}, {NetLink, true}, {NetAlias, true}, {NetInside, true}, {NetRunning, true}, {NetAdopt, true}, {NetHalfMade, true}, {NetRemove, true}, {NetRemoved, false}, {NetIsolation, true}, {NetFilter, true}, {NetFilterSet, true},
 	}
 }
 
