@@ -1,0 +1,192 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netns"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/nftsave"
+)
+
+// TestUpgradeUnderTraffic upgrades two nodes from the last release that had a table for each feature. No allowed datagram
+// may be lost meanwhile, and no forbidden datagram may arrive. Going back must restore exactly the former rules.
+func TestUpgradeUnderTraffic(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	in, old := newInternet(t), nodeOptions{build: level5Release.build(t)}
+	a := in.newMachine(old).atPublic(1)
+	b := in.newDockerBed(old, func(m *machine) *machine { return m.atPublic(2) })
+	a.startAgent()
+	a.cli("cluster", "init", "--network", "10.208.0.0/12") // This range is clear of the networks that Docker creates.
+	a.awaitReady()
+	b.startAgent()
+	b.machine.joinAt(a, "192.0.2.1")
+	allowed, forbidden := upgradeStreams(t, a, b)
+	awaitAllowed := func() {
+		for _, s := range allowed {
+			a.eventually(s.name, func() error { return s.sendOnNewSocket(0, time.Second) })
+		}
+	}
+	awaitAllowed()
+	machines := []*machine{a, b.machine}
+	before := map[*machine][]string{}
+	for _, m := range machines {
+		m.eventually("the rules can be read", func() (err error) {
+			before[m], err = m.describeRules()
+			return err
+		})
+	}
+
+	stop := startUDPStreams(t, slices.Concat(allowed, forbidden))
+	for _, m := range machines {
+		upgradeInOneTransaction(t, m)
+	}
+	a.followed("mesh")
+	awaitAllowed()
+	stop()
+	for _, s := range forbidden {
+		if count := s.forbidden.received.Swap(0); count > 0 {
+			t.Errorf("%s: %d forbidden datagrams have arrived", s.name, count)
+		}
+	}
+
+	for _, m := range machines {
+		m.restartWithBuild(old.build)
+		m.awaitSameRules(before[m])
+	}
+	awaitAllowed()
+	expectArrivalWithoutRules(machines, forbidden)
+}
+
+// upgradeStreams creates networks, containers and ports, and returns a stream for each kind of path between them.
+func upgradeStreams(t *testing.T, a *machine, b *dockerBed) (allowed, forbidden []udpStream) {
+	a.cli("network", "set", "default", "--allow-from", "none")
+	a.cli("network", "create", "mesh", "--docker")
+	a.cli("network", "create", "staging")
+	a.cli("network", "allow", "staging", "default")
+	a.followed("mesh")
+	a.followed("staging")
+	peer := func(n *node, e endpoint) udpPeer { return newUDPPeer(t, n.pidOf(e.Container), e.Address) }
+	web, local := peer(a.node, a.start("web", "publish", "8080:7000/udp")), peer(a.node, a.start("local"))
+	meshed, staged := peer(a.node, a.in("mesh", "meshed")), peer(b.node, b.node.in("staging", "staged"))
+	remote, managed := peer(b.node, b.node.start("remote")), startManagedPeer(t, b, "mesh")
+	remoteEcho, webEcho := remote.echo(t, 7000), web.echo(t, 7000)
+	a.forward("2200/udp", "remote:7000")
+	outside := udpPeer{ns: netns.NsHandle(a.outside.FD)}
+	a.outside.Run(t, "ip", "route", "add", web.address, "via", "192.0.2.1")
+
+	allowed = []udpStream{
+		{name: "inside a network", from: local, to: webEcho.address},
+		{name: "across nodes", from: local, to: remoteEcho.address},
+		{name: "through a grant", from: staged, to: webEcho.address},
+		{name: "to a published port", from: outside, to: "192.0.2.1:8080"},
+		{name: "to a forwarded port", from: outside, to: "192.0.2.1:2200"},
+		{name: "to the DNS server", from: local, to: a.asker("local").gateway + ":53"},
+		{name: "to a managed bridge", from: meshed, to: managed.echo(t, 0).address},
+		{name: "from a managed bridge", from: managed, to: meshed.echo(t, 0).address},
+	}
+	forbidden = []udpStream{
+		{name: "between networks", from: meshed, forbidden: web.echo(t, 0)},
+		{name: "against a grant", from: remote, forbidden: staged.echo(t, 0)},
+		{name: "from a managed bridge to another network", from: managed, forbidden: remote.echo(t, 0)},
+		{name: "with a spoofed source", from: local, spoofed: remote.address, forbidden: web.echo(t, 0)},
+		{name: "from outside", from: outside, forbidden: web.echo(t, 0)},
+	}
+	for i, s := range forbidden {
+		forbidden[i].to = s.forbidden.address
+	}
+	return allowed, forbidden
+}
+
+// startManagedPeer starts a Docker container on the managed bridge of a network.
+func startManagedPeer(t *testing.T, b *dockerBed, network string) udpPeer {
+	const name = "managed"
+	b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", network); return err })
+	b.docker("run", "-d", "--name", name, "--network", network, testx.BusyboxName, "sleep", "infinity")
+	pid, err := strconv.Atoi(b.docker("inspect", "--format", "{{.State.Pid}}", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.eventually("the container has a lease", func() error {
+		if found := b.endpointsOf(name); len(found) != 1 || !found[0].Address.IsValid() {
+			return fmt.Errorf("its endpoints are %+v", found)
+		}
+		return nil
+	})
+	return newUDPPeer(t, pid, b.addresses(name)[0])
+}
+
+// restartWithBuild restarts the agent with another program. An empty build is the program under test.
+func (m *machine) restartWithBuild(build string) {
+	m.t.Helper()
+	m.build = build
+	m.systemctl("restart")
+	m.awaitReady()
+}
+
+// upgradeInOneTransaction upgrades a node, and checks that one transaction deletes all former tables and writes the new rules.
+func upgradeInOneTransaction(t *testing.T, m *machine) {
+	transactions := recordNFTTransactions(t, m.host)
+	m.restartWithBuild("")
+	isFormer := func(table string) bool { return slices.Contains(layout.FormerTables(), table) }
+	deleting := slices.DeleteFunc(transactions(), func(tx nftTransaction) bool { return !slices.ContainsFunc(tx.deleted, isFormer) })
+	if len(deleting) != 1 || !slices.Contains(deleting[0].withNewRules, layout.Table) {
+		t.Errorf("on %s, these transactions have deleted former tables: %+v", m.name, deleting)
+	}
+	if left := m.host.Run(t, "nft", "list", "tables"); slices.ContainsFunc(strings.Fields(left), isFormer) || strings.Contains(left, "inet "+layout.Table) {
+		t.Errorf("%s still has a former table:\n%s", m.name, left)
+	}
+}
+
+// describeRules returns Stellar's nftables rules, and all rules of iptables' filter table, as sorted lines.
+func (m *machine) describeRules() ([]string, error) {
+	lines, nftErr := nftsave.Describe(m.host)
+	// The old release orders these rules by the time at which it has learned of each prefix length. All of them drop.
+	position := regexp.MustCompile(`rule \d+( of \w+ "by the tunnel or not at all")`)
+	for i, line := range lines {
+		lines[i] = position.ReplaceAllString(line, "rule$1")
+	}
+	filter, err := m.host.Output("iptables", "-S")
+	lines = append(lines, strings.Split(filter, "\n")...)
+	slices.Sort(lines)
+	return lines, errors.Join(nftErr, err)
+}
+
+func (m *machine) awaitSameRules(want []string) {
+	m.t.Helper()
+	m.eventually(m.name+" has its former rules", func() error {
+		got, err := m.describeRules()
+		if diff := nftsave.Diff(want, got); err == nil && diff != "" {
+			err = fmt.Errorf("the rules differ (-want +got):\n%s", diff)
+		}
+		return err
+	})
+}
+
+// expectArrivalWithoutRules shows that only the rules have stopped the forbidden streams. It stops the agents.
+func expectArrivalWithoutRules(machines []*machine, forbidden []udpStream) {
+	for _, m := range machines {
+		m.systemctl("stop")
+		m.host.Run(m.t, "nft", "flush", "ruleset")
+	}
+	for _, s := range forbidden {
+		machines[0].eventually("without rules, a datagram arrives "+s.name, func() error {
+			if s.forbidden.received.Load() > 0 {
+				return nil
+			}
+			return errors.Join(errors.New("none has arrived"), s.sendOnNewSocket(0, time.Second))
+		})
+	}
+}
