@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
@@ -124,7 +123,7 @@ func startWriter(t *testing.T, ns *testx.NetNS, n Node) *Writer {
 	t.Cleanup(keeper.Close)
 	var err error
 	if n.ClusterIPv6 {
-		err = keeper.SetIPv6(ula.From(prefix("fd00:1:2::/96")))
+		err = keeper.SetIPv6(testIPv6)
 	}
 	w := NewWriter(keeper, func() {})
 	if err := errors.Join(err, w.Start(n)); err != nil {
