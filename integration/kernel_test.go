@@ -112,7 +112,7 @@ func TestSiteWithoutWireGuard(t *testing.T) {
 	server.startAgent("--init")
 	server.awaitReady()
 	nas.startAgent()
-	if out, err := nas.tryJoin(server, server.token(), "-o", "json"); err != nil || !strings.Contains(out, "reach only nodes on the same link") {
+	if out, err := nas.tryJoin(server, server.token(), "-o", "json"); err != nil || !strings.Contains(out, "has no WireGuard, so its containers cannot reach all other nodes") {
 		t.Fatalf("join: %v\n%s", err, out)
 	}
 	nas.awaitReady()
