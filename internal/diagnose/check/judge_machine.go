@@ -46,7 +46,7 @@ func (j *judgement) machine() {
 		if p.Process != "" {
 			by = p.Process
 		}
-		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use), fmt.Sprintf("stop that program, which ss -ltnp sport = :%d shows", p.Address.Port()))
+		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use), fmt.Sprintf("stop that program; to find it: ss -ltnp sport = :%d", p.Address.Port()))
 	}
 	for _, n := range m.Managers {
 		name := map[string]string{cause.Networkd: "systemd-networkd", cause.NetworkManager: "NetworkManager"}[n.Code]
@@ -109,7 +109,7 @@ func (j *judgement) daemons() {
 		major, minor, ok := version(r.Version)
 		switch {
 		case r.Problem != "":
-			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s %s: its containers cannot start", r.Name, r.Problem), "install the runtime where containerd looks for it")
+			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s %s: its containers cannot start", r.Name, r.Problem), "install the runtime in a directory of containerd's PATH")
 		case ok && r.Kind != "" && older(major, minor, oldestRuntimeMajor, oldestRuntimeMinor):
 			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s is %s %s, at least %d.%d is needed", r.Name, r.Kind, r.Version, oldestRuntimeMajor, oldestRuntimeMinor), "install a newer "+r.Kind)
 		}

@@ -165,7 +165,7 @@ func (c *Cluster) WarnIfNothingJoins(services []string) {
 		}
 	}
 	if len(reasons) > 0 && c.Line.Verb == "up" {
-		c.Env.Warn("no service joins the cluster, because %s; remove that key from a service that other machines must reach", strings.Join(reasons, ", and "))
+		c.Env.Warn("none of these services joins the cluster, because %s; remove that key from a service that other machines must reach", strings.Join(reasons, ", and "))
 	}
 }
 

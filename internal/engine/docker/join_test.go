@@ -138,7 +138,7 @@ func TestJoinNetworks(t *testing.T) {
 		"plain":           {changes: "convert", question: restart, message: "`stellar docker connect shop_default`"},
 		"declined":        {answer: no, question: restart, message: "error: no"},
 		"own subnet":      {network: subnet, changes: "connect", message: "is connected in place, because the compose file sets its subnet"},
-		"host mode":       {service: "network_mode: host", message: "no service joins the cluster, because app has network_mode: host"},
+		"host mode":       {service: "network_mode: host", message: "none of these services joins the cluster, because app has network_mode: host"},
 		"agent's warning": {changes: "convert", question: restart, message: "waiting to retry"},
 		"dry run":         {args: "up --dry-run", network: subnet, message: "would be connected in place"},
 		"printed":         {args: "override -o -", changes: "connect", message: "restarts no container"},
