@@ -150,8 +150,9 @@ func addresses() iter.Seq2[string, netip.Prefix] {
 	}
 }
 
-// ForContainers returns the address for nerdctl's host-gateway. Like nerdctl, it uses the host's first IPv4 address. It
-// skips link-local addresses, because the link-local gateway of routed containers exists only while their networks do.
+// ForContainers returns the address for nerdctl's host-gateway. Like nerdctl, it uses the host's first IPv4 address.
+// Link-local addresses are skipped, because Stellar's link-local gateway disappears when the routed networks are
+// removed.
 func ForContainers() netip.Addr {
 	for _, p := range addresses() {
 		if p.Addr().Is4() && p.Addr().IsGlobalUnicast() {

@@ -37,8 +37,8 @@ type Result struct {
 	InContainer bool
 }
 
-// Run tries ptrace and the wanted features. An error means that the kernel could not be asked for some of them; the
-// result still has the other answers.
+// Run checks whether the kernel supports ptrace and the wanted features. If some checks cannot be run, it returns an
+// error together with the results of the other checks.
 func Run(wanted func(feature.Feature) bool) (Result, error) {
 	result := Result{Ptrace: hold.Permitted(), InContainer: feature.InContainer()}
 	file, err := nsx.New()
@@ -81,8 +81,8 @@ func Run(wanted func(feature.Feature) bool) (Result, error) {
 	return result, err
 }
 
-// isRefusal reports whether err means that the kernel lacks or denies a feature. A timeout or a lack of memory does
-// not.
+// isRefusal reports whether err means that the kernel lacks or denies a feature. It returns false for transient errors,
+// such as a timeout or a lack of memory.
 func isRefusal(err error) bool {
 	switch code, _ := errors.AsType[unix.Errno](err); code {
 	case unix.ENOENT, unix.EOPNOTSUPP, unix.EAFNOSUPPORT, unix.EPROTONOSUPPORT, unix.ENOSYS, unix.EINVAL, unix.EPERM, unix.EACCES:

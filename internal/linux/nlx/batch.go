@@ -86,7 +86,8 @@ type MarkedAddr struct {
 	Index int
 	Addr  netip.Addr
 	Mark  uint32
-	// The kernel picks a deprecated address as a source only for routes that name it, or as a last resort.
+	// Deprecated makes the kernel avoid the address as a source, unless a route specifies it or there is no
+	// alternative.
 	Deprecated bool
 }
 

@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	// timeout bounds the wait for a reply, which then fails with unix.EAGAIN. The kernel
-	// replies within the sending system call, so only a lost reply takes this long.
+	// timeout is how long a request waits for a reply before it fails with unix.EAGAIN. The kernel replies
+	// synchronously, so the timeout expires only if a reply is lost.
 	timeout = 30 * time.Second
 	// maxDumpAttempts bounds how often an interrupted dump is repeated.
 	maxDumpAttempts = 10

@@ -14,8 +14,8 @@ import (
 // receiveBuffers is a buffer pool that avoids the netlink library's allocation of 64 KiB for every datagram.
 var receiveBuffers = sync.Pool{New: func() any { return new([nl.RECEIVE_BUFFER_SIZE]byte) }}
 
-// receive returns the messages of the next datagram, or nil if the kernel did not send it. The caller may keep the
-// messages.
+// receive reads the next datagram and returns its messages. It returns nil if the sender is not the kernel. The caller
+// may retain the messages.
 func (c *Conn) receive() ([]syscall.NetlinkMessage, error) {
 	buf := receiveBuffers.Get().(*[nl.RECEIVE_BUFFER_SIZE]byte)
 	defer receiveBuffers.Put(buf)

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NoNSID is the NetNsID of a link whose peer is in the same namespace or in one without an id.
+// NoNSID is the value of Link.NetNsID if the link's peer is in the same namespace, or if the peer's namespace has no
+// ID.
 const NoNSID = -1
 
 // Link describes a network interface, including attributes that the netlink library omits. For a veth, ParentIndex is

@@ -38,7 +38,7 @@ func (c *Conn) NeighSetMarked(index int, a netip.Addr, mac net.HardwareAddr, pro
 	return c.change(m.typ, m.flags, m.data...)
 }
 
-// MarkedNeigh is a neighbour with the protocol that created it; 0 if unknown.
+// MarkedNeigh is a neighbour entry together with the protocol that created it. Protocol is 0 if the creator is unknown.
 type MarkedNeigh struct {
 	netlink.Neigh
 	Protocol uint8

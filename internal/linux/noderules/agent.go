@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// This file keeps containers away from the agents' ports, on this node and on the others.
+// This file blocks containers' access to the ports of Stellar's agents, on this node and on other nodes.
 
 const (
 	agentSet     = "nodes"          // The IPv4 entries of Node.Agents.
@@ -18,8 +18,8 @@ const (
 
 	chainAgent = "agent"
 
-	// containerDSCP marks the TCP packets that a container sends to a port number of any agent. The receiving node
-	// recognises a container by this mark, even after masquerading. RFC 2474 reserves the value for local use.
+	// containerDSCP is the DSCP value that identifies a packet as coming from a container, even after masquerading. It
+	// is set on TCP packets whose destination port is used by any agent. RFC 2474 reserves the value for local use.
 	containerDSCP = 0b101011
 )
 
@@ -29,7 +29,8 @@ func (b *builder) notNode(addr rules.Value) rules.Expr { return rules.NotIn(b.no
 
 func (b *builder) agentChain() string { return b.ip.chain(chainAgent, dropAgentPorts(b.AgentPorts)...) }
 
-// protectHost keeps the cluster's containers from this node's agent, and senders outside the cluster from its DNS server.
+// protectHost returns rules that block connections from any container in the cluster to this node's agent. The rules
+// also drop DNS queries from outside the cluster.
 func (b *builder) protectHost() []rules.Rule {
 	list := []rules.Rule{
 		rule("from this node's containers", fromContainers(), rules.Goto(b.agentChain())),
@@ -59,7 +60,8 @@ func fromMasqueradedContainers() rules.Rule {
 	return rule("from other nodes' containers, masqueraded", rules.HasDSCP(containerDSCP), notIn("lo"), rules.Goto(chainAgent))
 }
 
-// dropAgentPorts drops TCP to the addresses. An unspecified address stands for all addresses of both families.
+// dropAgentPorts returns rules that drop TCP packets to the given addresses and ports. An unspecified address matches
+// every IPv4 and IPv6 address.
 func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
 	for _, p := range agents {
 		var at rules.Expr
@@ -79,9 +81,11 @@ func (b *builder) protectOtherAgents() []rules.Rule {
 	}
 }
 
-// otherAgentsChain declares the chain that keeps this node's containers from other nodes' agents. The sending node must
-// check this, because a masqueraded container has its node's address. The chain drops packets to the agents' known
-// addresses, and sets containerDSCP in case an agent has further addresses.
+// otherAgentsChain declares a chain that blocks connections from local containers to other nodes' agents. The check
+// runs on the sending node, because masquerading hides the container's address from the receiver.
+//
+// The chain drops packets to the agents' known addresses. An agent may have other addresses too, so the chain tags the
+// remaining packets to agent ports with containerDSCP.
 func (b *builder) otherAgentsChain() string {
 	agents := b.ip.set(rules.Set{Name: agentSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}})
 	ports := b.ip.set(rules.Set{Name: agentPortSet, Key: []rules.Type{rules.Port}})

@@ -43,7 +43,8 @@ type ConnectedLink struct {
 // Table returns the interface's nftables table.
 func (l ConnectedLink) Table() []rules.Table {
 	name, udp := rules.Name(l.Ifname), rules.Protocol.Is(unix.IPPROTO_UDP)
-	// A client may bind Docker's address, but the host admits only the lease as a source on this interface.
+	// Translate the source of outgoing packets to the container's Stellar address (l.Lease). A program may bind to the
+	// Docker-assigned address, but the host drops packets with that source on this interface.
 	sources := rules.Chain{Name: "sources", Type: rules.NAT, Hook: rules.Postrouting, Priority: afterContainerSNAT, Rules: []rules.Rule{
 		rule("other local addresses", rules.OutName.Is(name...), rules.Source.Not(l.Lease.AsSlice()...), rules.FromHost(), rules.SendAs(l.Lease)),
 	}}
@@ -55,7 +56,8 @@ func (l ConnectedLink) Table() []rules.Table {
 		rule("open UDP ports", newDatagram, rules.HasAnySocket(), rules.Accept()),
 		rule("closed UDP ports", newDatagram, rules.Refuse()),
 	}}
-	// Rules are compared by their comments. With this checksum in a comment, any change of l replaces the table.
+	// Add a checksum of l to a rule's comment. Rules are compared only by their comments, so the checksum ensures that
+	// the table is replaced when l changes.
 	sources.Rules[0].Comment += fmt.Sprintf(" (%08x)", crc32.ChecksumIEEE(fmt.Append(nil, l.ReplyMark, l.Lease, l.DockerAddr, l.Routed)))
 	return []rules.Table{{Family: rules.IPv4, IPv4Only: true, Chains: append(l.requestChains(), sources, closedPorts)}}
 }
@@ -71,8 +73,8 @@ func (l ConnectedLink) requestChains() []rules.Chain {
 	}
 	const chainTranslate, chainWildcard = "to-docker", "wildcard-udp"
 	udp, toLease := rules.Protocol.Is(unix.IPPROTO_UDP), rules.Destination.Is(l.Lease.AsSlice()...)
-	// A UDP server on all addresses answers a client outside l.Routed by the default route, and so from Docker's
-	// address. That client's requests must be translated after all.
+	// If a UDP server listens on 0.0.0.0, translate the requests from clients outside l.Routed. Replies to those
+	// clients take the default route, so their source is the Docker-assigned address.
 	var wildcard []rules.Rule
 	for _, prefix := range l.Routed {
 		wildcard = append(wildcard, rule("clients in "+prefix.String(), rules.Source.Within(prefix), rules.Accept()))

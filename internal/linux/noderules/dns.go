@@ -74,8 +74,8 @@ func (b *builder) protectDNSSocket() []rules.Rule {
 	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4("dns-socket", list...))
 }
 
-// redirectDNSQueries rewrites a query's port if a socket listens at the server's port. Otherwise the query keeps
-// port 53, at which the server of an earlier release may still listen.
+// redirectDNSQueries returns rules that redirect DNS queries from port 53 to dnsrelay.Port. If nothing listens on
+// dnsrelay.Port, queries are not redirected, because an older DNS server may still be listening on port 53.
 func (b *builder) redirectDNSQueries() []rules.Rule {
 	if !b.RedirectDNS || b.RewriteRefused {
 		return nil
@@ -107,8 +107,9 @@ func (n Node) hasInternalNetwork() bool {
 	return slices.ContainsFunc(n.Networks.Named, func(w Network) bool { return w.Internal })
 }
 
-// limitInternalDNS keeps internal networks from DNS servers that listen on a node or at a published port, because those
-// would forward queries to the outside. The grants decide about servers at containers' own addresses.
+// limitInternalDNS returns rules that stop internal networks from leaking DNS queries to the outside. The rules block
+// other programs' DNS servers on nodes and on published ports, because such servers would forward the queries. Queries
+// sent directly to a container are subject to the usual grants between networks.
 func (b *builder) limitInternalDNS() (list []rules.Rule) {
 	if !b.hasInternalNetwork() {
 		return nil
@@ -122,8 +123,8 @@ func (b *builder) limitInternalDNS() (list []rules.Rule) {
 	return list
 }
 
-// limitInternalDNSToHost extends limitInternalDNS to queries that the host receives although their destination is not a
-// host address, such as broadcasts.
+// limitInternalDNSToHost is like limitInternalDNS, but checks the queries that are delivered to the host. It catches
+// queries whose destination is not one of the host's addresses, such as broadcasts.
 func (b *builder) limitInternalDNSToHost() []rules.Rule {
 	if !b.hasInternalNetwork() {
 		return nil

@@ -8,9 +8,12 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// Docker's own rules drop the packets that the host routes to or between its bridges. For managed bridges, the rules of this
-// file mark those packets, and iptables accepts the mark. Without Stellar's table, a bridge is therefore as closed
-// as Docker has made it, even if somebody restores a saved copy of iptables' rules.
+// This file allows cluster traffic on managed bridges, which are the Docker bridges that Stellar has created. Docker's
+// own rules drop packets that are routed to or between its bridges. Stellar therefore marks the allowed packets in
+// nftables, and an iptables rule accepts marked packets.
+//
+// If Stellar's nftables table is missing, nothing is marked. Docker's restrictions then apply again, even if somebody
+// restores a saved copy of the iptables rules.
 
 const (
 	// DockerDefaultBridge is the name of Docker's default bridge.
@@ -68,8 +71,9 @@ func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
 // translatedToPort matches the connections with destination NAT, except the connections to a lease.
 func translatedToPort() rules.Expr { return slices.Concat(translated(), rules.LacksLabel(leaseLabel)) }
 
-// toPublishedPort is like translatedToPort, but also works on a kernel without conntrack labels. It recognises
-// connections to a lease by approvedMark, so it is valid only after checkDockerBridges has set that mark.
+// toPublishedPort matches connections to published ports. Unlike translatedToPort, it works on kernels without
+// conntrack labels, because it tests approvedMark instead. It must be used after checkDockerBridges, which sets that
+// mark on connections to a container's Stellar address.
 func toPublishedPort() rules.Expr {
 	return slices.Concat(translated(), rules.LacksMarkBit(approvedMark))
 }
@@ -126,7 +130,8 @@ func (b *builder) fromBridgeChain() string {
 		rule("from a bridge of no network", b.inCluster(rules.Destination), deny()))...)
 }
 
-// leavingBridgeChain approves packets into the cluster, and replies. Docker's rules decide about connections to the outside.
+// leavingBridgeChain declares the chain for packets that leave a Docker bridge. The chain sets approvedMark on replies
+// and on packets addressed to the cluster. Connections to the outside are left to Docker's rules.
 func (b *builder) leavingBridgeChain() string {
 	return b.ip.ipv4Chain("leaving-bridge",
 		rule("published ports", translatedToPort(), rules.Return()),
@@ -152,8 +157,9 @@ func (b *builder) unmarkApproved() []rules.Rule {
 		rule("approved to a bridge", toManagedBridge(), unmark))
 }
 
-// protectDockerGateways keeps other machines from connecting to the host's address on a managed bridge. The check runs
-// in the input hook, and also before destination NAT can send the connection to a published port.
+// protectDockerGateways returns rules that block connections from other machines to the gateway addresses of Stellar's
+// Docker bridges. The rules run in the input hook. They also run before destination NAT, which could otherwise divert
+// such a connection to a published port.
 func (b *builder) protectDockerGateways() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil

@@ -19,14 +19,16 @@ const (
 	fromLeaseLabel = 76
 )
 
-// leases returns the leases on the managed bridges whose networks the ruleset isolates.
+// leases returns the entries of Docker.Leases that belong to a bridge in b.bridges. The ruleset isolates the networks
+// of those bridges.
 func (b *builder) leases() []Lease {
 	return slices.DeleteFunc(slices.Clone(b.Docker.Leases), func(l Lease) bool {
 		return !slices.ContainsFunc(b.bridges, func(bridge DockerBridge) bool { return bridge.Prefixes[0].Contains(l.Addr) })
 	})
 }
 
-// bridgeNetworks returns the prefix of each managed bridge, which contains both its leases and Docker's addresses.
+// bridgeNetworks returns the network prefix of each bridge in b.bridges. The prefix covers the containers' Stellar
+// addresses as well as their Docker-assigned addresses.
 func (b *builder) bridgeNetworks() (prefixes []netip.Prefix) {
 	for _, bridge := range b.bridges {
 		prefixes = append(prefixes, bridge.Prefixes[0])
@@ -86,8 +88,9 @@ func (b *builder) translateDockerSources() []rules.Rule {
 	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker-sources", list...))
 }
 
-// masqueradeWithoutRouteBack serves the containers with Lease.NoDefaultRoute. They can answer only sources in their
-// own network, so every other source becomes the bridge's gateway.
+// masqueradeWithoutRouteBack returns a rule that masquerades traffic from other networks to containers that have
+// Lease.NoDefaultRoute set. Such a container can reply only within its own network, so the traffic must appear to come
+// from the bridge's gateway.
 func (b *builder) masqueradeWithoutRouteBack() rules.Rule {
 	var containers []netip.Addr
 	for _, l := range b.leases() {

@@ -7,8 +7,10 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// masquerade gives the host's address to packets from this node's subnets that leave the cluster. Packets into the
-// tunnel are exempt, because they would get this node's subnet address, which other nodes let into every network.
+// masquerade returns rules that masquerade traffic from this node's subnets to destinations outside the cluster.
+//
+// Packets that enter the tunnel are not masqueraded. Their source would become the node's own Stellar address, and
+// other nodes allow that address to reach every network.
 func (b *builder) masquerade() []rules.Rule {
 	if !b.Masquerade {
 		return nil
@@ -20,9 +22,11 @@ func (b *builder) masquerade() []rules.Rule {
 	return oneRule("the way out", rules.Destination.Outside(b.Range), outbound, notToContainers(), notOut(b.Tunnel), rules.Masquerade())
 }
 
-// translateHostQueries gives the host's DNS queries to a container a source address in that container's network.
-// The host has no address in a routed network, and dnsmasq and Pi-hole ignore queries from other subnets.
-// Stellar's DNS server sends such queries for each container that names another container as its resolver.
+// translateHostQueries returns SNAT rules for DNS queries from the host to a container. Stellar's DNS server sends such
+// queries when one container uses another as its resolver.
+//
+// The rules choose a source address in the destination's network, because dnsmasq and Pi-hole ignore queries from other
+// subnets. The host has no address of its own in a routed network.
 func (b *builder) translateHostQueries() (list []rules.Rule) {
 	const sourceMap = "dns-sources"
 	add := func(first, last, source netip.Addr) {
@@ -46,9 +50,12 @@ func (b *builder) translateHostQueries() (list []rules.Rule) {
 	return ipv4Only(list...)
 }
 
-// chooseQuerySources calls add with the source address for each range of servers. The source lies in this node's subnet,
-// so that the replies come back. No container has the subnet's first or last address, but containers treat both
-// ends of the whole network as broadcast addresses. If the subnet is the whole network, the source is its second address.
+// chooseQuerySources chooses the source address for the host's DNS queries to servers in network w. It calls add once
+// for each range of server addresses.
+//
+// The source must be in this node's subnet, so that replies come back. The subnet's first or last address is preferred,
+// because no container uses it. If the subnet is the whole network, containers treat both as broadcast addresses, so
+// the second address is used instead.
 func chooseQuerySources(w Network, servers netip.Prefix, add func(first, last, source netip.Addr)) {
 	switch first := w.Subnet.Addr(); {
 	case !w.Subnet.IsValid():

@@ -38,7 +38,7 @@ func forBothRoles(comment string, parts ...rules.Expr) []rules.Rule {
 	return []rules.Rule{rule(comment, ofListener(), slices.Concat(parts...)), rule(comment, ofTarget(), slices.Concat(parts...))}
 }
 
-// transitAddrs declares the set of the other nodes' transit addresses to which this node's ports lead.
+// transitAddrs declares a set of the remote addresses to which this node forwards ports, and returns the set's name.
 func (b *builder) transitAddrs() string { return b.ip.addressSet("remotes", b.Forwards.Spec.Remotes()) }
 
 func (b *builder) memberAddrs() string {
@@ -73,7 +73,8 @@ func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
 	return list
 }
 
-// pinForwardedPorts removes forwardedMark, and then pins the requests for Docker's containers.
+// pinForwardedPorts returns rules that clear forwardedMark. The rules also ensure that a request to a Docker container
+// can leave only through that container's bridge port.
 func (b *builder) pinForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
@@ -85,7 +86,8 @@ func (b *builder) pinForwardedPorts() []rules.Rule {
 	return forBothRoles("forwarded ports", b.ip.jumpIPv4("forwarded-unmark", list...))
 }
 
-// pinOwnForwardedPorts pins the requests of the host's own programs, which skip the forward hook.
+// pinOwnForwardedPorts applies the bridge port check of pinForwardedPorts to requests from the host itself. Those
+// requests need a separate rule, because they skip the forward hook.
 func (b *builder) pinOwnForwardedPorts() []rules.Rule {
 	if !b.Forwards.listens() || len(b.Forwards.pinned()) == 0 {
 		return nil
@@ -104,7 +106,8 @@ func (b *builder) jumpToDeliveryPins() rules.Expr {
 	return b.ip.jumpIPv4("forwarded-pin", list...)
 }
 
-// checkForwardedOut keeps requests from bypassing the tunnel, and lowers TCP's segment size to fit the path.
+// checkForwardedOut returns rules for the outgoing packets of forwarded ports. The rules drop requests that would
+// bypass the tunnel, and clamp the TCP MSS to the path's MTU.
 func (b *builder) checkForwardedOut() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
@@ -140,7 +143,8 @@ func (b *builder) translateForwardedSources() []rules.Rule {
 	return oneRule("forwarded ports", b.ip.jumpIPv4(layout.ForwardedSources, list...))
 }
 
-// sendToDestination declares a map for a range of ports, and returns the statement that translates by that map.
+// sendToDestination returns a statement that translates a packet's destination to d. It also declares the port map that
+// the statement uses.
 func (b *builder) sendToDestination(role string, index int, d portforward.Destination) rules.Expr {
 	name := fmt.Sprint(role, "-ports", index)
 	entries := b.ip.set(rules.Set{Name: name, Key: []rules.Type{rules.Port}, Value: []rules.Type{rules.IPv4Addr, rules.Port}})

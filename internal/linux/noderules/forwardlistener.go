@@ -9,13 +9,14 @@ import (
 	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
-// This file has the rules of the listener, the node at whose port the clients of a forwarded port arrive.
+// This file builds the rules for the listener of a forwarded port. The listener is the node that clients connect to.
 
 func (b *builder) listenerUplinks() string {
 	return b.ip.interfaceSet("uplinks", b.Forwards.Host.Uplinks)
 }
 
-// passLocalResolvers exempts the host's DNS servers from a port 53 that is published or forwarded on all addresses.
+// passLocalResolvers returns rules that apply verdict to queries for the host's own DNS servers. Without these rules,
+// publishing or forwarding port 53 on all addresses would divert the queries to a container.
 func passLocalResolvers(ownDNS netip.Addr, verdict rules.Expr) (list []rules.Rule) {
 	for _, at := range publish.LocalResolvers(ownDNS) {
 		for _, protocol := range udpAndTCP {
@@ -74,8 +75,11 @@ func (b *builder) translateOwnListenerPorts() []rules.Rule {
 	return oneRule("forwarded ports", b.ip.jumpIPv4("listen-host", list...))
 }
 
-// checkListenerPackets drops requests with a spoofed source. The container's node trusts the sources on a link that
-// it shares with this node, so those requests must have come from that link. The check also makes replies to 127.0.0.1 routable.
+// checkListenerPackets returns rules that drop spoofed requests to this node's forwarded ports. The rules also make
+// replies to 127.0.0.1 routable.
+//
+// If this node shares a link with the destination node, that node trusts source addresses in the link's subnet. A
+// request with such a source must therefore have arrived on that link.
 func (b *builder) checkListenerPackets() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
@@ -111,9 +115,11 @@ func (b *builder) hideClusterSources() []rules.Rule {
 	}
 }
 
-// routeLoopbackRequests serves the host's programs at 127.0.0.1. The kernel routes that address only with route_localnet,
-// which would let the uplink's neighbours reach the host's loopback services. So the packets have the gateway's
-// address while they are routed. Connection tracking does not see that change.
+// routeLoopbackRequests returns rules that let the host's programs reach forwarded ports at 127.0.0.1. The rules
+// replace the loopback source with the gateway's address during routing. Conntrack does not see the change.
+//
+// The kernel would otherwise route these packets only with route_localnet enabled. That sysctl would expose the host's
+// loopback services to neighbouring machines.
 func (b *builder) routeLoopbackRequests() []rules.Rule {
 	if !b.Forwards.listens() || b.RewriteRefused {
 		return nil
@@ -128,7 +134,8 @@ func (b *builder) routeLoopbackRequests() []rules.Rule {
 	return oneRule("forwarded ports", fromAddr(localhost), rules.Destination.Within(loopback), b.ip.jumpIPv4("loopback-requests", list...))
 }
 
-// restoreLoopbackReplies gives the replies for routeLoopbackRequests their destination 127.0.0.1 back, after routing.
+// restoreLoopbackReplies returns rules that change the destination of replies back to 127.0.0.1 after routing. It is
+// the counterpart of routeLoopbackRequests.
 func (b *builder) restoreLoopbackReplies() []rules.Rule {
 	if !b.Forwards.listens() || b.RewriteRefused {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// This file has the rules of the container's node, which receives the clients of other nodes' ports at its transit address.
+// This file builds the rules for the receiving end of a forwarded port: the node that runs the container. Other nodes
+// forward connections to this node's transit address; see package portforward.
 
 // limitTunnelSources drops packets from the tunnel whose source is outside the cluster, unless they go to the transit
 // address. WireGuard admits such sources so that the clients of forwarded ports can keep their addresses.
@@ -42,8 +43,9 @@ func (b *builder) admitForwardedClients() []rules.Rule {
 	return oneRule("forwarded ports", toAddr(b.Forwards.Host.Transit), b.ip.jumpIPv4("admit", append(list, rule("everything else", deny()))...))
 }
 
-// admitClientsOf implements portforward.Host.Admits. The tunnel authenticates the listener. On a shared link,
-// only the listener's MAC address identifies it.
+// admitClientsOf returns rules that accept the same clients for t as portforward.Host.Admits does. The packets must
+// come from the node that listens on the forwarded port. That node is authenticated by the tunnel or, on a shared link,
+// identified only by its MAC address.
 func (b *builder) admitClientsOf(t portforward.Target, route portforward.ReplyRoute) (list []rules.Rule) {
 	fromListener := in(route.Link)
 	if route.Ethernet {
@@ -81,7 +83,8 @@ func (b *builder) translateTransitPorts() []rules.Rule {
 	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-nat", list...))
 }
 
-// markForwardedReplies selects the routing table that leads back to the connection's listener.
+// markForwardedReplies returns rules that set a routing mark on forwarded connections, so that replies return through
+// the node that the client connected to.
 func (b *builder) markForwardedReplies() []rules.Rule {
 	if !b.Forwards.hasTargets() {
 		return nil

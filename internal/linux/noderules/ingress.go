@@ -25,12 +25,12 @@ type Ingress struct {
 	Open    []netip.Prefix // The networks that accept any source.
 	Allowed []Allowance    // The sources that the other networks accept.
 	Named   []netip.Prefix // All named networks.
-	// DefaultSources lists the sources that the default network accepts, for its subnets on other nodes.
+	// DefaultSources lists the sources that may connect to default-network containers on other nodes.
 	DefaultSources []netip.Prefix
 }
 
-// Allowance lets all its sources connect to all its networks. Networks with the same sources should share an
-// Allowance, because the kernel's time to insert an element grows with the size of the set.
+// An Allowance permits connections from any prefix in Sources to any prefix in Networks. Networks with the same sources
+// should share one Allowance, because inserting into an nftables set gets slower as the set grows.
 type Allowance struct{ Sources, Networks []netip.Prefix }
 
 // checkAllowFrom implements Ingress for IPv4. For IPv6, dropPlainIPv6 admits no outside source at all.

@@ -30,16 +30,17 @@ func formerTables() []rules.TableID {
 // Installed holds the settings that can be recovered from the kernel's nftables sets, whichever release has written
 // them. A starting agent keeps these settings until it has read the cluster's state.
 type Installed struct {
-	// Node lacks the fields that a starting agent can observe on the host. Its Docker field has only NoGuests.
+	// Node holds the recovered settings. Fields that the agent can determine by inspecting the host are left unset. In
+	// Node.Docker, only NoGuests is set.
 	Node
 	DockerBridges []string                  // The names of the managed bridges.
 	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
-	// OpenedUnmarked is true if an early release has set forwarding to 1 instead of uplinks.Opened, and no other program
-	// depends on that forwarding.
+	// OpenedUnmarked is true if an early release of Stellar enabled IP forwarding, and no other program depends on it.
+	// Those releases set the sysctl to 1, rather than to the recognisable value uplinks.Opened.
 	OpenedUnmarked bool
 }
 
-// Installed reads the kernel, and changes nothing.
+// Installed recovers the node's settings from the kernel's nftables sets. It does not modify the sets.
 func (w *Writer) Installed(h Host) (Installed, error) {
 	own, former, err := w.section.AllElements()
 	if err != nil {
@@ -151,8 +152,8 @@ func parseAgents(elements map[string]string) (agents []netip.AddrPort) {
 	return agents
 }
 
-// parseTunnelTo decodes prefixKey. Earlier releases stored an address and a mask instead, or only the
-// address of a subnet with subnetBits.
+// parseTunnelTo decodes the subnets in a set whose keys were encoded by prefixKey. It also accepts two formats from
+// earlier releases: an address with a mask, and a bare address. A bare address has the prefix length subnetBits.
 func parseTunnelTo(elements map[string]string, subnetBits int) (subnets []netip.Prefix) {
 	for _, key := range keysOfSize(elements, 4) {
 		subnets = append(subnets, netip.PrefixFrom(addrAt(key, 0), subnetBits))

@@ -8,9 +8,10 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// An accept in Stellar's table does not outweigh a drop in another table. So a host whose iptables rules drop by default
-// needs an exception in iptables itself. This file has its rules, in the format of `iptables -S`. Package netsetup
-// finds the place for the jumps to them.
+// This file builds the iptables rules that accept Stellar's traffic on hosts where iptables drops packets by default.
+// Accepting a packet in Stellar's own nftables table is not enough, because any other table can still drop it.
+//
+// The rules use the format of `iptables -S`. Package netsetup decides where to insert the jumps to their chains.
 
 // LocalChain is the iptables chain for Exception.Local.
 const LocalChain = "STELLAR-LOCAL"
@@ -18,8 +19,8 @@ const LocalChain = "STELLAR-LOCAL"
 // Exception holds the rules of Stellar's chains in iptables.
 type Exception struct {
 	Forward []string // Accepts packets that the host forwards from or to containers.
-	// Local accepts packets to containers. Forward sends the packets from containers there, so that the
-	// number of rules is linear in the number of networks.
+	// Local holds the rules of LocalChain, which accept packets to containers. The Forward rules jump to that chain for
+	// packets from containers. Using two chains avoids a rule for every pair of networks.
 	Local  []string
 	DNS    []string // Accepts the queries of containers and WireGuard clients to their node's DNS server.
 	Docker []string // Exempts marked packets from Docker's rules in the table filter.
@@ -42,7 +43,8 @@ type selector struct {
 	addrs netip.Prefix // It is zero if the link is enough.
 }
 
-// from and to return the address and the interface separately, because iptables lists all addresses first.
+// from and to return the iptables options that match packets from and to the containers. The address and interface
+// options are separate results, because iptables prints all addresses before any interface.
 func (s selector) from() (addrs, link string) { return s.match("-s"), "-i " + s.link }
 func (s selector) to() (addrs, link string)   { return s.match("-d"), "-o " + s.link }
 
@@ -89,8 +91,8 @@ func (ipt Iptables) Exception(n Node) Exception {
 		}
 	}
 	if hasBridges {
-		// Exception.Docker and Docker's rules decide about the packets of managed bridges. Only the
-		// packets of WireGuard clients still need the following rules.
+		// For Stellar's Docker bridges, the rules below are needed only for WireGuard clients. All other traffic on
+		// those bridges is handled by Exception.Docker and by Docker's own rules.
 		var managed selector
 		if wide := supernet(pools...); wide.Bits() > 0 {
 			managed.addrs = wide
@@ -114,8 +116,10 @@ func (ipt Iptables) IPv6Exception(n Node, prefix ula.Prefix) Exception {
 	return ipt.acceptContainers(selectors, n.Tunnel, prefix.Subnet(n.Subnet))
 }
 
-// selectors covers the routed links and the bridge. Routed links are also matched by address, because other programs'
-// links have similar names, and iptables needs another kernel module to match an interface group.
+// selectors returns selectors that match the containers on routed links and on Stellar's bridge.
+//
+// Routed links are matched by address as well as by name, because other programs use similar link names. Matching the
+// interface group instead would require an extra kernel module.
 func (ipt Iptables) selectors(n Node) (selectors []selector) {
 	link, outside := ipt.LinkPrefix+"+", n.outsideRange()
 	if len(n.Networks.Named) > len(outside) {
@@ -132,10 +136,11 @@ func (ipt Iptables) selectors(n Node) (selectors []selector) {
 	return selectors
 }
 
-// acceptContainers accepts packets between containers, between containers and uplinks, and those of the tunnel's relay and clients.
+// acceptContainers returns iptables rules that accept traffic between containers, and between containers and uplinks.
+// The rules also accept relayed tunnel traffic and the traffic of WireGuard clients.
 //
-// It leaves packets between two networks to isolateNetworks. iptables could tell a published port from a direct
-// connection only with a match that nft(8) cannot save and load again.
+// Isolation between networks is left to isolateNetworks. To enforce it, iptables would have to distinguish published
+// ports from direct connections. That requires a match that nft(8) cannot save and reload.
 func (ipt Iptables) acceptContainers(selectors []selector, tunnel string, subnet netip.Prefix) (e Exception) {
 	for _, s := range selectors {
 		src, in := s.from()

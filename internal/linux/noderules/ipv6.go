@@ -21,8 +21,9 @@ func (b *builder) toUplink() rules.Expr {
 	return slices.Concat(notToContainers(), notOut("lo"), notOut(b.Tunnel))
 }
 
-// dropPlainIPv6 drops packets from or to the cluster's IPv6 prefix on an uplink. Nodes reach each other through the tunnel,
-// and everybody else sees the host's own addresses. So only replies and requests to published ports come in.
+// dropPlainIPv6 returns rules that drop packets on an uplink if either address is in the cluster's IPv6 prefix. Valid
+// traffic never uses that prefix there: nodes use the tunnel, and other machines see only the host's addresses. Replies
+// from the outside and requests to published ports still pass.
 func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
 	v6, prefix := rules.Only(rules.IPv6), anyAddress // Package rules maps 0.0.0.0/0 to the cluster's IPv6 prefix.
 	return []rules.Rule{
@@ -31,8 +32,8 @@ func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
 	}
 }
 
-// dropIPv6Fragments runs after the kernel has reassembled fragments. A packet that still has a fragment
-// header was crafted to hide its ports from the rules.
+// dropIPv6Fragments returns a rule that drops containers' packets if they still have a fragment header after
+// reassembly. Such packets are crafted to hide their ports from the firewall.
 func dropIPv6Fragments() []rules.Rule {
 	return oneRule("fragments that were not reassembled", fromContainers(), rules.HasFragmentHeader(), deny())
 }
@@ -59,8 +60,8 @@ func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
 	}
 }
 
-// tableWithoutIPv6 returns the ip6 table for a node that has IPv6 switched off. While IPv6 is on, package rules
-// replaces this table by the counterpart of the ip table.
+// tableWithoutIPv6 returns the ip6 table to use while IPv6 is disabled on the node. When IPv6 is enabled, package rules
+// ignores this table and generates the ip6 table from the IPv4 rules.
 func (b *builder) tableWithoutIPv6() rules.Table {
 	t := newTable(rules.IPv6, b.elements)
 	t.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule("containers have no IPv6", fromContainers(), rules.Drop()))
@@ -78,7 +79,8 @@ func (b *builder) tableWithoutIPv6() rules.Table {
 	return t.finish()
 }
 
-// BlockedTable returns layout.BlockedTable. It drops IPv6 to containers until they have lost their IPv6 addresses.
+// BlockedTable returns a table that drops all IPv6 packets forwarded to containers. If the kernel rejects an IPv6 rule,
+// this table protects the containers until their IPv6 addresses are removed.
 func BlockedTable() rules.Table {
 	t := newTable(rules.IPv6, nil)
 	t.filter(layout.Forward, rules.Forward, withIptables, oneRule("to containers", toContainers(), deny()))

@@ -11,10 +11,11 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// isolateNetworks drops packets between two networks unless a grant allows them, and packets that leave an internal network.
+// isolateNetworks returns rules that drop traffic between networks unless a grant allows it. The rules also block
+// outgoing connections from internal networks.
 //
-// A node's address in its subnet is exempt, like the node's other addresses. Published ports are open to all networks.
-// A relay may see only one direction of a connection, so it leaves the decision to the nodes at both ends.
+// Published ports and all node addresses are exempt, including a node's address in its own subnet. Relayed traffic is
+// checked only by the nodes at both ends, because a relay may see just one direction of a connection.
 func (b *builder) isolateNetworks() []rules.Rule {
 	if !b.isolated {
 		return nil
@@ -48,8 +49,10 @@ type networkMatch struct {
 	comparison, search rules.Expr
 }
 
-// networkMatches covers all named networks, with one search in a hash set for each prefix length. The lengths with
-// the most local subnets come first. Only a network with several prefixes needs withinSet, which is three times slower.
+// networkMatches returns conditions that match packets whose source and destination are in the same named network.
+//
+// There is one hash set lookup per prefix length. The lookups are sorted by their number of local subnets, highest
+// first. A lookup in withinSet is three times slower, so it is added only if a network has several prefixes.
 func (b *builder) networkMatches() (matches []networkMatch) {
 	byLength, local := map[int][]netip.Prefix{}, map[int]int{}
 	for _, w := range b.Networks.Named {
@@ -72,11 +75,11 @@ func (b *builder) networkMatches() (matches []networkMatch) {
 	return matches
 }
 
-// grantChain checks every packet between two networks against the grant for the side that has opened the connection.
-// A revoked grant therefore ends an open connection with its next packet, in both directions.
+// grantChain declares a chain that allows traffic between networks only if the client has a grant to reach the server.
+// Every packet is checked, so revoking a grant cuts off open connections in both directions.
 //
-// If the kernel has forgotten a connection, it takes the next packet for a new connection, possibly in the opposite
-// direction, which may be granted. So a new TCP connection must begin with SYN.
+// A new TCP connection must begin with a SYN. Otherwise, if a conntrack entry were lost, the server's next packet could
+// be accepted as a new connection in the opposite direction.
 func (b *builder) grantChain() string {
 	b.declareGrants()
 	const fin, syn, rst, ack = 1, 2, 4, 16

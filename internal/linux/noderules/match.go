@@ -28,7 +28,7 @@ func oneRule(comment string, parts ...rules.Expr) []rules.Rule {
 	return []rules.Rule{rule(comment, parts...)}
 }
 
-// ipv4Only returns copies of the rules that get no IPv6 counterparts.
+// ipv4Only returns copies of the given rules, restricted to IPv4. No IPv6 rules are generated from the copies.
 func ipv4Only(list ...rules.Rule) (restricted []rules.Rule) {
 	for _, r := range list {
 		restricted = append(restricted, rule(r.Comment, rules.Only(rules.IPv4), r.Expr))

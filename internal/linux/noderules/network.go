@@ -8,9 +8,11 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// Networks and grants are elements of these sets, so the cost per packet does not grow with the number of networks.
-// Networks are address ranges and have no numbers, because nft(8) fails to list a rule that looks up the results of two
-// maps together.
+// These nftables sets store the networks and grants. With sets, the cost per packet does not grow with the number of
+// networks.
+//
+// Networks are identified by address range. Numeric IDs would require a rule that combines the results of two map
+// lookups, and nft(8) cannot list such a rule.
 const (
 	clusterSet  = "cluster"  // The addresses of all networks.
 	namedSet    = "others"   // The addresses of the named networks.
@@ -19,8 +21,9 @@ const (
 	internalSet = "internal" // The internal networks.
 	subnetSet   = "subnets"  // This node's subnets.
 
-	// grantSet holds the grants between named networks: source, destination, protocol and port. The default
-	// network is not a single range, so its grants are in two sets that leave out its addresses.
+	// grantSet holds the grants between named networks, keyed by source, destination, protocol and port. The default
+	// network is not a single address range, so it cannot be part of a key. Its grants are stored in fromDefaultSet and
+	// toDefaultSet instead.
 	grantSet       = "grants"
 	fromDefaultSet = "from-first"
 	toDefaultSet   = "to-first"
@@ -144,8 +147,8 @@ func (b *builder) declareGrants() {
 	}
 }
 
-// ParseNetworks recovers the networks from the elements that Build has returned. A range that is no prefix
-// gives a zero prefix, so the caller must validate the result.
+// ParseNetworks reconstructs the networks from the set elements that Build returned. The caller must validate the
+// result, because an address range that is not a CIDR prefix is decoded as the zero Prefix.
 func ParseNetworks(clusterRange netip.Prefix, have rules.Elements) (n Networks) {
 	subnets, internal := prefixesIn(have[subnetSet]), prefixesIn(have[internalSet])
 	for _, pair := range rangesIn(have[withinSet], 2) {
@@ -172,7 +175,8 @@ func ParseNetworks(clusterRange netip.Prefix, have rules.Elements) (n Networks) 
 	return n
 }
 
-// parseGrant relies on the fact that the spans for all protocols and for all ports begin with zero.
+// parseGrant builds a Grant from the fields of a set element. It reads only the start of each span. A span of all
+// protocols or all ports starts at zero, which means "any" in a Grant.
 func parseGrant(from, to netip.Prefix, protocol, port span) Grant {
 	return Grant{From: from, To: to, Protocol: protocol[0][0], Port: binary.BigEndian.Uint16(port[0])}
 }

@@ -18,10 +18,10 @@ const (
 type Node struct {
 	Host
 
-	// Endpoints holds the source addresses that each container may use, by the name of its host-side interface.
+	// Endpoints holds the source addresses that each container may use, keyed by the host-side interface name.
 	Endpoints map[string]Endpoint
-	// BridgeInUse is true once Stellar's bridge has had a container. Until then, the frames on
-	// other programs' bridges do not pay for the source filter.
+	// BridgeInUse is true once a container has been attached to Stellar's bridge. Until then, the bridge's
+	// anti-spoofing filter is inactive, so that it does not slow down other programs' bridges.
 	BridgeInUse bool
 
 	// Agents lists the IPv4 and IPv6 addresses of the other nodes' agents. 0.0.0.0 stands for unknown addresses.
@@ -41,7 +41,7 @@ type Node struct {
 
 	// OwnDNS is true while Stellar's DNS server answers at port 53 of the gateway.
 	OwnDNS bool
-	// RedirectDNS sends the queries for that port to the server's socket, which has another port.
+	// RedirectDNS is true if queries to port 53 of the gateway must be redirected to the DNS server's actual port.
 	RedirectDNS bool
 
 	Docker        *Docker

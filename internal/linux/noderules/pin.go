@@ -13,20 +13,23 @@ import (
 // a new name. A pin ties an address to one bridge port. The kernel checks the pins, so they hold without the agent.
 
 const (
-	// pinMark is the bit of the packet mark that subjects a packet to checkPins. Only bridge rules can match a bridge port,
-	// but they cannot use connection tracking, so an IP chain must select the packets. The kernel clears the mark when
-	// the packet enters a container.
+	// pinMark is the packet mark bit that selects packets for checkPins. An IP chain must set it, because the selection
+	// needs conntrack, which bridge rules cannot use. The check itself must be a bridge rule in order to match a bridge
+	// port. The kernel clears the mark when the packet enters a container.
 	//
-	// A forwarded packet needs the mark in the forward hook, because with br_netfilter the IP family's postrouting hook
-	// can run after the bridge family's. The mark is set after iptables, which would take it for forwardedMark.
+	// Forwarded packets are marked in the forward hook. With br_netfilter, the IP postrouting hook could run too late,
+	// after the bridge's postrouting hook. The mark is set after iptables has run, because iptables would mistake it
+	// for forwardedMark.
 	pinMark = forwardedMark
-	// reassignedMark is the bit of the packet mark for a sender whose address belongs to another container's lease.
+	// reassignedMark is a packet mark bit. It is set if the sender's Docker-assigned address is still mapped to another
+	// container's Stellar address.
 	reassignedMark = 1 << 29
 
 	leasePinSet, forwardPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
 )
 
-// DiscoveryPin pins an address for one container that has read the address from a discovery socket.
+// A DiscoveryPin records which container owned an address when a client read that address from a discovery socket. If
+// the address is reassigned, the pin blocks the client's connections to the new owner.
 type DiscoveryPin struct {
 	Client string // The bridge port of the container that has read the address.
 	Addr   netip.Addr
@@ -46,7 +49,7 @@ func (t *table) pinSet(name string, key ...rules.Type) (add func(port string, ke
 	}
 }
 
-// reassigned matches the IPv4 frames whose key is pinned, but not to this bridge port.
+// reassigned matches an IPv4 frame if pinSet ties the frame's key to a bridge port other than port.
 func reassigned(pinSet string, port rules.Value, key ...rules.Value) rules.Expr {
 	return slices.Concat(rules.In(pinnedSet(pinSet), key...), rules.NotIn(pinSet, append(slices.Clip(key), port)...))
 }
@@ -85,8 +88,9 @@ func (b *builder) checkPins() []rules.Rule {
 	return ipv4Only(slices.Insert(list, 0, rule("not marked", rules.LacksMarkBit(pinMark), rules.Return()))...)
 }
 
-// markReassignedSenders keeps a container that has taken a pinned address from sending under the former owner's lease.
-// Packets that leave the cluster get no mark, because a mark could change their routing.
+// markReassignedSenders returns rules that set reassignedMark if Docker has reused the sender's address. The mark stops
+// the sender from impersonating the address's previous owner. Packets that leave the cluster are not marked, because a
+// mark could change their routing.
 func (b *builder) markReassignedSenders() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil

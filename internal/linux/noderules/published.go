@@ -62,7 +62,8 @@ func PublishedTables(p Published) []rules.Table {
 	if p.BridgeMAC == nil {
 		return []rules.Table{t.finish()}
 	}
-	// The bridge table makes the host route between two containers of one link, which would cause ICMP redirects.
+	// Drop ICMP redirects to containers. The kernel generates them because bridgeTable makes the host route packets
+	// between containers on the same link.
 	t.filter("redirects", rules.Output, withIptables, oneRule("a redirect to containers", toContainer, rules.IsRedirect(), rules.Drop()))
 	return []rules.Table{t.finish(), p.bridgeTable()}
 }
@@ -88,8 +89,9 @@ func translatePrivatePorts() (list []rules.Rule) {
 	return list
 }
 
-// bridgeTable makes the host route the IPv4 packets from and to containers with published ports. Otherwise a reply to
-// another container on the bridge would bypass the host, and would not be translated back. IPv6 is always routed.
+// bridgeTable returns a table that forces a container's IPv4 traffic through the host if the container publishes a
+// port. Otherwise, a reply to a neighbour on the bridge would bypass the host's NAT. IPv6 needs no such table, because
+// it is always routed.
 func (p Published) bridgeTable() rules.Table {
 	const afterSourceFilter = -300
 	ipv4, fromContainer := rules.CarriesIP(), rules.InGroup.Is(p.Group...)

@@ -9,9 +9,12 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// On a host that routes by source address, the reply from a published port must leave by the interface on which the request
-// has arrived. But the reply still has the container's address when it is routed. So its connection gets a label,
-// and its packets get a mark during the route lookup. The host's own packet marks win, and connection marks are not touched.
+// This file routes the replies from published ports on hosts that use source-based routing. A reply must leave through
+// the interface on which the request arrived. The host's routing rules cannot ensure that, because the reply still has
+// the container's source address when it is routed.
+//
+// Stellar therefore labels the connection, and marks its packets during the route lookup. The host's own packet marks
+// take precedence, and connection marks are left unchanged.
 
 func familyOf(route uplinks.SourceRoute) rules.Expr {
 	return rules.Only(rules.FamilyOf(route.Arrivals[0].Addr))

@@ -13,12 +13,13 @@ import (
 const (
 	// shortcutPrefix begins the comment of each shortcut in the chain "forward".
 	shortcutPrefix = "shortcut: "
-	// maxComparisons is the number of prefixes up to which comparing each prefix is faster than one search in a set.
+	// maxComparisons is the maximum number of prefixes to compare one by one. With more prefixes, a set lookup is
+	// faster.
 	maxComparisons = 8
 )
 
-// acceptUnrelated accepts packets that have neither an address nor an interface of Stellar. With br_netfilter,
-// these include all traffic inside Docker's other networks.
+// acceptUnrelated returns a rule that accepts packets early if they involve none of Stellar's addresses or interfaces.
+// With br_netfilter, this includes all traffic within Docker networks that Stellar does not manage.
 func (b *builder) acceptUnrelated() []rules.Rule {
 	related := slices.Concat(b.clusterPrefixes(), b.TunnelTo)
 	if b.Ingress != nil {

@@ -17,7 +17,8 @@ import (
 const (
 	// endpointSet holds each endpoint's interface, MAC address and IP address.
 	endpointSet = "endpoints"
-	// routedSet replaces endpointSet in mode bridge, for the endpoints that are not ports of the bridge.
+	// routedSet is like endpointSet, but holds the endpoints that are not attached to the bridge. It is used only in
+	// bridge mode.
 	routedSet = "apart"
 
 	dhcpServerPort, dhcpClientPort = 67, 68
@@ -68,8 +69,10 @@ func (b *builder) declareEndpoints(t *table, set string) string {
 	return set
 }
 
-// filterRoutedSources checks the source addresses of packets from routed endpoints. It also drops the frames for
-// link-local multicast groups that a bridge port hands directly to the host, because bridge ports are not in its set.
+// filterRoutedSources returns rules that drop spoofed packets from routed endpoints.
+//
+// The rules also drop link-local multicast frames that a bridge port delivers directly to the host. Those frames fail
+// the check because bridge ports are not in the set of routed endpoints.
 func (b *builder) filterRoutedSources() []rules.Rule {
 	set := b.declareEndpoints(b.ip, b.endpointSetFor(true))
 	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("everything else", deny()))...)
@@ -106,13 +109,14 @@ func (b *builder) dropLinkLocalFrames() []rules.Rule {
 	return oneRule("link-local groups", fromContainers(), etherGroup.Is(0x01, 0x80, 0xc2, 0, 0), deny())
 }
 
-// acceptOwnSource accepts IP packets that have the endpoint's MAC and IP address, except those from a DHCP server to a
-// client. A server can still answer a relay at a published port. UDP without readable ports passes only as a later fragment.
+// acceptOwnSource returns rules that accept an IP packet if its source MAC and IP addresses belong to the sending
+// endpoint. Packets from a DHCP server to a client are not accepted, but a server can still answer a DHCP relay through
+// a published port. A UDP packet without readable ports is accepted only if it is a non-initial fragment.
 //
-// For IPv6, containers have no neighbour discovery, multicast or link-local address, which also rules out DHCPv6.
+// IPv6 neighbour discovery, multicast and link-local traffic are dropped, which also blocks DHCPv6.
 //
-// The first rule drops frames with a VLAN tag. It is a separate rule because nft(8) omits `ether type ip` before
-// an IP field when it saves a rule, and the rule would then ignore the tag after it is loaded again.
+// VLAN-tagged frames are dropped by a separate first rule. Testing `ether type ip` in the other rules would not survive
+// a save and reload, because nft(8) omits that test before an IP field.
 func acceptOwnSource(family rules.Family, set string) []rules.Rule {
 	var ethernet, ip rules.Expr
 	if family == rules.Bridge {

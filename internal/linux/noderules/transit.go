@@ -27,7 +27,8 @@ type Opened struct {
 
 func (o Opened) hasIPv6() bool { return o.AllIPv6 || len(o.IPv6) > 0 }
 
-// restrictOpenedUplinks implements Opened. A Docker host usually forwards already, and needs no such rules.
+// restrictOpenedUplinks returns rules that let the interfaces in Node.Opened forward packets only to containers. A
+// Docker host usually needs no such rules, because forwarding was enabled before Stellar started.
 func (b *builder) restrictOpenedUplinks() (jumps []rules.Rule) {
 	var drops []rules.Rule
 	restrict := func(family rules.Family, from rules.Expr) {
@@ -75,8 +76,8 @@ func (b *builder) passForwardedPorts() []rules.Rule {
 	return ipv4Only(rule("forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Return()))
 }
 
-// passTunnelTraffic exempts the packets that this node relays for its peers, and the packets of its WireGuard clients.
-// An address of this node's subnet belongs to a client if it is behind the tunnel.
+// passTunnelTraffic returns rules that allow forwarding for WireGuard clients and for traffic relayed between peers. A
+// client is recognised by an address in this node's subnet on the tunnel interface.
 func (b *builder) passTunnelTraffic() []rules.Rule {
 	if b.Tunnel == "" {
 		return nil

@@ -39,8 +39,8 @@ func (b *builder) requireTunnelTo(condition rules.Expr) (list []rules.Rule) {
 	return ipv4Only(list...)
 }
 
-// answerProbes resets the liveness probes that other nodes send through the tunnel. The reset precedes the host's
-// own filter, which may drop everything, and it needs no running agent.
+// answerProbes returns a rule that answers other nodes' liveness probes on the tunnel with a TCP reset. The rule runs
+// before the host's firewall, which might drop the probes. It works even while the agent is stopped.
 func (b *builder) answerProbes() []rules.Rule {
 	if b.Tunnel == "" || b.ProbePort == 0 {
 		return nil

@@ -90,10 +90,11 @@ func (w *Writer) Remove() error {
 	return errors.Join(w.section.Remove(), w.blocked.Remove())
 }
 
-// Update applies a change, and repairs the ruleset if another program has changed it. It is cheap if neither is
-// necessary, and it does nothing before Start.
+// Update calls change on a copy of the current Node, and writes the resulting rules. It also undoes other programs'
+// changes to the ruleset. Update is cheap if nothing has changed, and does nothing before Start.
 //
-// change must replace slices and maps instead of modifying them, and the Writer keeps the new ones.
+// The copy is shallow, so change must replace slices and maps rather than modify them. The Writer retains the
+// replacements.
 func (w *Writer) Update(change func(*Node)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,8 +123,8 @@ func (w *Writer) write(n Node) error {
 	return nil
 }
 
-// Admit lets an interface send with the endpoint's addresses, in place of any earlier ones. It is much
-// faster than Update, because it changes only one element.
+// Admit allows the interface ifname to use the source addresses in e, replacing any addresses allowed before. It is
+// usually much faster than Update, because it changes only one set element.
 func (w *Writer) Admit(ifname string, e Endpoint) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// servesLoopback reports whether the host's programs reach a container through this listener at a loopback address.
+// servesLoopback reports whether l forwards connections that are made to a loopback address.
 func (l Listener) servesLoopback() bool {
 	return l.Addr.IsValid() && (!l.Ports.Host.IsValid() || l.Ports.Host.IsLoopback())
 }

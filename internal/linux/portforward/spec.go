@@ -24,10 +24,10 @@ import (
 type Spec struct {
 	Listeners []Listener `json:"listeners,omitempty"`
 	Targets   []Target   `json:"targets,omitempty"`
-	// Members are the addresses that the other nodes have on their links.
+	// Members lists the addresses of the other nodes' network interfaces.
 	Members []netip.Addr `json:"members,omitempty"`
-	// GuardTunnel keeps the rule that filters outside sources in the tunnel. It is set while WireGuard may still admit such
-	// sources although no target needs them.
+	// GuardTunnel forces the firewall to filter tunnel packets whose source is outside the cluster. It is set when no
+	// entry in Targets needs such packets, but WireGuard may still accept them.
 	GuardTunnel bool `json:"guardTunnel,omitempty"`
 }
 
@@ -75,7 +75,7 @@ type Host struct {
 	DockerBridges string
 	Cluster       []netip.Prefix // the ranges of all networks
 	LAN           []netip.Prefix // the prefixes that the host reaches without its default route
-	// NextHops has an entry for each Via that is on a link of the host.
+	// NextHops holds the next hop for each directly connected node, keyed by Listener.Via or Target.Via.
 	NextHops map[netip.Addr]NextHop
 	// RouteErrors holds the error for each reply route that the kernel has refused, keyed by routing table.
 	RouteErrors map[uint32]error
@@ -105,7 +105,7 @@ func TransitAddress(subnet netip.Prefix) netip.Addr {
 // Empty reports whether the node needs no rules for forwarded ports.
 func (s Spec) Empty() bool { return len(s.Listeners)+len(s.Targets) == 0 && !s.GuardTunnel }
 
-// Remotes returns the other nodes' transit addresses to which this node's ports lead, sorted.
+// Remotes returns the remote transit addresses of all s.Listeners, sorted and without duplicates.
 func (s Spec) Remotes() (addrs []netip.Addr) {
 	for _, l := range s.Listeners {
 		addrs = append(addrs, l.Remotes...)

@@ -76,9 +76,10 @@ func (c Container) preferBareNames(lines []string, domain string) {
 	}
 }
 
-// ofEarlierRelease infers the managed values of a file from an earlier release, which did not record them. If the file
-// lacks m.domain, but its first search domain has the same parent domain, that entry is taken to be the container's
-// previous network.
+// ofEarlierRelease guesses which values Stellar wrote to an old resolv.conf that has no comment recording them.
+//
+// If the search list lacks m.domain, the container may have changed networks. The first search domain is then assumed
+// to be Stellar's, provided that it has the same parent domain as m.domain.
 func (m managed) ofEarlierRelease(text []byte) managed {
 	if file, err := parse(text); err == nil && len(file.Search) > 0 && !slices.Contains(file.Search, m.domain) {
 		_, zone, _ := strings.Cut(m.domain, ".")

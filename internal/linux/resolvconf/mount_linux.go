@@ -153,7 +153,8 @@ func (r root) planHosts(t *task, c Container) error {
 	return r.cover(t, f, hosts(f.text, c))
 }
 
-// cover plans to mount text over f, unless f has that text.
+// cover fills in t so that a file containing text will be mounted over f. It does nothing if f already contains exactly
+// that text.
 func (r root) cover(t *task, f found, text []byte) (err error) {
 	if bytes.Equal(f.text, text) {
 		return nil

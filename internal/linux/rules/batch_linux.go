@@ -19,8 +19,10 @@ const FixSendBuffer = "on the container's host, run `sysctl -w net.core.wmem_max
 
 var errSendBuffer = fmt.Errorf("%w for the send buffer of an unprivileged container; %s", unix.EMSGSIZE, FixSendBuffer)
 
-// record returns the batch that build queues, including the messages that begin and end it. The batch is empty if build
-// queues nothing. The library hands out its messages only to a connection that stands in for the kernel.
+// record calls build and returns the netlink messages that it queues, without sending them. The result includes the
+// batch's begin and end messages, or is empty if build queues nothing.
+//
+// record uses a fake connection, because the nftables library has no other way to expose its messages.
 func record(build func(*nftables.Conn) error) (batch []netlink.Message, err error) {
 	recorder := &nftables.Conn{TestDial: func(sent []netlink.Message) ([]netlink.Message, error) {
 		if len(sent) == 0 {

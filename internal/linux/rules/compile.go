@@ -93,7 +93,7 @@ func (b *builder) set(name string) string {
 	return pick(b, name, IPv6Set(name))
 }
 
-// compile returns the tables as the kernel gets them.
+// compile translates the tables' rules into nftables instructions. If prefix is valid, it also generates IPv6 rules.
 func compile(tables []Table, prefix ula.Prefix) (out []Table, err error) {
 	dual := func(t Table) bool { return prefix.IsValid() && !t.IPv4Only && t.Family != IPv6 }
 	generated := slices.ContainsFunc(tables, func(t Table) bool { return t.Family == IPv4 && dual(t) })
@@ -200,8 +200,8 @@ func findSet(tables []Table, name string) (_ Set, _ Family, found bool) {
 	return Set{}, 0, false
 }
 
-// derived reports whether the elements of the IPv6 counterpart of s are generated from the elements of s. It also
-// returns the family of the counterpart's table.
+// derived reports whether s has an IPv6 version that is filled automatically from the IPv4 elements. It also returns
+// the family of the table that holds the IPv6 set.
 func derived(s Set, source, compiled []Table) (Family, bool) {
 	_, _, given := findSet(source, IPv6Set(s.Name))
 	_, family, found := findSet(compiled, IPv6Set(s.Name))

@@ -28,8 +28,9 @@ const (
 	nfgenmsgSize = 4
 )
 
-// lastingConn is a connection that keeps its socket. Dialling costs more than a transaction. After a transaction,
-// closing any netfilter socket waits for an RCU grace period, and blocks the namespace's other writers meanwhile.
+// lastingConn is an nftables connection that reuses one socket for many transactions. Opening a socket costs more than
+// a transaction. Closing a socket after a transaction is slow too: the kernel waits for an RCU grace period, and blocks
+// other writers in the namespace meanwhile.
 type lastingConn struct {
 	*nftables.Conn
 	socket *netlink.Conn
@@ -74,9 +75,12 @@ func (k *Keeper) disconnect() {
 	}
 }
 
-// generation returns the number that the kernel increments with each nftables transaction in
-// the namespace. It is polled, because with a subscriber in any namespace the kernel holds a buffer
-// for each changed element until the transaction ends: 700 MB for a blocklist of 100,000 addresses.
+// generation returns the ruleset's generation number, which the kernel increments on every nftables transaction in the
+// namespace.
+//
+// Stellar polls this number instead of subscribing to notifications. If any namespace has a subscriber, the kernel
+// buffers a notification for each changed element until the transaction ends. That takes 700 MB for a blocklist of
+// 100,000 addresses.
 func (k *Keeper) generation() (generation uint32, err error) {
 	err = k.exchange(func(c *lastingConn) error {
 		replies, err := c.socket.Execute(netlink.Message{

@@ -8,9 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dryRun returns, for each compiled table, the error with which the kernel refuses it, or nil. Like `nft --check`,
-// it sends a batch without an end: the kernel loads modules, evaluates every message, and aborts the
-// transaction. The abort waits for one RCU grace period, so all tables share one batch. k.mu is held.
+// dryRun checks whether the kernel would accept the compiled tables. It returns one error per table, which is nil if
+// the table is accepted. The caller holds k.mu.
+//
+// Like `nft --check`, dryRun omits the batch's end message. The kernel then loads modules and evaluates every message,
+// but aborts the transaction. All tables share one batch, because each abort waits for an RCU grace period.
 func (k *Keeper) dryRun(tables []Table) (refusals []error, err error) {
 	// A message's sequence number is the position of its table, counted from 1.
 	batch := appendRequest(nil, 0, netlink.Message{

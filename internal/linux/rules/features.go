@@ -11,8 +11,9 @@ import (
 	"stellar.io/stellar/internal/linux/feature"
 )
 
-// featureOf returns the kernel feature that provides an instruction in a family. known is false if the instruction needs
-// a module that trials does not cover. compile rejects such a rule, so that Keeper.Probe covers every feature in use.
+// featureOf returns the kernel feature that an instruction requires in the given family. The result known is false if
+// Keeper.Probe has no test for the required module. Such instructions fail to compile, which ensures that Keeper.Probe
+// covers every feature in use.
 func featureOf(family Family, instruction expr.Any) (f feature.Feature, known bool) {
 	switch e := instruction.(type) {
 	case *expr.Counter:

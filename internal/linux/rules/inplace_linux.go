@@ -16,12 +16,14 @@ type TableID struct {
 	Name   string
 }
 
-// UpdateInPlace makes each write of the section keep the sets and chains that need no change, instead of replacing
-// whole tables. That is faster for large sets. It also loses no packet, whereas a new set of ranges is empty for
-// a moment after its transaction has taken effect.
+// UpdateInPlace configures the section to rewrite only the sets and chains that have changed, instead of whole tables.
+// It must be called before any other method.
 //
-// former lists the tables of earlier releases that the section replaces. The transaction that writes or removes the
-// section deletes them too. Call UpdateInPlace before any other method.
+// In-place updates are faster for large sets. They also avoid packet loss, because a recreated interval set is briefly
+// empty after the transaction commits.
+//
+// former lists obsolete tables from earlier releases. They are deleted in the transaction that writes or removes the
+// section.
 func (s *Section) UpdateInPlace(former ...TableID) { s.inPlace, s.former = true, former }
 
 // AllElements is like Elements, but also returns the elements of each former table that the kernel still has.
@@ -35,9 +37,11 @@ func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err 
 	return have.elements, have.former, nil
 }
 
-// checkRestorable refuses a draft that could be written in place, but would be too large to restore in one transaction
-// after a flush. That can happen only in an unprivileged container, which cannot enlarge its send buffer.
-// A tenth of the buffer is reserved for elements that are added later. The keeper's lock is held.
+// checkRestorable returns an error if d is too large to write in a single transaction. An incremental update might
+// still succeed, but the tables could not be restored after a flush. The caller holds the keeper's lock.
+//
+// The limit matters only in unprivileged containers, which cannot enlarge the socket's send buffer. A tenth of the
+// buffer is reserved for elements that are added later.
 func (s *Section) checkRestorable(d draft) error {
 	if !s.inPlace || s.left == nil {
 		return nil

@@ -53,18 +53,18 @@ func (s *Section) changes(name string, remove []string, add map[string]string) (
 	return changes, known || len(changes) > 0
 }
 
-// OnIPv6Failure registers a table t that the keeper writes into section s while IPv6 is blocked. Otherwise s is empty.
+// OnIPv6Failure registers t as a fallback table. Section s contains t while IPv6 is blocked, and is empty otherwise.
 //
-// IPv6 becomes blocked when the kernel refuses a change but accepts it without IPv6. One transaction then applies the
-// change, removes the IPv6 rules of all sections, and adds t. The change succeeds, and Keeper.IPv6 returns the error
-// until the next SetIPv6.
+// The keeper blocks IPv6 if the kernel rejects a change only because of its IPv6 rules. In one transaction, the keeper
+// then applies the change, removes the IPv6 rules from all sections, and adds t. The change is reported as successful,
+// but Keeper.IPv6 returns the kernel's error until the next SetIPv6.
 func (k *Keeper) OnIPv6Failure(s *Section, t Table) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.ipv6.blocked, k.ipv6.blockTable = s, t
 }
 
-// IPv6 returns the prefix that the tables are compiled for, or why IPv6 is blocked.
+// IPv6 returns the IPv6 prefix used to compile the tables. If IPv6 is blocked, the error gives the reason.
 func (k *Keeper) IPv6() (ula.Prefix, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

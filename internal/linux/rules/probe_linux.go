@@ -73,8 +73,8 @@ func (k *Keeper) explainRefusal(refusal error, drafts []draft) error {
 	return missing[0]
 }
 
-// lacksNFTables reports whether a well-formed request to read something has failed because the kernel has no nftables.
-// Such a kernel has no tables either, so that there is nothing to find or to remove.
+// lacksNFTables reports whether err means that the kernel does not support nftables. The error must come from a
+// well-formed read request. Callers can treat such a kernel as having no tables.
 func lacksNFTables(err error) bool {
 	noNetfilterSocket, unknownSubsystem := errors.Is(err, unix.EPROTONOSUPPORT), errors.Is(err, unix.EINVAL)
 	return noNetfilterSocket || unknownSubsystem

@@ -12,11 +12,11 @@ import (
 	"stellar.io/stellar/internal/linux/quiet"
 )
 
-// Watch calls changed within interval of each nftables transaction in the namespace, until ctx ends, and
-// then returns ctx's error. It also calls changed at the start, and whenever it cannot read the generation.
-// changed must not block.
+// Watch polls the namespace's nftables ruleset at the given interval, and calls changed if there has been a
+// transaction. It also calls changed once at the start, and whenever a poll fails. The callback must not block. Watch
+// runs until ctx ends, and then returns ctx's error.
 //
-// Watch polls; Keeper.generation says why.
+// See Keeper.generation for why Watch does not use notifications.
 func (k *Keeper) Watch(ctx context.Context, interval time.Duration, changed func()) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: max(k.nsfd, 0)})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SetZone makes the kernel look up a packet's connection in a conntrack zone. The chain must run before connection
-// tracking. The same addresses and ports are separate connections in two zones, and each has its own NAT.
+// SetZone assigns a packet to a conntrack zone. It must be used in a chain that runs before connection tracking.
+// Connections in different zones are tracked and translated separately, even if their addresses and ports are equal.
 func SetZone(zone uint16) Expr {
 	return fixed(constant(binary.NativeEndian.AppendUint16(nil, zone)...),
 		&expr.Ct{Key: expr.CtKeyZONE, SourceRegister: true, Register: unix.NFT_REG_1})

@@ -46,8 +46,8 @@ func DropLoopback() []unix.SockFilter {
 	}
 }
 
-// ReplyMark is the bit of the packet mark that exempts a packet from DropUnmarkedLoopback. With br_netfilter, NAT has
-// already given a reply its loopback address when the reply reaches the filter of a bridge.
+// ReplyMark is the packet mark bit that exempts a packet from DropUnmarkedLoopback. Valid replies need it with
+// br_netfilter, because NAT restores their loopback address before they reach the bridge's tc filter.
 const ReplyMark = 1 << 27
 
 // DropUnmarkedLoopback is like DropLoopback, but passes packets that have ReplyMark. It also works on links without an

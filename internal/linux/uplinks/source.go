@@ -93,7 +93,7 @@ func copyable(r nlx.PolicyRule) bool {
 	return r.Protocol != Protocol && r.Lookup && r.Src.IsValid() && matchesOnlyAddresses
 }
 
-// copies returns copies of the rules that match on mark instead of on the source address.
+// copies returns a copy of each rule, changed to match the given packet mark instead of a source address.
 func copies(rules []nlx.PolicyRule, mark uint32) []nlx.PolicyRule {
 	var out []nlx.PolicyRule
 	for _, r := range rules {

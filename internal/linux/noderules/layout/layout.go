@@ -92,8 +92,8 @@ func IsOwn(table string) bool {
 	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable), table) || strings.HasPrefix(table, linkTablePrefix)
 }
 
-// Simulated reports whether `stellar check` and `stellar trace` run a packet through the rules of one of Stellar's chains,
-// as they do for other programs' chains. They derive the verdicts of Stellar's remaining chains from the cluster's state.
+// Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they
+// do with other programs' chains. If not, the commands infer the chain's verdict from the cluster's state.
 func Simulated(table, chain string) bool {
 	return table == PortsTable || slices.Contains([]string{OpenedUplinks, Clients, ReplyMarks, ForwardedOut, ForwardedSources, Postrouting}, chain)
 }

@@ -19,8 +19,8 @@ const (
 	fetchInterval = time.Second
 	maxFetches    = 16
 	fetchTimeout  = 3 * time.Second
-	// overrideTimeout is how long possibly stale hosts from an unreachable peer are kept once there is a leader again. It
-	// exceeds the time that a node needs to replicate its journal after an outage.
+	// overrideTimeout is how long the feeder retains an unreachable peer's possibly stale hosts after a leader is
+	// elected. It is long enough for a node to replicate its journal after an outage.
 	overrideTimeout = 10 * time.Second
 	// leaderlessTimeout is how long the feeder remembers that a peer reported having no leader.
 	leaderlessTimeout = 3 * fetchInterval
@@ -99,7 +99,7 @@ func (f *Feeder) runFetches(ctx context.Context) {
 	}
 }
 
-// duePeers returns the peers to ask now with their addresses, and marks their fetches as running.
+// duePeers returns the addresses of the peers that are due to be polled. It marks a fetch as running for each of them.
 func (f *Feeder) duePeers(leaderless bool) map[ipam.NodeID]netip.AddrPort {
 	f.zoneMu.Lock()
 	defer f.zoneMu.Unlock()

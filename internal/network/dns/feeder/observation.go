@@ -68,8 +68,8 @@ func (o *offer) applyProbe(ready map[target]bool) {
 	}
 }
 
-// validFor reports whether these inputs would give the same offer again. It is false while the labels
-// or the readiness are unknown, because the offer then depends on the state.
+// validFor reports whether o can be reused for the given inputs. It returns false if the container's labels or
+// readiness are unknown, because o then also depends on the replicated state.
 func (o *offer) validFor(e *Endpoint, siblings []Endpoint, ready map[target]bool, dirty map[netip.Addr]bool) bool {
 	if !e.Known || o.Endpoint != *e || !slices.Equal(o.siblings, siblings) {
 		return false

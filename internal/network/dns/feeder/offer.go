@@ -19,8 +19,8 @@ import (
 const (
 	// offerPause is the delay that batches changes into one proposal. offerRetry is the delay after a failed proposal.
 	offerPause, offerRetry = 5 * time.Millisecond, time.Second
-	// offerIdle is the polling interval for endpoints that have not changed for 2*offerIdle. Until then, the endpoints are
-	// polled every offerRetry.
+	// offerIdle is the polling interval while the endpoints are idle. Polling slows from offerRetry to offerIdle once
+	// nothing has changed for 2*offerIdle.
 	offerIdle = 4 * time.Second
 	// Refreshes are throttled to 1/refreshDivisor of the elapsed time. Up to refreshBurst of idle time is credited, so that a
 	// short burst of changes is not delayed.
@@ -54,8 +54,8 @@ type Endpoint struct {
 
 // AnnouncerConfig configures an Announcer.
 type AnnouncerConfig struct {
-	// Endpoints returns the subnets of this node with all their leases, and a channel that
-	// closes when the labels may change. It is not called inside View.
+	// Endpoints returns this node's subnets and all endpoints in them. The returned channel is closed when container
+	// labels may have changed. Endpoints is never called from within View.
 	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
 	Node      ipam.NodeID
 	View      func(func(*ipam.State))

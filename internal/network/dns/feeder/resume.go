@@ -65,8 +65,8 @@ func (z *savedZone) newerThan(v replica.View) bool {
 	return len(z.Machines) > 0 && (!v.Overrules(at) || cannotCompare)
 }
 
-// restoredSince reports whether the state was restored after p, and may lack leases that the nodes
-// have not reclaimed yet.
+// restoredSince reports whether the cluster's state was restored after log position p, and nodes are still reclaiming
+// their addresses. Such a state may be missing leases.
 func restoredSince(s *ipam.State, p replica.Position) bool {
 	c, _ := s.Cluster()
 	return c.Reclaim && c.ID == p.Cluster && replica.PositionOf(s).CompareIncarnation(p) > 0

@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// A feed is one connection from the agent to the server, with an Update on each line: first the
-// whole zone, then its changes. The server ends a feed at the first update that it cannot apply in
-// order. The agent then opens another, and so sends the whole zone again.
+// The agent streams zone updates to the server over a connection called a feed, with one Update per line. It sends the
+// whole zone first, followed by incremental changes. If the server cannot apply an update in order, it closes the feed.
+// The agent then reconnects and sends the whole zone again.
 
 var errFeedReplaced = errors.New("a later feed has replaced this one")
 

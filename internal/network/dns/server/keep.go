@@ -30,8 +30,9 @@ type stateFile struct {
 	// Snapshot is a random ID that ties journal entries to this file. Earlier releases do not write it.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Monitor  monitor.Saved `json:"monitor"`
-	// Silent is the field in which earlier releases saved Monitor.Dead. It is only read, because after a downgrade those
-	// releases would never notice that a dead machine behind NAT has recovered.
+	// Silent holds the list of dead machines in files from earlier releases. Monitor.Dead replaces it. Silent is never
+	// written: after a downgrade, the older server would load the list and never notice that a machine behind NAT has
+	// recovered.
 	Silent []ipam.NodeID `json:"silent,omitempty"`
 }
 

@@ -89,9 +89,9 @@ func (q *query) truncate(m *dns.Msg) {
 	m.Truncated = truncated || lostAnswers || lostAuthority
 }
 
-// sortTargets puts SRV records into an order that is fixed for one client and differs between
-// clients. HAProxy uses a truncated SRV answer and drops each server that is missing from it,
-// so with rotation it would replace all its servers at each query.
+// sortTargets sorts SRV records in a pseudo-random order that is stable for each client. HAProxy needs a stable order,
+// because it drops any server that is missing from a truncated answer. If the records rotated, HAProxy would replace
+// all its servers on every query.
 func (q *query) sortTargets(rrs []dns.RR) {
 	ranks := map[dns.RR]uint64{} // CNAME records get rank 0, so they stay in front.
 	for _, rr := range rrs {
