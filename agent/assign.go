@@ -13,9 +13,10 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// A lease's owner includes the interface name, so renaming an interface would change its address. An interface
-// therefore keeps its name when other networks are added to or removed from the container. This needs no extra state,
-// because the lease records the network of each interface.
+// An interface keeps its name when the container joins or leaves other networks. Renaming the interface would change
+// its address, because the name is part of the lease's owner.
+//
+// The agent needs no extra state to remember the names: each lease records both the interface and its network.
 
 const (
 	// Stellar's first interface is named defaultIfname, or secondaryIfname if the container also has a network that
@@ -27,8 +28,8 @@ const (
 	secondaryPrefix = "stellar"
 )
 
-// assigner maintains one current record for each network that a container requests, and gives each record an interface
-// name and a role.
+// assigner matches a container's records to the networks that the container requests. There is one record for each
+// requested network, called a current record. The assigner also chooses each record's interface name and role.
 type assigner struct {
 	agent *Agent
 	c     *container
@@ -42,8 +43,9 @@ type assignment struct {
 	wanted string // the name that the interface gets at the container's next start
 }
 
-// assign gives the container one current record for each membership, in the order of list. All other records become
-// former records. refused is non-nil if the whole container is rejected.
+// assign updates the container's records so that there is one current record for each membership in list, in the same
+// order. It retires all other records, which are then called former records. refused is non-nil if the whole container
+// is rejected.
 func (s *assigner) assign(c *events.Container, list []membership, refused *labels.RejectError) {
 	unwanted := len(list) == 0 && refused == nil
 	if refused != nil {
@@ -220,7 +222,8 @@ func (r *record) taskOver(c *events.Container) bool {
 	return r.proc.Exited() || pid != 0 && pid != r.proc.PID()
 }
 
-// replaceRecords makes the records of the assignments the container's current records, and creates those that are missing.
+// replaceRecords replaces the container's current records with one record for each assignment. It reuses an existing
+// record where possible, and creates a new one otherwise.
 func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	var next []*record
 	for _, a := range all {
@@ -233,8 +236,8 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	retired := map[*record]*record{}
 	for _, r := range s.c.current() {
 		if !slices.Contains(next, r) {
-			// If the present task uses the endpoint of an earlier container with the same ID, the agent has attributed
-			// an event to the wrong container.
+			// An endpoint is misplaced if it belongs to an earlier container with the same ID, but the present task
+			// uses it. That happens when the agent attributes an event to the wrong container.
 			misplaced := r.alive() && r.proc.PID() == livePID(c.Task) && !s.c.isOwn(r)
 			renamed := slices.ContainsFunc(all, func(a assignment) bool { return a.had == r && a.wantsOtherIfname() })
 			retired[r] = s.retire(r, misplaced || renamed)
@@ -261,8 +264,8 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	s.c.shared.records, s.c.shared.more = next, len(all)-1
 }
 
-// retire converts a current record into a former record, which exists until its lease and its endpoint are removed. If
-// misplaced is true, the endpoint must be removed from the running task's namespace.
+// retire converts a current record into a former record. The agent keeps a former record only until it has removed the
+// record's lease and endpoint. If misplaced is true, the endpoint must be removed from the running task's namespace.
 func (s *assigner) retire(r *record, misplaced bool) *record {
 	r.closeProc()
 	return &record{
@@ -271,9 +274,11 @@ func (s *assigner) retire(r *record, misplaced bool) *record {
 	}
 }
 
-// swapOwner retires rec, and makes the former record that owns e current instead. It returns false if there is no such
-// record. An earlier agent may have left several endpoints for one container in one network, and the agent must keep
-// the endpoint that the running task uses.
+// swapOwner replaces the current record rec with the former record that owns endpoint e, and retires rec. It returns
+// false if there is no such former record.
+//
+// The swap is needed when an earlier agent has left a container with several endpoints in the same network. Of those
+// endpoints, the agent must keep the one that the running task uses.
 func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
 	i := slices.IndexFunc(s.c.former(), func(r *record) bool { return r.owner == e.Owner && r.endpoint != nil && rec.replaceable(r) })
 	if i < 0 {

@@ -133,8 +133,8 @@ func (p *pass) attachSpec(ctx context.Context, rec *record, spec netsetup.Spec) 
 // reasonOwnDefault is the warning for an endpoint that could not install its default route.
 const reasonOwnDefault = "the container already has a default route"
 
-// attachError converts the error of an attach into a rejection of the container if the cause is known. It wraps any
-// other error.
+// attachError translates an error from attaching an endpoint. If the cause is known, it returns a *labels.RejectError,
+// which rejects the container. Otherwise it wraps err.
 func attachError(err error, ifname string) error {
 	switch {
 	case errors.Is(err, netsetup.ErrInterfaceExists):
@@ -180,8 +180,10 @@ func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.S
 	return errInspectAgain
 }
 
-// keepsHandle reports whether the record already has a handle of the opened process. A repeated attach must keep that
-// handle, because NameFiles retains its Exited method, and a closed handle reports that the process has exited.
+// keepsHandle reports whether rec already holds a handle for the process that this pass has opened.
+//
+// A repeated attach must not close that handle, because NameFiles still calls the handle's Exited method. On a closed
+// handle, Exited would wrongly return true.
 func (p *pass) keepsHandle(rec *record) bool {
 	return rec.watches(p.task.ns.PID()) && rec.proc.ID() == p.task.ns.ID()
 }
@@ -240,8 +242,9 @@ type arrival struct {
 	phases  []Phase
 }
 
-// finishArrivals lets a container with several networks start once all its endpoints are ready. It reports the
-// endpoints afterwards, because their readiness grade depends on whether the start was held.
+// finishArrivals completes the attach of a container with several networks. If all endpoints are ready, it allows the
+// container's program to start. It then reports the new endpoints. Reporting comes last because an endpoint's readiness
+// grade depends on whether the agent held back the program's start.
 func (p *pass) finishArrivals(ctx context.Context) {
 	if len(p.arrived) == 0 {
 		return
@@ -256,8 +259,8 @@ func (p *pass) finishArrivals(ctx context.Context) {
 	}
 }
 
-// watchGuest watches a task that shares another container's endpoint, and queues the task's container when the task
-// exits. It takes ownership of the pass's process handle.
+// watchGuest watches a guest, which is a task that shares another container's endpoint. When the guest exits, its
+// container is queued. watchGuest takes ownership of the process handle in p.task.ns.
 func (p *pass) watchGuest(ctx context.Context, rec *record) {
 	for _, r := range p.c.order {
 		if r != rec {

@@ -97,8 +97,8 @@ func (p *pass) recordAddress(rec *record) {
 	}
 }
 
-// bindError converts the error of an address allocation into a rejection of the container if the cause is known. It
-// wraps any other error.
+// bindError translates an error from allocating an address. If the cause is known, it returns a *labels.RejectError,
+// which rejects the container. Otherwise it wraps err.
 func bindError(err error, want netip.Addr) error {
 	switch {
 	case err == nil:

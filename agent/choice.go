@@ -118,7 +118,7 @@ func (ch *choice) addFlags(search, options, extraHosts []string) {
 	}
 }
 
-// dockerPeers returns the names that Docker's embedded resolver has for the container.
+// dockerPeers returns the names that the container can resolve through Docker's embedded resolver.
 func (ch *choice) dockerPeers() []string {
 	if ch.Docker == nil {
 		return nil

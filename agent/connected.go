@@ -7,8 +7,9 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// `stellar docker connect` adds an ordinary Docker network to a Stellar network. Each container of such a connected
-// network gets a Stellar interface beside Docker's, as if it had a label for the Stellar network.
+// A connected network is an ordinary Docker network that `stellar docker connect` has added to a Stellar network. The
+// agent treats each container in it as if a label requested that Stellar network. The container therefore has two
+// interfaces: one from Docker and one from Stellar.
 
 // connectedLookup is an optional interface of Config.Networks. Without it, no Docker network is connected.
 type connectedLookup interface {
@@ -50,8 +51,9 @@ func (c *container) connection(network string) DockerLink {
 	return DockerLink{}
 }
 
-// followsDocker reports whether each inspection must attach the record's existing endpoint again, because Docker may
-// have changed the container's link or address. That includes the first inspection after a network was disconnected.
+// followsDocker reports whether the record's existing endpoint depends on a Docker network. Every inspection must
+// attach such an endpoint again, because Docker may have changed the container's link or address. The result is still
+// true for the first inspection after the Docker network was disconnected.
 func (c *container) followsDocker(r *record) bool {
 	return r.onDockerBridge() || r.endpoint.Connected || c.connection(r.shared.network).Connected
 }

@@ -61,9 +61,9 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 	return links, nil
 }
 
-// useDockerLinks adds the container's Docker names and aliases to each membership that has a link. A membership in a
-// managed network also uses Docker's interface, unless the container requests a setting that needs a Stellar
-// interface.
+// useDockerLinks applies Docker's settings to each membership in list whose network appears in links. It adds the
+// container's Docker names and aliases. In a managed Docker network, it also selects Docker's interface, unless the
+// container requests a setting that only a Stellar interface supports.
 func useDockerLinks(list []membership, links []DockerLink, c *events.Container) {
 	for i := range list {
 		m := &list[i]
@@ -134,9 +134,9 @@ type dockerChecker interface {
 	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
 }
 
-// dockerUnchanged reports whether Docker's state of the container is unchanged, so that a listing need not inspect the
-// container. The check is needed because containerd sends no event when Docker changes names or networks. The caller
-// holds the agent's lock.
+// dockerUnchanged reports whether the container's state in Docker is unchanged. If so, the agent can skip inspecting
+// the container when it lists all containers. The agent has to poll for such changes, because containerd sends no event
+// when Docker changes names or networks. The caller holds the agent's lock.
 func (c *container) dockerUnchanged(revision uint64) bool {
 	if c.shared.docker == nil {
 		return true
@@ -156,8 +156,8 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	})
 }
 
-// recordLabelsMatch reports whether containerd's labels, merged with Docker's, equal the labels of the last
-// inspection. The caller holds the agent's lock.
+// recordLabelsMatch reports whether the container's labels are unchanged since the last inspection. record holds the
+// labels from containerd. Docker's labels are merged in before the comparison. The caller holds the agent's lock.
 func (c *container) recordLabelsMatch(record map[string]string) bool {
 	if c.shared.docker == nil || len(c.shared.docker.Labels) == 0 {
 		return maps.Equal(c.shared.labels, record)

@@ -75,9 +75,10 @@ func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 	return list.sorted()
 }
 
-// reset sets the initialState of a container that this agent has not seen before. If the container already has a lease,
-// an earlier agent has checked its labels against its image, so the labels are trusted. The lease's interface name also
-// shows whether the container has a network outside Stellar.
+// reset initializes the state of a container that this agent has not seen before. It draws two conclusions from any
+// lease that the container already has. First, the container's labels can be trusted, because an earlier agent has
+// checked them against the image. Second, the interface name in the lease shows whether the container also has a
+// network outside Stellar.
 func (in *inspector) reset(c *events.Container) {
 	in.c.initial = initialState{copies: labels.Copies(c)}
 	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}

@@ -27,7 +27,8 @@ const (
 	maxHistory = 8192
 )
 
-// identity identifies a container's interface in a way that survives recreating the container; see labels.Identity.
+// identity is a key for one interface of a container. The key stays the same when the container is recreated; see
+// labels.Identity.
 type identity struct {
 	Namespace string `json:"namespace"`
 	Network   string `json:"network"`
@@ -39,7 +40,8 @@ type lastAddress struct {
 	identity
 	Addr  netip.Addr `json:"address"`
 	Owner ipam.Owner `json:"owner"`
-	// Finished preserves recordShared.finished across a restart of the agent.
+	// Finished is a saved copy of recordShared.finished, the time at which the container finished. The copy survives a
+	// restart of the agent.
 	Finished time.Time `json:"finished,omitzero"`
 }
 

@@ -12,8 +12,9 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// inspector queries containerd, the leases and the kernel to build the input of the function decide. It updates the
-// container's records and the pass's task, but never modifies a lease or the kernel.
+// inspector gathers the facts from which the function decide plans its steps. The facts come from containerd, the
+// leases and the kernel. An inspector updates the container's records and the task state of the pass, but never
+// modifies a lease or the kernel.
 type inspector struct {
 	agent    *Agent
 	c        *container
@@ -27,8 +28,10 @@ type inspector struct {
 	occupant *record // a former record whose endpoint has to leave the task's namespace
 }
 
-// inspect gathers the facts of the pass's first record. For a new task of a container whose
-// configuration is known, it does not query containerd, and queues a full inspection instead.
+// inspect gathers the facts about rec, the first record that the pass handles.
+//
+// It takes a shortcut if the task is new and the container's configuration is already known. In that case it skips the
+// query to containerd, and queues a full inspection for later.
 func (in *inspector) inspect(ctx context.Context, rec *record) (facts, error) {
 	if in.hint.repair {
 		for _, r := range in.c.current() {
@@ -144,7 +147,8 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
-// absence returns the value of facts.absence for a container that is missing from containerd.
+// absence returns how much longer a container must stay missing from containerd before the agent considers it gone. The
+// result is stored in facts.absence.
 func (in *inspector) absence(rec *record) time.Duration {
 	if in.c.deleted || in.c.isAttachment() || in.agent.isReclaiming(rec.owner) {
 		return 0
@@ -152,8 +156,9 @@ func (in *inspector) absence(rec *record) time.Duration {
 	return in.agent.absence(in.c.absent)
 }
 
-// inspectFormer gathers the facts of a former record. If the container exists under a new owner, the former owner is
-// certainly gone, and no waiting period applies.
+// inspectFormer gathers the facts about a former (retired) record. The agent normally waits a while before it considers
+// a missing container gone. No wait is needed if containerd still has the container, because the record's owner has
+// then certainly been replaced.
 func (in *inspector) inspectFormer(ctx context.Context, rec *record, present facts) (facts, error) {
 	f := facts{containerd: answerGone}
 	if present.containerd == answerGone {
@@ -170,8 +175,8 @@ func (in *inspector) inspectFormer(ctx context.Context, rec *record, present fac
 	return f, err
 }
 
-// inspectAttachment gathers the facts of an attachment that has no containerd container. The attachment exists until
-// its client takes it down, and its request holds the path of the namespace.
+// inspectAttachment gathers the facts about an attachment, which is an interface without a containerd container. It
+// takes the path of the network namespace from the attach request. An attachment exists until its client takes it down.
 func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts, error) {
 	r, asked := in.agent.requests.get(in.c.subject)
 	f := facts{containerd: answerPresent, wanted: true, task: taskNone, removed: in.agent.networkGone(rec)}

@@ -20,8 +20,9 @@ type membership struct {
 // requestList holds the attach requests of one container.
 type requestList []Request
 
-// sorted sorts the requests in place and returns them. CNI requests come first, ordered by interface name, because
-// clients send them concurrently. Manual requests follow, oldest first.
+// sorted sorts the requests in place and returns them. CNI requests come first, followed by manual requests from oldest
+// to newest. CNI requests are sorted by interface name, because clients send them concurrently and so in no fixed
+// order.
 func (l requestList) sorted() requestList {
 	slices.SortStableFunc(l, func(x, y Request) int {
 		if x.Source != SourceCNI || y.Source != SourceCNI {
@@ -32,8 +33,8 @@ func (l requestList) sorted() requestList {
 	return l
 }
 
-// base returns the request that takes the place of the label stellar.io/network, or nil. Every other request adds or
-// removes one network.
+// base returns the container's base request, or nil if there is none. The base request acts as a substitute for the
+// label stellar.io/network. Every other request adds or removes one network.
 func (l requestList) base() *Request {
 	if i := slices.IndexFunc(l, func(r Request) bool { return r.Source == SourceCNI || r.Realm == "" }); i >= 0 {
 		return &l[i]
@@ -52,8 +53,8 @@ func (l requestList) added() (networks []string) {
 	return networks
 }
 
-// about returns the request that applies to a network, or nil. A base request without a network name applies to first,
-// the container's first network.
+// about returns the request that applies to the given network, or nil. first is the name of the container's first
+// network. If the base request specifies no network, it applies to that first network.
 func (l requestList) about(network, first string) *Request {
 	base := l.base()
 	for i := range l {

@@ -22,7 +22,8 @@ type mounter struct {
 	hint  hint
 }
 
-// mountKey holds the inputs of a mount of resolv.conf and hosts. The agent skips the mount if the key is unchanged.
+// mountKey holds the values that determine a container's resolv.conf and hosts. The agent does not mount the files
+// again as long as the key is unchanged.
 type mountKey struct {
 	pid          int
 	ns           netsetup.NSID
@@ -88,8 +89,9 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	n.PID, n.Exited = now.pid, proc.Exited
 	conf, err := mountAndReport(ctx, m.agent.cfg.NameFiles, n)
 	if conf.State == "" && err != nil {
-		// Try again later if the runtime may still be setting up the root file system. That is the case while a client
-		// waits during the task's creation, and until an event or the start hold has reported the task.
+		// Try again later if the runtime may still be setting up the root file system. That is possible in two cases: a
+		// client is waiting for the agent while it creates the task, or neither an event nor the start hold has
+		// reported the task yet.
 		if client, _ := m.agent.waiting(m.c.subject); proc.Parked() && (client.pid == now.pid || m.hint.pid != now.pid) {
 			return false
 		}
@@ -112,7 +114,8 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	return true
 }
 
-// noteTimeout records whether the mount has timed out, so that the next listing queues the container.
+// noteTimeout records whether the mount has timed out. After a timeout, the agent retries the container the next time
+// it lists all containers.
 func (m *mounter) noteTimeout(timedOut bool) {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()

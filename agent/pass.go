@@ -92,8 +92,8 @@ func (p *pass) converge(ctx context.Context) error {
 	if p.inspector.blocked() {
 		return p.failAll(ctx, cmp.Or(formerErr, errUnknown)) // A new endpoint would conflict with the old link.
 	}
-	// The choice of the primary interface depends on which endpoints come up. Repeat until the roles are stable, before
-	// the container's program may start.
+	// Reconciling can change which interface is primary, because that choice depends on which endpoints come up. Repeat
+	// until the choice is stable. This must happen before the container's program starts.
 	for round := range maxRounds {
 		complete, err := p.convergeRound(ctx, first, round == 0, formerErr)
 		if !complete || p.c.shared.more == 0 || first.containerd != answerPresent || ctx.Err() != nil {
@@ -108,8 +108,8 @@ func (p *pass) converge(ctx context.Context) error {
 	return errUnknown
 }
 
-// convergeRound reconciles each current record, and reports whether it reached the last record. In the first round, it
-// reuses first as the facts of the first record.
+// convergeRound reconciles each current record once. complete is false if it stopped early. first holds the facts that
+// were already gathered about the first record. If firstRound is true, that record is not inspected again.
 func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, formerErr error) (complete bool, result error) {
 	for i, rec := range p.c.order {
 		f, err := first, error(nil)
@@ -212,8 +212,8 @@ func (p *pass) failAll(ctx context.Context, err error) error {
 	return err
 }
 
-// retryInspect handles errInspectAgain by queuing the container immediately and returning nil. It returns any other
-// error, and also a second errInspectAgain in a row.
+// retryInspect queues the container for an immediate retry and returns nil if err is errInspectAgain. It does not retry
+// twice in a row. In all other cases it returns err unchanged.
 func (p *pass) retryInspect(err error) error {
 	if !errors.Is(err, errInspectAgain) || p.c.reinspecting {
 		return err

@@ -19,7 +19,8 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 		f.endpoint = placeHere
 		hasCNITaskEvent := in.c.byCNI() && in.hint.pid == in.task.pid
 		f.joined = hasCNITaskEvent || in.routesStale(rec) || in.c.followsDocker(rec)
-		// Switching networks removes the link briefly, so keep other containers from attaching meanwhile.
+		// Switching networks removes the link briefly. Reserve the namespace, so that no other container attaches an
+		// endpoint there in the meantime.
 		if f.switched && !in.task.claimNS() {
 			return errUnknown
 		}
@@ -43,9 +44,9 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	inherited := rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) && !in.hint.repair
 	mayHaveOtherEndpoint := in.c.nsByPath || rec.sharesNS || left
 	if inherited && !mayHaveOtherEndpoint && !in.ifnamesDiffer(rec) {
-		// An earlier agent created the endpoint, most likely in this namespace. Assuming so avoids listing all links
-		// for each adopted endpoint. If the namespace contains another container's endpoint instead, the attach fails
-		// because the interface name is taken.
+		// An earlier agent created the endpoint. Assume that it is in this namespace, because checking would mean
+		// listing all links for each adopted endpoint. A wrong guess is detected later: if the namespace contains
+		// another container's endpoint, the attach fails because the interface name is taken.
 		return nil
 	}
 	all, err := endpointsIn(ctx, in.task.ns)

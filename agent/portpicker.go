@@ -22,8 +22,9 @@ import (
 // portPicker remembers the host ports that the agent has picked for dynamic mappings. A container keeps its ports as
 // long as it requests the mappings, even while it is stopped. The zero value is ready to use.
 type portPicker struct {
-	// turn guards the other fields, and is always locked with the zero subject. A worker holds the lock from picking a
-	// port until the port is published and saved. Only containers with dynamic mappings take the lock.
+	// turn guards the other fields. It serves as a single lock, so callers always pass the zero subject. A worker
+	// acquires the lock before it picks a port, and releases it after the port is published and saved. Containers
+	// without dynamic mappings do not need the lock.
 	turn    subjectLocks
 	picks   map[subject]portPick // nil until the file has been read
 	unsaved bool
@@ -116,9 +117,13 @@ func (pub *publisher) ownsToo(rec *record, e *publish.TakenError) bool {
 	return subjectOf(e.Owner) == pub.c.subject && e.Owner.Created == rec.owner.Created
 }
 
-// pickPorts chooses a host port for each dynamic mapping in asked, and never chooses a port in taken. It prefers a port
-// in kept, then the lowest port outside avoid, and then the lowest free port. asked must be sorted by publish.Merge, so
-// that the range with the lowest upper end chooses first.
+// pickPorts chooses a host port for each dynamic mapping in asked. Ports in taken are never chosen. The order of
+// preference is:
+//   - a port in kept, which lists the container's previous ports;
+//   - the lowest free port that is not in avoid;
+//   - the lowest free port.
+//
+// asked must be sorted by publish.Merge, so that the mapping whose range ends lowest is served first.
 func pickPorts(asked, kept []publish.Port, taken, avoid portSet) ([]publish.Port, error) {
 	taken = maps.Clone(taken)
 	var picked, open []publish.Port
@@ -158,9 +163,10 @@ func lowestPort(p publish.Port, taken, avoid portSet) (publish.Port, bool) {
 	return publish.Port{}, false
 }
 
-// othersPorts returns the host ports that were picked for other containers, and the fixed host ports that any container
-// requests. Stopped containers count too. It also forgets picked ports that no container needs any more. The caller
-// holds the picker's lock.
+// othersPorts returns two sets of host ports. picked holds the dynamic ports of all other containers, and fixed holds
+// the ports that any container requests by number. Both sets include stopped containers.
+//
+// As a side effect, othersPorts forgets picked ports that are no longer needed. The caller holds the picker's lock.
 func (pub *publisher) othersPorts() (picked, fixed portSet) {
 	// Until the first listing from containerd is complete, an unknown container may still exist.
 	listed := chans.Closed(pub.agent.settled)

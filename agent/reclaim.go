@@ -111,9 +111,11 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 	return found, ok
 }
 
-// reclaimable reports whether a lease may be reclaimed for a container that requests the address want. The zero want
-// means any address. finished is the time at which the lease's container finished, or zero if that container may be
-// missing. The caller holds the agent's lock.
+// reclaimable reports whether lease l may be reclaimed for another container. want is the address that the other
+// container requests, or zero if any address will do.
+//
+// finished is the time at which the lease's container finished. It is zero if that container may be missing from
+// containerd. The caller holds the agent's lock.
 func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (finished time.Time, ok bool) {
 	c := a.containers[subjectOf(l.Owner)]
 	if c == nil || c.isAttachment() {
@@ -130,8 +132,8 @@ func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (fin
 	return time.Time{}, false
 }
 
-// reclaim waits for one pass over the owner's container, and then removes the owner from a.reclaiming. The pass may
-// decide that the container keeps its lease.
+// reclaim tries to free the address of owner o. It waits until a worker has reconciled o's container once, and then
+// removes o from a.reclaiming. The worker may decide that the container keeps its lease.
 func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
 	s := subjectOf(o)
 	_, err := a.workUntil(ctx, s, func(h *hint) { h.record = true }, firstEndpoint, once)

@@ -95,8 +95,8 @@ func (r *restarter) update(ctx context.Context) {
 	})
 }
 
-// endedForRestart reports whether the sidecar has stopped and its policy requires a restart. As in Docker, on-failure
-// does not restart a container after a reboot, which leaves no exit status.
+// endedForRestart reports whether the sidecar has stopped and its policy requires a restart. The policy on-failure does
+// not apply after a reboot, because the exit status is lost. Docker behaves the same way.
 func (r *restarter) endedForRestart() bool {
 	s := r.c.restart
 	if !s.policy.OnFailure {
@@ -106,8 +106,8 @@ func (r *restarter) endedForRestart() bool {
 	return s.ended && s.failed && hasRetriesLeft
 }
 
-// start restarts the sidecar in a separate goroutine, because a worker must be free to release the new task from the
-// start hold.
+// start restarts the sidecar in a separate goroutine. The restart must not block a worker, because the new task is held
+// at its start until a worker releases it.
 func (r *restarter) start(ctx context.Context, runtime sidecarRestarter, request events.SidecarRestart) {
 	r.agent.mu.Lock()
 	r.c.shared.restarting = true

@@ -46,9 +46,9 @@ func (s *assigner) assignRoles() (changed bool) {
 	return changed
 }
 
-// choosePrimary returns the index of the record that gets the default route and the published ports. If the container
-// already has an endpoint, the role never moves to a record without an endpoint, because attaching that record may
-// fail.
+// choosePrimary returns the index of the primary record, which carries the default route and the published ports. Once
+// the container has an endpoint, only a record with an endpoint can become the new primary. Any other record might
+// still fail to attach.
 func (s *assigner) choosePrimary(records []*record) int {
 	if len(records) == 1 {
 		return 0
@@ -72,9 +72,9 @@ func (s *assigner) choosePrimary(records []*record) int {
 	})
 }
 
-// noteAvailability records whether err makes the record's network unusable as the primary network. A failure to publish
-// a port does not count, because it would occur in any network. A strict container keeps its roles, because it needs
-// all its networks anyway.
+// noteAvailability sets rec.unavailable if err shows that the record's network cannot serve as the primary network. It
+// ignores a failure to publish a port, which would occur in any network. It also ignores all errors of a strict
+// container. Such a container needs all its networks, so choosing another primary would not help.
 func (p *pass) noteAvailability(rec *record, err error) {
 	refused, rejected := asRejection(err)
 	switch {
@@ -98,8 +98,9 @@ func (in *inspector) routesStale(rec *record) bool {
 	return hasNetworkRoutes && rec.routesVersion != in.agent.networkVersion(rec.shared.network)
 }
 
-// passOrder returns the current records in the order in which a pass handles them. Records that may still hold the
-// default route or the ports come first, so that they release both before the primary record needs them.
+// passOrder returns the current records in the order in which a pass handles them. A non-primary record comes first if
+// it may still hold the default route or published ports. It must release these before the primary record can take them
+// over.
 func (c *container) passOrder() []*record {
 	var first, rest []*record
 	for _, r := range c.current() {

@@ -6,7 +6,8 @@ import "stellar.io/stellar/agent/labels"
 // agent's lock held.
 type selector func(*container) Endpoint
 
-// shownOf returns the user-visible state of the selected endpoint of s, or the zero Endpoint if there is no such endpoint.
+// shownOf calls pick to select an endpoint of container s, and returns that endpoint's user-visible state. It returns
+// the zero Endpoint if there is no such endpoint.
 func (a *Agent) shownOf(s subject, pick selector) Endpoint {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -19,8 +19,10 @@ type shimChecker interface {
 
 func (kernel) childOfShim(pid int, key events.Key) bool { return childOfShim("/proc", pid, key) }
 
-// childOfShim implements shimChecker with the procfs at the path mount. Any process can fake a shim's command line, so
-// the parent must also run as root and in the PID namespace of that procfs.
+// childOfShim implements shimChecker by reading procfs. mount is the mount point of procfs.
+//
+// Checking the parent's command line is not enough, because any process can fake it. The parent must also run as root,
+// and in the same PID namespace as that procfs.
 func childOfShim(mount string, pid int, key events.Key) bool {
 	parent, err := parentOf(mount, pid)
 	if err != nil {

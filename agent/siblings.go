@@ -62,7 +62,8 @@ func (a *Agent) attachmentRole(r Request) (_ role, ports string) {
 	return role{position: position, multihomed: true, primary: position == primary}, ports
 }
 
-// updateSiblings waits for one pass over each sibling after r was added or removed. The queue retries any pass that fails.
+// updateSiblings reconciles each sibling of r once and waits for the result. Call it after adding or removing r. If a
+// sibling fails, the queue retries it.
 func (a *Agent) updateSiblings(ctx context.Context, r Request) {
 	for _, s := range a.otherSiblings(r) {
 		_, _ = a.workUntil(ctx, s, recordChanged, firstEndpoint, once) // the sibling may be gone by now

@@ -41,7 +41,8 @@ func (a *Agent) networkOwner(c *container) *container {
 	return a.containers[subject{Key: events.Key{Namespace: c.Namespace, ID: c.shared.networkOf}}]
 }
 
-// sharedWithdrawal returns the withdrawal that was applied to this sidecar's main container.
+// sharedWithdrawal returns how the agent changed the resolv.conf and hosts of this sidecar's main container when that
+// container lost its last endpoint.
 func (m *mounter) sharedWithdrawal() withdrawal {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()

@@ -22,11 +22,11 @@ type task struct {
 	claimed netsetup.NSID // the namespace that claimNS has reserved
 }
 
-// open opens the network namespace of the task that containerd reports. It fails if the process has exited, or if the
-// process is younger than the time before, which indicates PID reuse.
+// open opens the network namespace of the task that containerd reports. It fails if the process has exited. It also
+// fails if the process started after the given time, because the PID has then been reused.
 //
-// A younger process is accepted if its parent is the container's own shim. In that case the container restarted with
-// the same PID, and the agent missed the events.
+// As an exception, open accepts a newer process whose parent is the container's own shim. In that case the container
+// restarted with the same PID, and the agent missed the events.
 func (t *task) open(before time.Time) error {
 	err := t.openAt(before)
 	shims, ok := t.agent.cfg.Network.(shimChecker)
@@ -56,8 +56,9 @@ func (t *task) openAt(before time.Time) error {
 	return nil
 }
 
-// claimNS reserves the task's namespace for this container until closeNS, so that two containers that share a namespace
-// do not both create an endpoint in it. It returns false if another container holds the reservation.
+// claimNS reserves the task's namespace for this container until closeNS is called. It returns false if another
+// container holds the reservation. Without the reservation, two containers that share a namespace could both create an
+// endpoint there.
 func (t *task) claimNS() bool {
 	t.agent.mu.Lock()
 	defer t.agent.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 // nameFilesWithdrawer is an optional interface of NameFiles.
 type nameFilesWithdrawer interface {
 	// Withdraw removes the container's own entry from its hosts file. If unmount is true, it also restores the
-	// container's original resolv.conf. The caller sets only n.PID, n.Exited, n.Sidecar, n.Docker and, except for a
-	// sidecar, n.Key. Withdraw is idempotent and blocks for a few seconds at most.
+	// container's original resolv.conf. Withdraw is idempotent and blocks for a few seconds at most.
+	//
+	// Only the fields PID, Exited, Sidecar, Docker and Key of n are set. Key is not set for a sidecar.
 	Withdraw(ctx context.Context, n Named, unmount bool) error
 }
 

@@ -13,7 +13,7 @@ type RestoredServer struct {
 	Address    string   `json:"address"` // the address at which other nodes reach the server
 	Generation uint64   `json:"generation"`
 	Warnings   []string `json:"warnings"`
-	// Leader is set if the restore was refused because this other server still leads the cluster. RestoreSpec.Force
-	// overrides the refusal.
+	// Leader identifies another server that still leads the cluster. It is set if the restore was refused for that
+	// reason. RestoreSpec.Force overrides the refusal.
 	Leader string `json:"leader,omitempty"`
 }

@@ -4,9 +4,9 @@ package api
 type DiscoverySocket struct {
 	Path       string                `json:"path"`
 	Containers []DiscoveredContainer `json:"containers"`
-	// Problems say why containers are missing from the list, or may be out of date.
+	// Problems lists the reasons why the socket's container list is incomplete or may be out of date.
 	Problems []string `json:"problems,omitempty"`
-	// LeftOut are the containers that have labels for a proxy, but that the socket does not list.
+	// LeftOut lists the containers that the socket omits even though they have labels for a proxy.
 	LeftOut []DiscoveredContainer `json:"leftOut,omitempty"`
 }
 

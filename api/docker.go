@@ -2,7 +2,7 @@ package api
 
 import "net/netip"
 
-// DockerNetworkSpec requests that a Docker network on a node belong to a Stellar network.
+// DockerNetworkSpec is a request to make one of a node's Docker networks part of a Stellar network.
 type DockerNetworkSpec struct {
 	Name    string `json:"name"` // the name of the Docker network
 	Network string `json:"network"`
@@ -32,16 +32,19 @@ type DockerNetworkStatus struct {
 type DockerAction string
 
 const (
-	// DockerManage gives each Docker network the addresses of its Stellar network, unless there is an obstacle.
-	// Such a Docker network is called managed.
+	// DockerManage converts each Docker network to a managed network, which takes its addresses from a Stellar network.
+	// A network is skipped if Stellar cannot manage it; see DockerNetworkOutcome.Obstacle.
 	DockerManage DockerAction = "manage"
-	// DockerRelease removes managed networks that no container uses. An external network becomes plain instead.
+	// DockerRelease removes managed networks that no container uses. A network that is marked External is not removed,
+	// but converted to an ordinary Docker network.
 	DockerRelease DockerAction = "release"
-	// DockerRevert gives managed networks their original settings. Without a list of networks it reverts all.
+	// DockerRevert restores the original settings of managed networks. If the request lists no networks, all managed
+	// networks are reverted.
 	DockerRevert DockerAction = "revert"
 )
 
-// DockerConversion asks the agent to change networks of its node's Docker, and to restart their containers where necessary.
+// DockerConversion is a request to change Docker networks on the agent's node. The agent restarts the containers in
+// these networks where necessary.
 type DockerConversion struct {
 	Action   DockerAction
 	Networks []DockerNetworkSpec
@@ -53,7 +56,8 @@ type DockerConversion struct {
 	HostNetworkID string
 	// DryRun predicts the result, and changes nothing.
 	DryRun bool
-	// ReplaceableMACs names the containers that may lose their DockerNetworkOutcome.UncertainMACs.
+	// ReplaceableMACs lists the names of containers whose fixed MAC address the conversion may discard. See
+	// DockerNetworkOutcome.UncertainMACs.
 	ReplaceableMACs []string
 }
 
@@ -62,7 +66,8 @@ type DockerConversionResult struct {
 	Networks []DockerNetworkOutcome `json:"networks"`
 	// Failures describe the containers that Docker could not connect or start again.
 	Failures []string `json:"failures,omitempty"`
-	// Placeholders are the names of empty Docker networks. Containers that refer to a replaced network by its ID need them to start.
+	// Placeholders lists the names of empty Docker networks that stand in for replaced networks. A container that still
+	// refers to a replaced network by ID cannot start without the placeholder.
 	Placeholders []string `json:"placeholders,omitempty"`
 }
 
@@ -70,29 +75,32 @@ type DockerConversionResult struct {
 type DockerNetworkOutcome struct {
 	Name    string `json:"name"`
 	Managed bool   `json:"managed"`
-	// Changed means that the call has created, replaced or removed the network, or that the obstacle differs from the recorded one.
+	// Changed is true if the call has created, replaced or removed the network. It is also true if Obstacle differs
+	// from the value that the agent had recorded.
 	Changed bool `json:"changed"`
 	// Obstacle says why Stellar cannot manage the network.
 	Obstacle string `json:"obstacle,omitempty"`
 	// Blocked says why a network that needed to be replaced was left unchanged.
 	Blocked string `json:"blocked,omitempty"`
-	// Subnet is the network's subnet after the call, FormerSubnet before the call, and OriginalSubnet before Stellar
-	// converted the network. Each is invalid if it is not known.
+	// Subnet is the network's subnet after the call. FormerSubnet is its subnet before the call. OriginalSubnet is the
+	// subnet that it had before Stellar converted it. An unknown subnet is the zero Prefix.
 	Subnet         netip.Prefix `json:"subnet,omitzero"`
 	FormerSubnet   netip.Prefix `json:"formerSubnet,omitzero"`
 	OriginalSubnet netip.Prefix `json:"originalSubnet,omitzero"`
-	// Restarts are the containers that are restarted in order to replace the network.
+	// Restarts lists the containers that are restarted in order to replace the network.
 	Restarts []DockerContainer `json:"restarts,omitempty"`
 	// OldRange and NewRange are set by a dry run that would convert the network to Stellar's addresses. OldRange is the
 	// network's current subnet, or Docker's address pool if there is no subnet yet. NewRange is the future subnet, or
 	// the range from which it will be allocated.
 	OldRange netip.Prefix `json:"oldRange,omitzero"`
 	NewRange netip.Prefix `json:"newRange,omitzero"`
-	// FirewallRules describe the host's rules that cover OldRange and not NewRange.
+	// FirewallRules describes the host's firewall rules that match OldRange but would not match NewRange.
 	FirewallRules []string `json:"firewallRules,omitempty"`
-	// UncertainMACs maps container names to fixed MAC addresses that Docker, and not the user, may have chosen. An updater
-	// such as Watchtower turns a generated address into a fixed address when it recreates a container. The field is set
-	// only for a managed network whose replacement is blocked.
+	// UncertainMACs holds fixed MAC addresses that the user may never have chosen, keyed by container name. Such an
+	// address can come from an updater like Watchtower. When the updater recreates a container, it copies the address
+	// that Docker generated and makes it a fixed address.
+	//
+	// The field is set only for a managed network whose replacement is blocked.
 	UncertainMACs map[string]string `json:"uncertainMACs,omitempty"`
 }
 

@@ -17,18 +17,20 @@ type DockerNetwork struct {
 	Name    string             `json:"name"` // the name of the Docker network
 	State   DockerNetworkState `json:"state"`
 	Network string             `json:"network,omitempty"` // the name of the Stellar network
-	// Missing means that Docker has no network with this name at present. A connection outlasts its Docker network.
+	// Missing is true if Docker currently has no network with this name. Stellar remembers a connection even after the
+	// Docker network is removed.
 	Missing bool `json:"missing,omitempty"`
-	// Containers are the sorted names of the running containers. Stopped lists the other containers.
+	// Containers lists the names of the running containers in sorted order. Stopped lists the other containers.
 	Containers []string `json:"containers,omitempty"`
 	Stopped    []string `json:"stopped,omitempty"`
-	// Sidecars are the names of the containers that share the network namespace of one of these containers.
+	// Sidecars lists the names of containers that use this network indirectly, by sharing another container's network
+	// namespace.
 	Sidecars []string `json:"sidecars,omitempty"`
-	// Problem says why the containers do not reach other machines, and what to type.
+	// Problem explains why the containers cannot reach other machines, and which command fixes that.
 	Problem string `json:"problem,omitempty"`
 }
 
-// DockerConnection asks the agent to connect networks of its node's Docker to Stellar networks.
+// DockerConnection is a request to connect Docker networks on the agent's node to Stellar networks.
 type DockerConnection struct {
 	// Networks lists the networks. Only the fields Name and Network are used.
 	Networks []DockerNetworkSpec
@@ -38,12 +40,15 @@ type DockerConnection struct {
 	DryRun        bool
 	// Join permits connecting a network whose compose project also runs on other nodes.
 	Join bool
-	// ForCompose means that the caller creates the Stellar networks itself, and that compose creates the missing Docker
-	// networks afterwards. A dry run then accepts a managed network, which the caller is about to make plain.
+	// ForCompose is true if the call prepares the start of a compose project. The caller then creates the Stellar
+	// networks itself, and compose creates any missing Docker networks afterwards.
+	//
+	// With ForCompose, a dry run also accepts a managed network, because the caller is about to convert it to an
+	// ordinary Docker network.
 	ForCompose bool
 }
 
-// DockerDisconnection asks the agent to disconnect networks of its node's Docker.
+// DockerDisconnection is a request to disconnect Docker networks on the agent's node from their Stellar networks.
 type DockerDisconnection struct {
 	// Networks lists the networks. An empty list means all connected networks. Only the fields Name and Network are used.
 	// Network is optional, and matters only for a retry. If an earlier call found no leader, the node is still in the
@@ -67,7 +72,7 @@ type DockerConnectionOutcome struct {
 	DockerNetwork
 	// Changed means that the call has connected or disconnected the network.
 	Changed bool `json:"changed"`
-	// OtherNodes are the other nodes that have a subnet in the Stellar network.
+	// OtherNodes lists the other nodes that have a subnet in the Stellar network.
 	OtherNodes []string `json:"otherNodes,omitempty"`
 	// Discovery means that the Stellar network lists its containers and their labels for proxies.
 	Discovery bool `json:"discovery,omitempty"`

@@ -38,7 +38,8 @@ type ProjectUp struct {
 type ProjectDown struct {
 	Left []string `json:"left"` // networks that this node has left
 	Kept []string `json:"kept"` // networks in which this node still has containers
-	// DockerAllowFrom is the default for a new, non-internal network of a project that Docker runs. An older agent leaves it empty.
+	// DockerAllowFrom is the default allow-from setting for new networks of Docker projects. It does not apply to
+	// internal networks. An older agent leaves it empty.
 	DockerAllowFrom ipam.AllowFrom `json:"dockerAllowFrom,omitempty"`
 }
 
@@ -68,11 +69,11 @@ type Placement struct {
 // ProjectSource describes the compose files from which `stellar compose` last started a project. It is not replicated to
 // other nodes.
 type ProjectSource struct {
-	// Storage maps each writable volume name and absolute host path of the project to a service that mounts it. The
-	// agent uses the map to recognize a renamed service by its data.
+	// Storage records which service uses which writable storage. Each key is a volume name or an absolute host path,
+	// and the value is a service that mounts it. The agent uses the map to recognize a renamed service by its data.
 	Storage map[string]string `json:"storage,omitempty"`
-	// Hazards are the warnings about splitting the project that the user has already accepted. `up` prints them again,
-	// but does not ask for confirmation.
+	// Hazards lists the warnings that the user has already accepted. They concern splitting the project across nodes.
+	// `stellar compose up` prints them again, but does not ask for confirmation.
 	Hazards []string `json:"hazards,omitempty"`
 	// Docker is nil if nerdctl runs the project, or if a compose file was read from a pipe.
 	Docker *ComposeFiles `json:"docker,omitempty"`
@@ -93,8 +94,8 @@ type PlacementChange struct {
 	Project string
 	Replace bool // clear the recorded services before applying Add
 	Joined  bool // mark the project as joined; false leaves the mark unchanged
-	// Add lists the services to add. Named and Volumes are the subsets of Add that also go into Placement.Named and
-	// Placement.Volumes.
+	// Add lists the services to add. Named and Volumes are subsets of Add. Their services are also added to the
+	// Placement field of the same name.
 	Add, Named, Volumes []string
 	Remove              []string
 	Uses                []string       // projects to add to Placement.Uses

@@ -16,8 +16,8 @@ type RestoreReport struct {
 	Omitted     int                 `json:"omitted,omitempty"` // the number of differences that did not fit into the response
 }
 
-// RestoreDifference shows an object's value in the snapshot, before the restore and after the restore, if these differ.
-// An empty value means that the object does not exist.
+// RestoreDifference compares three values of one object: in the snapshot, before the restore, and after the restore. It
+// is reported only if the values are not all equal. An empty value means that the object does not exist.
 type RestoreDifference struct {
 	Kind     string `json:"kind"` // client, grant, network, node, port, record, reservation, setting or token
 	Name     string `json:"name"`

@@ -62,7 +62,7 @@ type ServiceInstance struct {
 	Reason string      `json:"reason,omitempty"`
 	Copy   ServiceCopy `json:"copy,omitempty"`
 
-	// Networks are the Stellar networks in which the container has an address.
+	// Networks lists the Stellar networks in which the container has an address.
 	Networks []string `json:"networks"`
 	// PlainEngine means that the container is attached only to ordinary Docker or nerdctl networks. Other machines
 	// cannot reach these networks.
@@ -70,8 +70,8 @@ type ServiceInstance struct {
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp
 	PublishedPorts []PublishedPort `json:"publishedPorts"` // the ports that the container publishes on its own node
-	// ForwardedPorts are the node ports that Stellar forwards to this service. Each element is only partly filled in:
-	// it holds Network, Target, and the listening node and port.
+	// ForwardedPorts lists the node ports that Stellar forwards to this service. In each element, only Network, Target,
+	// and the listening node and port are set.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
 	// Problem is what `stellar check` reports about the instance. It is set if the container is crashed, restarting or
@@ -83,6 +83,7 @@ type ServiceInstance struct {
 // ServiceList is the state of compose services on all nodes.
 type ServiceList struct {
 	Items []ServiceInstance `json:"items"` // sorted by project, service, node and name
-	// Silent are the nodes that are unreachable or too old to report. Their services are in Items as ServiceUnknown.
+	// Silent lists the nodes that did not report their services, because they are unreachable or run an old release.
+	// Their services appear in Items with the state ServiceUnknown.
 	Silent []SilentNode `json:"silent,omitempty"`
 }

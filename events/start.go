@@ -16,8 +16,8 @@ import (
 
 // The functions in this file require a context that carries the container's containerd namespace.
 
-// createTask creates a task for a container, with the request's standard streams. Its program does
-// not run before startTask.
+// createTask creates a task for a container, using the standard streams given in request. The task's program does not
+// run until startTask is called.
 func (c *Client) createTask(ctx context.Context, r *containersapi.Container, request *tasksapi.CreateTaskRequest) error {
 	request.ContainerID = r.GetID()
 	if r.GetSnapshotKey() != "" {

@@ -8,8 +8,8 @@ import (
 // Link is an item of stellar.io/links. Inside the labelled container, Alias resolves to the same addresses as Name.
 type Link struct{ Name, Alias string }
 
-// setLinks parses the value of stellar.io/links. It ignores spaces around a name, empty items,
-// duplicates, and items without an alias, whose name resolves anyway.
+// setLinks parses the value of stellar.io/links. It ignores empty items, duplicates, and spaces around names. It also
+// skips an item without an alias, because the plain name resolves even without a link.
 func (w *Wish) setLinks(value string) *RejectError {
 	w.Links = nil
 	for item := range strings.SplitSeq(value, ",") {

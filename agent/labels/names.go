@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// shortID is how many characters of an id nerdctl uses as the default host name.
+// shortID is the length of an abbreviated container ID, which nerdctl uses as the default host name.
 const shortID = 12
 
 var composeName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,253}$`)

@@ -16,7 +16,8 @@ const MaxNetworks = 16
 // maxNetworkList bounds the value of stellar.io/network, in bytes.
 const maxNetworkList = 1024
 
-// NetworkOptions are the values of stellar.io/ip.NETWORK, mac.NETWORK and aliases.NETWORK.
+// NetworkOptions holds a container's settings for one network. They come from the labels stellar.io/ip.NETWORK,
+// stellar.io/mac.NETWORK and stellar.io/aliases.NETWORK.
 type NetworkOptions struct {
 	IP      netip.Addr
 	MAC     net.HardwareAddr
@@ -49,8 +50,7 @@ func (w *Wish) In(network string) *Wish {
 	return &one
 }
 
-// splitNetworks parses the value of stellar.io/network. It ignores spaces around a name and
-// duplicates.
+// splitNetworks parses the value of stellar.io/network. It trims spaces around each name and drops duplicates.
 func splitNetworks(value string) ([]string, *RejectError) {
 	if len(value) > maxNetworkList {
 		return nil, Reject("label", "%s is longer than %d bytes", Network, maxNetworkList)
@@ -100,9 +100,11 @@ func (w *Wish) setOption(plain, network, value string) *RejectError {
 	return nil
 }
 
-// checkOptions rejects per-network labels that name an unknown network, or that contradict the same label without a
-// suffix. It accepts labels for an existing network that the container has not requested, because an attach request may
-// add that network later.
+// checkOptions validates per-network labels such as stellar.io/ip.NETWORK. It rejects a label if the network is
+// unknown, or if the value contradicts the plain label, such as stellar.io/ip.
+//
+// A label may refer to an existing network that the container has not requested, because an attach request may add that
+// network later.
 func (w *Wish) checkOptions(existing []string) *RejectError {
 	for _, network := range slices.Sorted(maps.Keys(w.Options)) {
 		if !slices.Contains(w.Networks(), network) && !slices.Contains(existing, network) {

@@ -8,9 +8,11 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// SidecarRestart is the label that holds the restart policy of a nerdctl container that shares another container's
-// network. The agent applies this policy instead of containerd. containerd would join the namespace of the other
-// container's old PID, which a host process may have reused.
+// SidecarRestart is the label that holds a sidecar's restart policy. A sidecar is a nerdctl container that shares the
+// network of a main container.
+//
+// The agent restarts sidecars itself, because containerd cannot do so safely. containerd would look up the network
+// namespace by the main container's old PID, which may now belong to a host process.
 const SidecarRestart = "io.stellar.restart"
 
 const explicitlyStopped = nerdctlstate.ExplicitlyStopped

@@ -13,11 +13,11 @@ import (
 // Trust describes the origin of a container's labels and annotations. The agent determines it once for each container,
 // so removing the image later has no effect.
 type Trust struct {
-	// Prior is true if the container has a lease, which shows that an earlier agent trusted its labels. If the image
-	// cannot be read, annotations still take precedence over those labels.
+	// Prior is true if an earlier agent trusted the container's labels. An existing lease is the evidence for that.
+	// Even if Prior is true, annotations take precedence over labels when the image cannot be read.
 	Prior bool
-	// Copies are the annotations that duplicated a label when the container was first seen. Such an annotation is
-	// ignored once its label is removed.
+	// Copies holds the keys that were set both as an annotation and as a label when the container was first seen. If
+	// the label is removed later, the annotation is ignored too.
 	Copies map[string]bool
 	// Asked is the source of the container's attach request, or "" if there is no request. If there is a request,
 	// labels that come from the image are ignored.
@@ -63,8 +63,10 @@ func isOurs(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlstate.Prefix)
 }
 
-// trustedSettings merges a container's labels and annotations, and gives the user's labels precedence. Labels from the
-// image are never applied. If the container requests a network, they are either dropped or cause a rejection.
+// trustedSettings merges a container's labels and annotations. A label that the user set overrides an annotation.
+//
+// Labels inherited from the image are never applied. If the container requests a network, trustedSettings either drops
+// the inherited labels or rejects the container.
 func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	out := settings{}
 	for key, value := range c.Annotations {
@@ -90,8 +92,9 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	if !out.wantNetwork() {
 		return out, nil
 	}
-	// Ignore labels that cannot be checked against the image. Also ignore the labels of a Docker image, because earlier
-	// releases attached such containers.
+	// In two cases, drop the untrusted labels instead of rejecting the container. One is an unreadable image, against
+	// which the labels cannot be checked. The other is a Docker container, which earlier releases attached despite such
+	// labels.
 	if (unread || c.Docker != nil) && out[Network].source != sourceImage {
 		out.dropImage()
 		return out, nil

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// requireAllowFrom refuses a request that names allowed sources if the agent is too old for
-// them: that agent would ignore the field and leave the network open.
+// requireAllowFrom returns an error if a is set and the agent is too old to support --allow-from. An old agent would
+// ignore the setting and leave the network open.
 func (c *Client) requireAllowFrom(ctx context.Context, a ipam.AllowFrom) error {
 	if a == "" {
 		return nil

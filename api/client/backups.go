@@ -10,7 +10,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// SaveBackup returns a backup file of the server. It holds the CA's key.
+// SaveBackup backs up the server and returns the content of the backup file. The file contains the CA's key.
 func (c *Client) SaveBackup(ctx context.Context) (file []byte, err error) {
 	err = receive(ctx, c, c.backups.Save, &stellarv1.BackupsSaveRequest{}, func(m *stellarv1.BackupsSaveResponse) error {
 		file = append(file, m.GetChunk()...)
@@ -48,7 +48,7 @@ func (c *Client) ResetRemoved(ctx context.Context) (bool, error) {
 }
 
 // ResetNode tells a node to delete its cluster state and restart, even if it was not removed. The node's containers
-// lose their networks. A member of a working cluster with several nodes refuses.
+// lose their networks. The call fails if the node belongs to a working cluster with several nodes.
 func (c *Client) ResetNode(ctx context.Context) error {
 	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
 	if err == nil && !m.GetStarted() {

@@ -12,7 +12,7 @@ import (
 
 const connectedNetworks = "connected Docker networks"
 
-// ConnectDocker connects networks of this node's Docker to Stellar networks; see server.DockerConnector.
+// ConnectDocker connects Docker networks on this node to Stellar networks; see server.DockerConnector.
 func (c *Client) ConnectDocker(ctx context.Context, call api.DockerConnection) (api.DockerConnectionResult, error) {
 	m, err := c.docker.Connect(ctx, wire.FromDockerConnection(call))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
@@ -21,8 +21,9 @@ func (c *Client) ConnectDocker(ctx context.Context, call api.DockerConnection) (
 	return wire.ToDockerConnectionResult(m), c.fail(ctx, err)
 }
 
-// DisconnectDocker disconnects networks of this node's Docker; see server.DockerConnector. An agent that is too old
-// has no connected network, so a request for all networks succeeds there.
+// DisconnectDocker disconnects Docker networks on this node from their Stellar networks; see server.DockerConnector. A
+// request to disconnect all networks succeeds even if the agent is too old for this call, because such an agent has
+// nothing to disconnect.
 func (c *Client) DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error) {
 	m, err := c.docker.Disconnect(ctx, wire.FromDockerDisconnection(call))
 	switch {
@@ -34,7 +35,7 @@ func (c *Client) DisconnectDocker(ctx context.Context, call api.DockerDisconnect
 	return api.DockerConnectionResult{}, tooOld(connectedNetworks)
 }
 
-// ListDocker returns the networks of this node's Docker; see server.DockerConnector.
+// ListDocker returns the Docker networks on this node; see server.DockerConnector.
 func (c *Client) ListDocker(ctx context.Context, hostNetworkID string) ([]api.DockerNetwork, error) {
 	m, err := c.docker.List(ctx, &stellarv1.DockerListRequest{HostNetworkId: hostNetworkID})
 	if connect.CodeOf(err) == connect.CodeUnimplemented {

@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HostsFunc returns the encoded report of this node's endpoints and their DNS names.
-// leaderless says that the caller has no leader.
+// HostsFunc returns an encoded report that lists this node's endpoints and their DNS names. leaderless is true if the
+// calling node has no Raft leader.
 type HostsFunc func(caller ipam.NodeID, leaderless bool) (report []byte, err error)
 
 func (h *handler) Hosts(ctx context.Context, m *peerv1.HostsRequest) (*peerv1.HostsResponse, error) {

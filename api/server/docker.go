@@ -15,11 +15,13 @@ import (
 // DockerConnector is an optional interface of Networks. It connects this node's Docker networks to Stellar networks
 // without changing anything in Docker. All its methods are idempotent.
 type DockerConnector interface {
-	// ConnectDocker connects all the networks or none, and returns when their running containers are attached. It needs
-	// a leader only if this node has no subnet in one of the Stellar networks.
+	// ConnectDocker connects the requested networks, and waits until their running containers are attached. Either all
+	// networks are connected or none is. A Raft leader is required only if this node still needs a subnet in one of the
+	// Stellar networks.
 	ConnectDocker(ctx context.Context, call api.DockerConnection) (api.DockerConnectionResult, error)
-	// DisconnectDocker returns when the running containers are detached. The node then leaves the Stellar networks that
-	// it no longer uses. Without a leader it stays in them, and the result has a notice.
+	// DisconnectDocker disconnects the requested networks, and waits until their running containers are detached. The
+	// node then leaves the Stellar networks that it no longer uses. Leaving requires a Raft leader. If there is none,
+	// the node stays in those networks and the result includes a notice.
 	DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error)
 	// ListDocker returns Docker's networks, sorted by name. The list includes connected networks that no longer exist in
 	// Docker. ListDocker needs no leader. For hostNetworkID, see api.DockerConversion.

@@ -11,9 +11,9 @@ import (
 
 // Ports is an optional interface of a Backend. A Backend without it lists no forwarded ports, and refuses to add any.
 type Ports interface {
-	// AddPortForward adds a forward and waits until the port answers. After a few seconds it returns the forward with
-	// its Problem set. It fails with api.CodeConflict if the port is taken or the listening node cannot reach the
-	// target.
+	// AddPortForward adds a forward and waits until the port answers. If the port does not answer within a few seconds,
+	// the forward is returned with its Problem field set. The call fails with api.CodeConflict if the port is taken or
+	// the listening node cannot reach the target.
 	AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error)
 	// PortForwards lists the forwarded ports of all nodes. If another node asks, it lists only the forwards that
 	// involve this node, with the problems that this node detects.

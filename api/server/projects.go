@@ -107,8 +107,8 @@ func (h networksHandler) SetDockerNetwork(ctx context.Context, m *stellarv1.Netw
 	return wire.FromDockerNetworkStatus(status), rpc.Error(err)
 }
 
-// DockerConverter is an optional interface of Networks. It converts this node's Docker networks between plain and
-// managed, and moves their containers along.
+// DockerConverter is an optional interface of Networks. It converts ordinary Docker networks on this node to managed
+// networks, and back. It also moves the containers to the converted networks.
 type DockerConverter interface {
 	// ConvertDocker returns when the conversion is complete, and calls progress for each step on the caller's goroutine.
 	// A conversion that has begun continues when ctx ends, and after a restart of the agent. The call is idempotent,

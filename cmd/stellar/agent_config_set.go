@@ -102,9 +102,11 @@ func setConfig(path, key, value string) error {
 	return f.Commit()
 }
 
-// checkConfigChange returns an error if the change would keep this machine's agent from starting, or would change the
-// node's identity. A file at a custom path is checked only if it sets a custom data-dir, because the file may be meant
-// for another machine, or for an agent whose flags override it.
+// checkConfigChange returns an error if the change would prevent this machine's agent from starting, or would change
+// the node's identity.
+//
+// It skips these checks for a file at a custom path, unless the file sets a custom data-dir. Such a file may be meant
+// for another machine, or the agent's flags may override its settings.
 func checkConfigChange(oldText, newText []byte, defaultFile bool) error {
 	defaults := config.DefaultConfig()
 	old, next := config.DefaultConfig(), config.DefaultConfig()

@@ -105,8 +105,9 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	return true, errors.Join(os.Remove(marker), atomicfile.SyncDir(cfg.DataDir))
 }
 
-// resettingRemoved calls enter, which creates, joins or restores a cluster. If enter fails because the node still has
-// the state of a cluster that it no longer belongs to, resettingRemoved resets the node and calls enter again.
+// resettingRemoved calls enter, which creates, joins or restores a cluster. A node that was removed from an earlier
+// cluster may still hold that cluster's state. If enter fails for that reason, resettingRemoved resets the node and
+// calls enter again.
 func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter func() error) error {
 	refusal := enter()
 	if api.CodeOf(refusal) != api.CodeConflict {

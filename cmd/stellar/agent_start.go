@@ -20,8 +20,8 @@ import (
 // commands can tell a starting agent from a stopped agent.
 const runningSuffix = ".running"
 
-// markRunning locks the file that shows that the agent is running. It ignores errors, because their only effect is that
-// commands do not wait for the agent to start.
+// markRunning takes a file lock to tell other commands that the agent is running. It ignores errors, because a missing
+// lock does little harm: commands just do not wait for the agent to finish starting.
 func markRunning(socket string) (unmark func()) {
 	_ = os.MkdirAll(filepath.Dir(socket), 0o755)
 	f, err := os.OpenFile(socket+runningSuffix, os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o644)

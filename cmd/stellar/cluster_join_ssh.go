@@ -58,9 +58,10 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	return c.finish(ctx, cl, stdout, joined, node.Name)
 }
 
-// inspectServer returns the node that runs on the remote machine. It fails if the local node cannot join through that
-// node. own is the local node's status. inspectServer uses sudo only if the remote user has no access to the agent's
-// socket.
+// inspectServer returns the node that runs on the remote machine. It fails if the local node, whose status is given in
+// own, cannot join the cluster through the remote node.
+//
+// It uses sudo only if the remote user has no access to the agent's socket.
 func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machine, own api.StatusReport) (node api.Node, err error) {
 	var status api.StatusReport
 	if err = server.Call(ctx, &status, "status"); api.CodeOf(err) == api.CodeDenied {

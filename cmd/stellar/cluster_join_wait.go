@@ -56,8 +56,8 @@ func isTemporaryJoinFailure(failure *api.Error) bool {
 	case api.CodeNoLeader, api.CodeUnknownOutcome, api.CodeTimeout:
 		return true
 	case api.CodeUnreachable:
-		// Reaching another cluster's server gives this code too, but is permanent. Compare the text, because the
-		// agent's API does not preserve the identity of pki.ErrWrongCA.
+		// This error code is also returned when the server belongs to another cluster, and then a retry cannot help.
+		// Detect that case by the error text, because errors.Is cannot match pki.ErrWrongCA across the agent's API.
 		return !strings.Contains(failure.Error(), pki.ErrWrongCA.Error())
 	}
 	return false

@@ -83,8 +83,8 @@ func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Wri
 	return access, nil
 }
 
-// warnOfClients prints a warning with the WireGuard clients that connect through the node. If the clients cannot be
-// listed, it prints a warning too, because that must not prevent the node's removal.
+// warnOfClients prints a warning that lists the WireGuard clients connected through the node. A failure to list the
+// clients must not prevent the node's removal, so it is reported only as a warning.
 func warnOfClients(ctx context.Context, cl *client.Client, stderr io.Writer, node, fate string) {
 	all, err := cl.Clients(ctx)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"stellar.io/stellar/internal/node"
 )
 
-// defaultMemberWait is the default for --wait. It exceeds the time for which the agent waits for nodes that joined
-// after the backup was taken.
+// defaultMemberWait is the default for --wait. After a restore, the agent itself waits for nodes that joined after the
+// backup was taken. This value is longer than the agent's wait.
 const defaultMemberWait = 25 * time.Second
 
 type clusterRestore struct {

@@ -19,8 +19,10 @@ var (
 )
 
 // renderHint makes the commands in a hint ready to paste. It replaces api.HintRepeat with the full command line, and
-// adds sudo if the user has used sudo. JSON output skips this step, so that `node add` can render a remote machine's
-// hint with the local arguments.
+// adds sudo if the user has used sudo.
+//
+// Hints in JSON output are not rendered. That allows `node add` to read a hint from a remote machine and render it with
+// the local command line.
 func (a *app) renderHint(hint string) string {
 	hint = repeatHint.ReplaceAllStringFunc(hint, func(match string) string {
 		flags := slices.DeleteFunc(strings.Fields(repeatHint.FindStringSubmatch(match)[1]), func(word string) bool {
@@ -54,7 +56,8 @@ func commandLine(args []string) string {
 	return strings.Join(words, " ")
 }
 
-// printProblems prints a warning for each problem. Problems with the same fix stand together, and the fix follows once.
+// printProblems prints a warning for each problem. It groups the problems by their fix, and prints the fix once after
+// each group.
 func (a *app) printProblems(stderr io.Writer, problems []api.CheckFinding) {
 	var fixes []string
 	messages := map[string][]string{} // by fix

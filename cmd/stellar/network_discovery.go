@@ -53,7 +53,8 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 		fmt.Fprintln(w, "Warning:", printable(problem))
 	}
 	fmt.Fprintf(w, proxyComposeLines, printable(filepath.Dir(socket.Path)))
-	// `stellar docker connect` invents a project with a leading underscore for a network that compose has not created.
+	// A leading underscore marks a placeholder project. `stellar docker connect` creates such a project for a network
+	// that does not come from compose.
 	if strings.HasPrefix(d.Project, "_") {
 		fmt.Fprintf(w, "\nAdd the proxy to the Docker network that is connected to %s; `stellar docker ls` shows it.\n", d.Name)
 		return

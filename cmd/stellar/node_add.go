@@ -222,8 +222,8 @@ func (c *nodeAdd) install(ctx context.Context) error {
 	return c.steps.run("Starting the agent", func() error { return c.machine.StartAgent(ctx) })
 }
 
-// join creates a token, joins the remote machine with it, and revokes it afterwards. It does so even if the machine is
-// already a member, because that renews an expired certificate.
+// join adds the remote machine to the cluster. It creates a join token for this purpose, and revokes the token
+// afterwards. A machine that is already a member joins again, because joining renews an expired certificate.
 func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, error) {
 	// Ignore Ctrl-C during this call, because the token's ID is needed to revoke the token.
 	uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)

@@ -52,8 +52,11 @@ func (j *sshJoin) finish(ctx context.Context, cl *client.Client, stdout io.Write
 	return printObject(j.app, stdout, "Membership", result, joined.Node, append(membershipFields(joined), field{"Path", path}))
 }
 
-// probePath tests the route that containers use, by pinging the peer's own address in its container subnet. Because a
-// firewall may drop pings, the test also passes if the agent's peer monitor has had a reply after the time since.
+// probePath tests the route that containers use to reach the peer node. It pings the address that the peer itself has
+// in its container subnet.
+//
+// A firewall may drop pings. The test therefore also passes if the peer has answered the agent's peer monitor since the
+// given time.
 func probePath(ctx context.Context, cl *client.Client, peer string, since time.Time) (testedPath, error) {
 	n, err := cl.Node(ctx, peer)
 	if api.CodeOf(err) == api.CodeNotFound || err == nil && !n.Subnet.IsValid() {

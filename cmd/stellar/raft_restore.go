@@ -97,8 +97,8 @@ func optionsUnknown(err error) bool {
 	return api.CodeOf(err) == api.CodeInvalid && strings.Contains(err.Error(), "the snapshot was not sent whole: 0 bytes")
 }
 
-// warnOfCutOff warns about the clients that lose access, because the restore removes them or changes their key or
-// address.
+// warnOfCutOff prints a warning that lists the WireGuard clients that will lose access. A client loses access if the
+// restore removes it, or changes its key or address.
 func warnOfCutOff(stderr io.Writer, r api.RestoreReport) {
 	var names []string
 	for _, d := range r.Differences {

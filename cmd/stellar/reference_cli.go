@@ -71,8 +71,8 @@ func listedSections(cmd *cobra.Command) []section {
 	return sections
 }
 
-// paragraphs returns the paragraphs that describe cmd. The one-line summary is the first paragraph, except for most
-// top-level commands, whose summaries are in the overview table.
+// paragraphs returns the paragraphs that describe cmd, starting with its one-line summary. The summary is omitted for
+// most top-level commands, because the overview table already shows it.
 func paragraphs(cmd *cobra.Command) []string {
 	switch {
 	case cmd.Long == "" && cmd.HasSubCommands() && cmd.Parent() == cmd.Root():

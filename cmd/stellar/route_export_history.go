@@ -13,8 +13,10 @@ import (
 )
 
 // record saves the exported routes in a history file, and returns the earlier routes that must be withdrawn. The
-// history is needed because FRR deletes a route only by its exact next hop, which the cluster may have forgotten. If
-// the default history file is unusable, record only prints a warning, because the export is still correct for a new
+// history is needed because FRR can delete a route only if it is given the exact next hop. The cluster may no longer
+// know that next hop.
+//
+// If the default history file is unusable, record only prints a warning. The export is then still correct for a new
 // router.
 func (c *routeExport) record(e export, stderr io.Writer) ([]exported, error) {
 	if c.history != "" {

@@ -29,8 +29,8 @@ const (
 	runWatchVerb = "run-watch"
 	// runWatchPidFD is the file descriptor at which the watcher inherits a pidfd for the engine's process.
 	runWatchPidFD = 3
-	// runWatchInterval is how often the watcher asks the engine whether the container runs, while the agent has not
-	// reported the container.
+	// runWatchInterval is how often the watcher polls Docker or nerdctl to see whether the container is running.
+	// Polling stops once the agent has reported the container.
 	runWatchInterval = 5 * time.Second
 	// runWatchExitTimeout is how long the watcher waits for the engine to exit after the agent has rejected the
 	// container.
@@ -162,8 +162,12 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engi
 	}
 }
 
-// awaitContainer blocks until the agent has attached or rejected the container, the container runs, or the engine
-// exits. It has no timeout, because pulling the image can take arbitrarily long.
+// awaitContainer blocks until one of the following happens:
+//   - the agent attaches or rejects the container;
+//   - the container is running;
+//   - the engine (Docker or nerdctl) exits.
+//
+// It has no timeout, because pulling the image can take arbitrarily long.
 func awaitContainer(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile, exited <-chan struct{}) {
 	for tick := time.Tick(runWatchInterval); ; {
 		select {

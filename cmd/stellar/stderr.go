@@ -66,8 +66,8 @@ func (a *app) takeHeldLines() []string {
 	return strings.FieldsFunc(held.release(), func(r rune) bool { return r == '\n' })
 }
 
-// progress returns the command's progress line. While that line shows an activity, messages must go through its method
-// Println, as app.warn does.
+// progress returns the command's progress line. While the line is active, print messages only with Line.Println. See
+// app.warn for an example.
 func (a *app) progress() *progress.Line {
 	a.progressOnce.Do(func() { a.progressLine = progress.New(a.stderr) })
 	return a.progressLine

@@ -53,8 +53,8 @@ func endLabel(typed string, e api.TraceEnd) string {
 	return fmt.Sprintf("%s (%s) on %s", typed, addrCell(e.Address), e.Node)
 }
 
-// pathLines returns one line for each node, with the interfaces that a request passes there. Further lines describe
-// other parts of the path, such as a tunnel.
+// pathLines formats the path of a request. It returns one line per node, which lists the interfaces that the request
+// passes through. Further lines describe other parts of the path, such as a tunnel.
 func pathLines(hops []api.TraceHop) (lines []string) {
 	var nodes, notes []string
 	interfaces := map[string][]string{}

@@ -9,8 +9,9 @@ import (
 	"connectrpc.com/connect"
 )
 
-// HTTPClient reports a truncated error response as a transport error. Connect alone would discard the read error and
-// guess a code from the HTTP status, so that a truncated "not found" would mean "unimplemented".
+// HTTPClient wraps an HTTP client so that a truncated error response is reported as a transport error. Without the
+// wrapper, the Connect library would discard the read error and guess an error code from the HTTP status. For example,
+// it would report a truncated "not found" response as "unimplemented".
 type HTTPClient struct {
 	Next connect.HTTPClient
 	// MaxBytes is the limit that the client passes to connect.WithReadMaxBytes.

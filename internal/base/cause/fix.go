@@ -15,7 +15,7 @@ const (
 	FixRecover = "systemctl stop stellar && stellar raft recover && systemctl start stellar"
 	// FirstStep is the prefix of a hint whose commands must all be run in order.
 	FirstStep = "first, on "
-	// FixSeparator divides the reason of a status check into the problem and its fix.
+	// FixSeparator separates the problem from the suggested fix in the message of a status check.
 	FixSeparator = "; fix: "
 	// FixRoutes restores the routes to other nodes.
 	FixRoutes = "stellar route sync"
@@ -27,7 +27,8 @@ const (
 	FixDefaultRoute = "ip route add default via ROUTER"
 )
 
-// FixEndpoint restores a container's link, with its addresses, routes and neighbours on both sides.
+// FixEndpoint returns the command that repairs a container's link. The command also restores the addresses, routes and
+// neighbour entries at both ends of the link.
 func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 
 // FixUnattached returns the fix for a container that did not get its network. code is the agent's rejection code, or "" if the agent
@@ -59,10 +60,10 @@ func FixUnattached(code string) string {
 	}
 }
 
-// FixLinkDown is for a bridge or an uplink that is down.
+// FixLinkDown returns the command that brings up a bridge or an uplink.
 func FixLinkDown(link string) string { return "ip link set " + link + " up" }
 
-// FixCarrier is for an uplink without a carrier.
+// FixCarrier returns the fix for an uplink that has no carrier.
 func FixCarrier(link string) string {
 	return "check its cable and the switch's port: ip -br link show " + link
 }
@@ -70,8 +71,8 @@ func FixCarrier(link string) string {
 // FixEnslaved returns the fix for a routed container whose host interface was added to a bridge.
 func FixEnslaved(link string) string { return "ip link set " + link + " nomaster" }
 
-// FixForwarding returns the command that enables forwarding on a link. It sets an uplink to 2 instead of 1, because the
-// agent filters forwarded packets only on uplinks with that value.
+// FixForwarding returns the command that enables forwarding on a link. For an uplink, the command sets the sysctl to 2
+// instead of 1. The agent filters an uplink's forwarded packets only if the value is 2.
 func FixForwarding(link string, uplink bool) string {
 	if uplink {
 		return "sysctl -w " + Sysctl(link, "forwarding") + "=2"
@@ -82,7 +83,8 @@ func FixForwarding(link string, uplink bool) string {
 // FixRPFilter makes the reverse path filter loose.
 func FixRPFilter(link string) string { return "sysctl -w " + Sysctl(link, "rp_filter") + "=2" }
 
-// FixFDB deletes a bridge's entry for a MAC address at the wrong port.
+// FixFDB returns the command that deletes a bridge's forwarding entry. Use it if the entry maps a MAC address to the
+// wrong port.
 func FixFDB(mac, port string) string {
 	return fmt.Sprintf("bridge fdb del %s dev %s master", mac, port)
 }
@@ -103,8 +105,8 @@ func FixForeignRoute(subnet netip.Prefix) string {
 	return fmt.Sprintf("delete the route that is not Stellar's: ip route show to match %[1]s and ip route show to root %[1]s list the routes", subnet)
 }
 
-// FixRuleTo returns the command that adds a policy rule to route packets to containers through the main table. first is
-// the lowest priority number of the existing rules, which the new rule must precede.
+// FixRuleTo returns the command that adds a policy routing rule. The rule selects the main table for packets addressed
+// to containers. It must precede all existing rules, so the caller passes their lowest priority number as first.
 func FixRuleTo(containers netip.Prefix, first uint32) string { return fixRule("to", containers, first) }
 
 // FixRuleFrom is like FixRuleTo, but for packets that containers send to the outside.
@@ -131,12 +133,12 @@ func FixRouterNotAdjacent(router netip.Addr) string {
 	return fmt.Sprintf("replace %s with an address that the router has on a link of this node", router)
 }
 
-// FixDuplicate is for an address that several machines have.
+// FixDuplicate returns the fix for an IP address that is in use on more than one machine.
 func FixDuplicate(a netip.Addr, link string) string {
 	return fmt.Sprintf("find the other machine by its MAC address and give it another IP address: arping -D -I %s %s", link, a)
 }
 
-// FixPeer is for a node that does not answer at all.
+// FixPeer returns the fix for a node that does not answer at all.
 func FixPeer(node string) string {
 	return fmt.Sprintf("make sure that the machine runs; then, on node %s: stellar check", node)
 }
@@ -151,7 +153,7 @@ func FixUplinkMTU(uplink string, mtu int) string {
 	return fmt.Sprintf("if the network supports it: ip link set %s mtu %d", uplink, mtu)
 }
 
-// FixPathMTU is for a path between nodes that loses packets above mtu.
+// FixPathMTU returns the fix for a network path that drops packets larger than mtu between two nodes.
 func FixPathMTU(mtu int) string {
 	return fmt.Sprintf("on every node: stellar agent config set mtu %d && %s, and restart the containers", mtu, FixRestart)
 }
@@ -161,13 +163,13 @@ func FixPacketsLost(node string) string {
 	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines", node)
 }
 
-// FixNotProbed is for a node that cannot make a temporary endpoint.
+// FixNotProbed returns the fix for a node that cannot create a temporary endpoint to send probes from.
 func FixNotProbed(node string) string {
 	return fmt.Sprintf("on node %s: stellar status", node)
 }
 
-// FixDNS returns the fix for a DNS query that fails although no rule is known to drop it. serverFails is true if the agent's status
-// warns about the DNS server.
+// FixDNS returns the fix for a failed DNS query when no firewall rule was found to be the cause. serverFails is true if
+// the agent's status contains a warning about the DNS server.
 func FixDNS(serverFails bool) string {
 	if serverFails {
 		return fixDNSServer

@@ -47,9 +47,11 @@ func NextTick(d time.Duration) <-chan time.Time {
 	return time.After(now.Truncate(d).Add(d).Sub(now))
 }
 
-// OnTick returns now+d rounded down to a whole second, so that timers share the wake-ups of NextTick. It does not round
-// if d is less than two seconds. The result is not aligned to a multiple of d, so the nodes of a cluster do not all act
-// in the same second.
+// OnTick returns now+d rounded down to a whole second. Rounding lets a timer fire together with the timers from
+// NextTick, so the process wakes up less often. If d is less than two seconds, the result is not rounded.
+//
+// Unlike NextTick, OnTick does not align the result to a multiple of d. That would make all nodes of a cluster act in
+// the same second.
 func OnTick(now time.Time, d time.Duration) time.Time {
 	end := now.Add(d)
 	if d < 2*time.Second {

@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/internal/base/input"
 )
 
-// SetCommand returns the command line that sets a key and restarts the agent, for hints.
+// SetCommand returns a shell command that sets a configuration key and restarts the agent. The command is meant to be
+// shown to the user in a hint.
 func SetCommand(key, value string) string {
 	return "stellar agent config set " + key + " " + value + " && systemctl restart stellar"
 }

@@ -2,7 +2,8 @@ package input
 
 import "slices"
 
-// maxSuggested bounds the work for a name that a request supplies. It is the length of the longest DNS name.
+// maxSuggested is the maximum length of a name for which Suggest looks for a match. It limits the work that a request
+// can cause. The value is the maximum length of a DNS name.
 const maxSuggested = 253
 
 // Suggest returns the hint for a name that was not found. If the name looks like a misspelling of one of the known

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// Delay is how long a command may be silent.
+	// Delay is how long a command works before its progress line appears.
 	Delay = 2 * time.Second
 	// logInterval is the time between two lines if the output is not a terminal.
 	logInterval = 10 * time.Second
@@ -146,7 +146,8 @@ func (l *Line) erase() {
 	}
 }
 
-// replaceUnprintable keeps text from other programs and machines from controlling the terminal.
+// replaceUnprintable returns '?' for an unprintable rune, and r otherwise. Text from other programs or machines could
+// otherwise send control sequences to the terminal.
 func replaceUnprintable(r rune) rune {
 	if unicode.IsPrint(r) {
 		return r

@@ -8,8 +8,11 @@ import (
 // DNSPort is the UDP and TCP port of DNS.
 const DNSPort = 53
 
-// LocalResolvers returns the addresses that stay with the host when a container publishes port 53 on all addresses.
-// They are the stub addresses of systemd-resolved and, if it is valid, own, the address of Stellar's DNS server.
+// LocalResolvers returns the addresses of the host's own DNS resolvers. Queries to these addresses still reach the host
+// even if a container publishes port 53 on all addresses.
+//
+// The list always contains the stub addresses of systemd-resolved. own is the address of Stellar's DNS server, and is
+// included if it is valid.
 func LocalResolvers(own netip.Addr) []netip.AddrPort {
 	out := []netip.AddrPort{
 		netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 53}), DNSPort),
@@ -21,9 +24,12 @@ func LocalResolvers(own netip.Addr) []netip.AddrPort {
 	return out
 }
 
-// Covers reports whether publishing p would divert the traffic of a host socket that listens at local with the same
-// protocol and port. resolvers is the result of LocalResolvers. For a dual-stack port only IPv4 counts, because Stellar
-// leaves the IPv6 side to a program that listens only there.
+// Covers reports whether publishing p would divert traffic away from a listening socket on the host. local is the
+// socket's address. The socket is assumed to have the same protocol and port number as p. resolvers is the result of
+// LocalResolvers.
+//
+// If p is dual-stack, Covers considers only IPv4. A host program that listens only on IPv6 continues to receive its
+// traffic.
 func (p Port) Covers(local netip.AddrPort, resolvers []netip.AddrPort) bool {
 	switch at := local.Addr(); {
 	case !p.ServesIPv4() && (!p.ServesIPv6() || at.Is4()):

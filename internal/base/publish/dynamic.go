@@ -17,8 +17,8 @@ func (p Port) At(hostPort uint16) Port {
 	return p
 }
 
-// Allows reports whether the fixed port q satisfies the dynamic port p. A dual-stack q also satisfies a single-family
-// p, because earlier releases saved ports on 0.0.0.0 as dual-stack.
+// Allows reports whether the fixed port q is a valid choice for the dynamic port p. q may be dual-stack even if p is
+// restricted to one IP version, because earlier releases saved ports on 0.0.0.0 as dual-stack.
 func (p Port) Allows(q Port) bool {
 	if q.Family == Both {
 		q.Family = p.Family

@@ -28,7 +28,8 @@ type Port struct {
 // Family restricts a port that is published on all addresses to one IP version.
 type Family uint8
 
-// Both corresponds to the notation 80:80, IPv4 to 0.0.0.0:80:80, and IPv6 to [::]:80:80.
+// The address families. A port's notation selects the family: 80:80 means Both, 0.0.0.0:80:80 means IPv4, and
+// [::]:80:80 means IPv6.
 const (
 	Both Family = iota
 	IPv4

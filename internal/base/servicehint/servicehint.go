@@ -60,8 +60,8 @@ func namesSystemd(text string) bool {
 	return strings.Contains(text, "systemctl ") || strings.Contains(text, "journalctl ")
 }
 
-// ForOtherNodes rewrites only the commands that text tells the user to run on another node. Use it if another host may
-// already have applied ForHost to the text.
+// ForOtherNodes is like ForHost, but rewrites only the commands that are meant to be run on another node. Use it if
+// another host may already have applied ForHost to the text.
 func ForOtherNodes(text string) string { return Systemd.Rewrite(text) }
 
 // These patterns are compiled on demand to save start-up time, because the CNI plugins and the runc wrapper run for
@@ -119,7 +119,8 @@ func (m Manager) rewriteAll(text string) string {
 }
 
 const (
-	// showLog stands for a journalctl command, for which commandPattern captures an empty verb.
+	// showLog is the verb that represents a journalctl command. It is empty because commandPattern captures no verb for
+	// journalctl.
 	showLog = ""
 	// dnsService exists only under systemd. Elsewhere the agent starts the DNS server.
 	dnsService = "stellar-dns"

@@ -22,7 +22,8 @@ type Backend struct{ Ready func() (*Parts, error) }
 // Parts holds the components of a running node that a Backend uses.
 type Parts struct {
 	*membership.Member
-	// SecureCAKey fails unless a voter other than the leaving one holds the CA's key.
+	// SecureCAKey makes sure that the CA's key is not lost when a node leaves. It returns an error unless a remaining
+	// voter holds the key.
 	SecureCAKey func(ctx context.Context, leaving ipam.NodeID) error
 	// EnterRaft restarts this follower as a member of Raft.
 	EnterRaft func(context.Context) error

@@ -42,7 +42,7 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	if err := n.refuseHidden(m); err != nil && !n.Votes(m.ID) {
 		return api.RaftPeer{}, err
 	}
-	// This role's certificate does not allow Raft calls, so the node could not lead.
+	// A member with the role "node" could never act as leader, because its certificate does not permit Raft calls.
 	if m.Role == ipam.RoleNode {
 		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "%s has the role node and never votes", m.Name).
 			WithHint("on " + m.Name + ": `stellar cluster leave`, then join again with a token from `stellar cluster token create --role server`")
@@ -60,11 +60,11 @@ const (
 	promotePoll    = 250 * time.Millisecond
 )
 
-// promoteFollower makes a follower a server, tells it to join Raft, and gives it a vote once it has caught up. It is
-// idempotent.
+// promoteFollower turns a follower into a voting server. It changes the follower's role, tells the follower to join
+// Raft, and grants the vote once the follower has caught up. The call is idempotent.
 //
-// If the cluster has a single voter, the leader adds voters only in pairs. The call for the second follower waits until
-// the leader has done so.
+// If the cluster has a single voter, the leader adds new voters only in pairs. In that case, the call for the second
+// follower waits until the leader has promoted both.
 func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	m := n.Node(ipam.NodeID(c.Node))
 	if m.ID == "" || m.Removed {

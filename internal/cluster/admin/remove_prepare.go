@@ -14,11 +14,11 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// electionWait is how long the removal of the only voter waits for that voter to lead.
+// electionWait limits the wait for a leader election when the node being removed is the cluster's only voter.
 const electionWait = 3 * time.Second
 
-// endCluster removes the cluster's only member. It just fences this node, because no other node exists to read a
-// tombstone.
+// endCluster removes this node when it is the cluster's only member. It only marks the node as removed locally, by
+// setting its fence. It writes no tombstone, because no other node exists to read one.
 func (n *Parts) endCluster(ctx context.Context, force bool) error {
 	if !force {
 		if err := n.refuseInUse(ctx, n.Identity().ID); err != nil {
@@ -53,8 +53,8 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 		return nil
 	}
 	for _, m := range standbys {
-		// Try without Force first. The leader returns ErrQuorum only after it has checked that the standby is up to
-		// date, so forcing the promotion is then safe.
+		// Try without Force first, so that the leader checks that the standby is up to date. ErrQuorum implies that
+		// this check has passed, so it is then safe to force the promotion.
 		promote := raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID}
 		err := n.ChangeRaft(ctx, promote)
 		if promote.Force = true; errors.Is(err, raftstore.ErrQuorum) {
