@@ -20,8 +20,9 @@ func (n *Node) newCatalog() *catalog.Keeper {
 	})
 }
 
-// applyDiscoveryPins writes the catalog's pins into the ruleset. While the node starts, the previous agent's pins
-// stay in force. The catalog applies its pins again after connectCatalog.
+// applyDiscoveryPins installs the discovery catalog's firewall rules; see noderules.DiscoveryPin. While the node is
+// starting, it does nothing, and the previous agent's rules remain active. The catalog calls it again after
+// connectCatalog.
 func (n *Node) applyDiscoveryPins(pins []noderules.DiscoveryPin) error {
 	if network := n.pinnedNetwork.Load(); network != nil {
 		return network.SetDiscoveryPins(pins)

@@ -24,8 +24,9 @@ import (
 // an interface.
 const minKernelRetry, maxKernelRetry = 250 * time.Millisecond, 5 * time.Second
 
-// requireKernel keeps a node from creating or joining a cluster if it could not attach containers there. subnetBits
-// is the prefix length of the cluster's subnets, or 0 if that is not known.
+// requireKernel returns an error if the kernel lacks a feature that is needed to attach containers. The check runs
+// before the node creates or joins a cluster. subnetBits is the prefix length of the cluster's subnets, or 0 if
+// unknown.
 func (n *Node) requireKernel(subnetBits int) error {
 	if n.HasCluster() || n.IsRouter() {
 		return nil
@@ -118,8 +119,8 @@ func (n *Node) reportKernel(add membership.AddCheck) {
 	}
 }
 
-// ofMember is like the function `of`, for a backend that needs only the membership. It also works while the kernel
-// refuses the host's rules or interfaces.
+// ofMember returns a getter for a backend that depends only on the cluster membership. Unlike a getter from the
+// function `of`, this getter works even while the kernel refuses Stellar's rules or interfaces.
 func ofMember[T any](n *Node, pick func(*cluster.Member) T) func() (T, error) {
 	whenReady := of(n, func(p *parts) T { return pick(p.Member) })
 	return func() (T, error) {

@@ -112,8 +112,11 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 	}
 }
 
-// exchange tells the monitor which peers to probe and which peers have sent traffic, and returns the monitor's non-nil
-// snapshot. ok is false if the DNS server has been unreachable for less than monitorFallback.
+// exchange sends an update to the peer monitor, and returns the monitor's non-nil snapshot. The update lists the peers
+// to probe and the peers that have sent traffic.
+//
+// If the monitor in the DNS server is unreachable, exchange returns nil and false. Once the outage has lasted for
+// monitorFallback, exchange uses the agent's own monitor instead.
 func (l *monitorLink) exchange(ctx context.Context, want *monitor.Update, heard monitor.Update) (_ monitor.Snapshot, ok bool) {
 	update := func(told *monitor.Update) monitor.Update {
 		u := heard

@@ -72,8 +72,8 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 	}
 }
 
-// awaitDNSPoll waits until the next poll is due: at the first tick at which urgent returns true, or after dnsIdleInterval.
-// It returns false if ctx ends first.
+// awaitDNSPoll waits for up to dnsIdleInterval. It calls urgent once per interval, and stops waiting if urgent returns
+// true. The result is false if ctx ends during the wait.
 func awaitDNSPoll(ctx context.Context, interval time.Duration, urgent func() bool) bool {
 	for range dnsIdleInterval / interval {
 		if !chans.Wait(ctx, chans.NextTick(interval)) {

@@ -10,7 +10,7 @@ import (
 type Copies struct {
 	Nodes   []string // sorted
 	Unnamed []string // the nodes on which the user has not named the service in a command
-	// UnnamedRecords is the number of nodes in Unnamed to which the service is assigned.
+	// UnnamedRecords counts the nodes in Unnamed that nevertheless have the service assigned to them.
 	UnnamedRecords int
 	KeepData       bool
 }
@@ -38,8 +38,8 @@ func (p Project) CopiesOf(service string) (c Copies) {
 	return c
 }
 
-// WantsReplicaOn reports whether the user has asked for the service both here and on the given node. That is the case
-// if the node is a peer, and a command on each of the two machines has named the service.
+// WantsReplicaOn reports whether the user wants the service to run on both this machine and the given node. The node
+// must be one of p.Peers, and the user must have listed the service in a command on both machines.
 func (p Project) WantsReplicaOn(node, service string) bool {
 	isNamedThere := slices.ContainsFunc(p.peers, func(peer api.Placement) bool { return peer.Node == node && slices.Contains(peer.Named, service) })
 	return isNamedThere && slices.Contains(p.Own.Named, service)

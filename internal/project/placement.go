@@ -48,9 +48,10 @@ func Changed(p api.Placement, c api.PlacementChange) api.Placement {
 	}
 }
 
-// Placements returns the placements of all nodes, sorted by project and node. For the node self, it uses own instead of
-// the published records. It derives the running services from subnets and leases, so the result also covers nodes
-// without a record.
+// Placements returns the placements of all nodes, sorted by project and node. The local node's records come from the
+// argument own, and all other records come from published.
+//
+// Running services are derived from subnets and leases, so the result also covers nodes without a record.
 func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []api.Placement) (list []api.Placement) {
 	type key struct {
 		node    ipam.NodeID

@@ -93,8 +93,8 @@ func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
 	return p
 }
 
-// AcceptingJoin treats this machine as the target of another machine's --join, and returns the resulting project. It
-// does so only if this machine has a record of the project, and no third machine uses the project's name.
+// AcceptingJoin returns the project as it will be after this machine accepts another machine's --join. It returns p
+// unchanged if this machine has no record of the project, or if a third machine uses the same project name.
 func (p Project) AcceptingJoin() Project {
 	hasOnlyJoiner := len(p.namesakes) == 1 && p.namesakes[0].Joined
 	if p.Own.Recorded && hasOnlyJoiner {
@@ -142,7 +142,8 @@ func (p Project) HasJoined() bool { return p.Own.Joined }
 // IsActive reports whether this machine has a subnet or an address for the project.
 func (p Project) IsActive() bool { return p.Own.Up || isRunning(p.Own) }
 
-// JoinedElsewhere returns the name of another machine that has services of a split project with this name, or "".
+// JoinedElsewhere looks for another machine on which a project with this name is marked as joined and has services. It
+// returns the machine's name, or "" if there is none.
 func (p Project) JoinedElsewhere() string {
 	return cmp.Or(nodesOf(filter(filter(p.namesakes, isJoined), mayHaveServices))...)
 }
@@ -161,7 +162,7 @@ func isJoined(p api.Placement) bool  { return p.Joined }
 func isUp(p api.Placement) bool      { return p.Up }
 func isRunning(p api.Placement) bool { return len(p.Running) > 0 }
 
-// isDeclared reports whether a command has made the machine a member.
+// isDeclared reports whether the machine became a member of the project explicitly, through a user's command.
 func isDeclared(p api.Placement) bool { return p.Joined || p.Up }
 
 // mayHaveServices reports whether services may be assigned to a machine. It is true for a machine without a record,

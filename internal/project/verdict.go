@@ -27,7 +27,8 @@ func (p Project) OnlyElsewhere(service string) bool {
 	return !p.Has(service) && len(p.HomeOf(service)) > 0
 }
 
-// Inherits reports whether a machine without a record may claim a service whose container already exists there.
+// Inherits reports whether this machine may claim a service that already has a local container. It applies when the
+// machine has no record of the project yet.
 func (p Project) Inherits(service string) bool {
 	// If another machine has claimed the service, the container may be left over from plain Docker. In that case,
 	// require that the local project already uses Stellar's networks.
@@ -37,8 +38,9 @@ func (p Project) Inherits(service string) bool {
 // Service describes a service that is about to start on this machine.
 type Service struct {
 	Name string
-	// FormerNames are the services whose data this service mounts. Suppose that the user renames another machine's "db"
-	// to "postgres". Comparing only the names would allow a second, empty database here.
+	// FormerNames lists the services whose data this service mounts. It is used to detect renamed services. For
+	// example, suppose that "db" runs on another machine and the user renames it to "postgres". Without FormerNames,
+	// "postgres" would look like a new service, and a second, empty database could start here.
 	FormerNames []string
 	KeepsData   bool // see workload.KeepsData
 }
@@ -57,8 +59,10 @@ func (p Project) Verdict(s Service) workload.Verdict {
 	return workload.Stray
 }
 
-// ContainerVerdict decides whether a container belongs on this machine, whichever tool started it. It considers other
-// machines' assignments only if they are certain, because a stray container loses its DNS names without a prompt.
+// ContainerVerdict decides whether a container belongs on this machine, regardless of which tool started it.
+//
+// A container on the wrong machine loses its DNS names, and the user is not asked first. To be safe, ContainerVerdict
+// therefore ignores a service's assignment to another machine unless that assignment is certain.
 func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	if !p.trustsClaimsOn(c.Service) {
 		p.peers = nil
@@ -89,8 +93,9 @@ func (p Project) trustsClaimsOn(service string) bool {
 	return len(related) >= 2 && isClaimed
 }
 
-// SplitServices returns the lower-case service names of the projects that are marked as joined, by project. A service's
-// value is true if the service is assigned only to nodes other than self. The result is never nil.
+// SplitServices returns the services of all projects that are marked as joined. The outer key is the project, and the
+// inner key is the service name in lower case. The value is true if the service is assigned only to nodes other than
+// self. The result is never nil.
 func SplitServices(all iter.Seq[ipam.Placement], self ipam.NodeID) map[string]map[string]bool {
 	placed := map[string]map[string]bool{}
 	for p := range all {

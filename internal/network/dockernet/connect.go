@@ -37,9 +37,12 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 	return candidatesOf(call, k.connections.all(), cluster, h)
 }
 
-// Connect checks the call again, records its connections, and notifies the agent. It waits for a running conversion.
-// If Connect fails, no connection has changed. If it succeeds, the caller can restore the earlier connections with
-// undo. Connect also cancels earlier requests to manage these networks, and undo does not restore those requests.
+// Connect validates the requested connections again, saves them, and notifies the agent. If a conversion is running,
+// Connect first waits for it to finish.
+//
+// On failure, no connection has changed. On success, the caller can call undo to restore the earlier connections.
+//
+// Connect also cancels any earlier requests for Stellar to manage these networks. undo does not restore those requests.
 func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
 	// Once the job has started, wait for it even if ctx ends, because the caller needs the undo function.
 	done := make(chan struct{})
@@ -204,8 +207,8 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 
 const listHint = "`stellar docker ls` lists Docker's networks"
 
-// refuseRival returns an error if another Docker network of this machine belongs to the same Stellar network. The
-// connection would join two networks that Docker keeps apart.
+// refuseRival returns an error if another local Docker network already belongs to the requested Stellar network.
+// Connecting both Docker networks would break Docker's isolation between them.
 func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all connections, h host) error {
 	const renameHint = "create one of the two Docker networks again with another name"
 	refuse := func(other, hint string) error {

@@ -91,7 +91,7 @@ func (c connection) problem(name string, cluster Cluster) string {
 	return fmt.Sprintf("Docker's connected network %s does not reach other machines, because %s: %s", name, m.cause, fix)
 }
 
-// active maps the name of each connection that is not suspended to its Stellar network.
+// active returns a map from connected Docker networks to their Stellar networks. It omits suspended connections.
 func (all connections) active(cluster Cluster) map[string]string {
 	names := map[string]string{}
 	for name, c := range all {

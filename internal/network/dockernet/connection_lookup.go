@@ -140,8 +140,8 @@ func (k *Keeper) saveSeen(h host) error {
 	})
 }
 
-// reviewConnections returns the problems of the suspended connections, by name. If a connection was suspended or has
-// resumed since the last notification, it notifies the agent.
+// reviewConnections returns a problem message for each suspended connection, keyed by Docker network name. It also
+// notifies the agent if the set of active connections has changed since the last notification.
 func (k *Keeper) reviewConnections(cluster Cluster) map[string]string {
 	all, problems := k.connections.all(), map[string]string{}
 	for name, c := range all {

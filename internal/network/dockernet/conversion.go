@@ -25,8 +25,9 @@ type replacement struct {
 	// Abandoned means that the current network is kept, because a step has failed or because removing the network would
 	// harm a container.
 	Abandoned bool `json:"abandoned,omitempty"`
-	// Automatic is true if background maintenance (Keeper.round) started the replacement. A failure is then not saved
-	// in record.Obstacle, because a saved obstacle would prevent retries. Such a replacement touches no container.
+	// Automatic is true if background maintenance (Keeper.round) started the replacement. An automatic replacement
+	// affects no containers. If it fails, the error is not saved in record.Obstacle, because that would prevent
+	// retries.
 	Automatic bool `json:"automatic,omitempty"`
 	// ReplaceableMACs is copied from api.DockerConversion.
 	ReplaceableMACs []string `json:"replaceableMACs,omitempty"`
@@ -45,7 +46,7 @@ type member struct {
 	// Networks lists the networks whose replacement affects this container. The list includes networks that the
 	// container uses indirectly, by sharing another container's namespace.
 	Networks []string `json:"networks"`
-	// Endpoints are the container's endpoint settings in the replaced networks, by network name.
+	// Endpoints maps the name of each replaced network to the container's endpoint settings in that network.
 	Endpoints map[string]endpointSettings `json:"endpoints,omitempty"`
 	// After lists the IDs of the containers that must start before this container. AfterHealthy lists the subset that
 	// must also be healthy first.

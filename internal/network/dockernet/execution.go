@@ -18,7 +18,7 @@ const (
 	maxAttempts = 4
 	// stepInterval is the pause after a failed step, and between two polls of dockerd or of a health check.
 	stepInterval = 500 * time.Millisecond
-	// healthTimeout bounds how long the containers of one conversion wait for the health of their dependencies.
+	// healthTimeout limits how long a conversion waits for containers' dependencies to become healthy.
 	healthTimeout = 2 * time.Minute
 	maxConcurrent = 16
 )

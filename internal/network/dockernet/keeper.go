@@ -56,7 +56,8 @@ type Keeper struct {
 	notified            atomic.Pointer[map[string]string] // the result of Connections at the last notification
 
 	unfinished *conversion // the conversion that the previous agent process did not complete, if any
-	// networkProblems holds the problems, by network name, from the last round in which dockerd answered.
+	// networkProblems maps network names to problem messages. It comes from the last maintenance round that reached
+	// dockerd.
 	networkProblems map[string]string
 
 	confirmed confirmedNetworks // has its own lock

@@ -26,7 +26,8 @@ func (h host) couldHavePicked(address string, n network) bool {
 	return err == nil && major >= randomMACsSince && isLocalUnicast
 }
 
-// uncertainMACs returns the fixed MAC addresses in the network n that Docker could have picked, by container name.
+// uncertainMACs returns the fixed MAC addresses in network n whose origin is unclear: either the user or Docker could
+// have chosen them. The result is keyed by container name.
 func (h host) uncertainMACs(n network) map[string]string {
 	macs := map[string]string{}
 	for _, c := range h.members(n) {

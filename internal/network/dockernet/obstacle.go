@@ -119,8 +119,11 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 	return ""
 }
 
-// containerObstacle names a container that would be removed, or could lose a setting, if the current network were
-// replaced by the target network. The containers in replaceableMACs may lose a MAC address that Docker could have picked.
+// containerObstacle checks whether replacing the current network with target would remove a container or lose one of
+// its settings. If so, it returns a description of the problem.
+//
+// replaceableMACs lists the containers that are allowed to lose their MAC address. This exception applies only to
+// addresses that Docker could have generated.
 func containerObstacle(h host, current, target network, replaceableMACs []string) string {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]

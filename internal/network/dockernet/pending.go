@@ -17,8 +17,10 @@ import (
 // pendingTimeout is short, because `stellar status` must answer while dockerd hangs.
 const pendingTimeout = time.Second
 
-// Pending returns an error if dockerd runs and has no Docker network for one of the named Stellar networks. It asks
-// dockerd, because the last maintenance round may be older than a join, a start of dockerd or a prune.
+// Pending returns an error if any of the given Stellar networks is missing from a running dockerd.
+//
+// It queries dockerd directly, because the result of the last maintenance round may be stale. Since that round, the
+// node may have joined a cluster, dockerd may have started, or the user may have pruned networks.
 func (k *Keeper) Pending(ctx context.Context, names []string) error {
 	names = slices.DeleteFunc(slices.Clone(names), k.Connects) // The agent does not create connected networks.
 	names = slices.DeleteFunc(names, k.confirmed.has)
@@ -46,9 +48,11 @@ func (k *Keeper) Pending(ctx context.Context, names []string) error {
 	return nil
 }
 
-// confirmedNetworks caches the networks that dockerd has listed, for as long as their bridges exist. Without the cache, each
-// status call and metrics scrape would connect to dockerd, and socket activation would restart a dockerd that is being
-// stopped.
+// confirmedNetworks caches which networks are known to exist in Docker. An entry is valid as long as the network's
+// bridge exists.
+//
+// The cache avoids connecting to dockerd for every status call and metrics scrape. If dockerd is being stopped, such a
+// connection would restart it through socket activation.
 type confirmedNetworks struct {
 	mu          sync.Mutex
 	bridgeIndex map[string]int // by the Stellar network's name

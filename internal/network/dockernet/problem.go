@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// connectHint ends the problem of plain networks that `stellar docker connect` can connect.
+// connectHint returns a suffix for a problem message. The suffix tells the user to run `stellar docker connect` for the
+// given networks.
 func connectHint(names ...string) string {
 	command := "stellar docker connect"
 	for _, name := range names {
@@ -18,13 +19,14 @@ func connectHint(names ...string) string {
 	return "; type `" + command + "`"
 }
 
-// cannotCreate begins the problem of a network that is missing while dockerd does not answer. The reason follows.
+// cannotCreate returns the prefix of the message for a network that cannot be created while dockerd is unavailable. The
+// caller appends the reason.
 func cannotCreate(name string) string {
 	return "the agent cannot create Docker's network " + name + ": "
 }
 
-// mergeProblems turns the problems, which are keyed by network name, into a sorted list. Networks that are merely not
-// connected share one entry, and so do the networks that wait for dockerd.
+// mergeProblems converts a map of per-network problem messages to a sorted list. It combines all "not connected"
+// messages into one entry, and combines all "cannot create" messages into another entry.
 func mergeProblems(byName map[string]string) []string {
 	var unconnected, uncreated []string
 	var daemonProblem string

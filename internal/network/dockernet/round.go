@@ -63,9 +63,9 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	return seenErr == nil && err == nil
 }
 
-// problemsWithoutDaemon returns the problems to report while dockerd is unavailable. It keeps the earlier problem of each
-// network that is still wanted or still has a bridge. If Docker is installed, it also reports wanted networks that have no
-// bridge.
+// problemsWithoutDaemon returns the problems to report while dockerd is unavailable. There are two kinds:
+//   - An earlier problem is repeated if its network is still wanted or still has a bridge.
+//   - A wanted network without a bridge is reported as missing, provided that Docker is installed.
 func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason string) map[string]string {
 	problems := map[string]string{}
 	_, err := os.Stat(k.daemon.Socket())

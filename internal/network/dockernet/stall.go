@@ -8,16 +8,18 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// stall is the unfinished part of a conversion: the networks that Docker has removed and refuses to create again, and
-// their containers. Keeper.Run retries it between other jobs. There is at most one stall; see stall.refuse.
+// stall is the unfinished part of a conversion. A conversion stalls when Docker has removed a network and then refuses
+// to recreate it. The stall holds the affected networks and their containers.
+//
+// Keeper.Run retries the stall between other jobs. At most one stall exists at a time; see stall.refuse.
 type stall struct {
 	rest   *conversion
 	reason string    // Docker's error
 	ended  chan host // gets Docker's state when the conversion is complete
 }
 
-// splitStalled separates the finished replacements from the stalled replacements, and returns the latter as a conversion to
-// retry. reason is "" if nothing is stalled. The results share their elements with c.
+// splitStalled splits c into the finished replacements and a new conversion, rest, that retries the stalled
+// replacements. reason is Docker's error, or "" if nothing is stalled. The results share memory with c.
 func (c *conversion) splitStalled() (finished []*replacement, rest *conversion, reason string) {
 	rest = &conversion{Members: c.membersWhere(c.isStalled)}
 	for _, r := range c.Networks {

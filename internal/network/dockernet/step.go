@@ -49,8 +49,9 @@ func (s step) concerns(name string) bool {
 	return s.network.Name == name || s.network.Labels[placeholderLabel] == name
 }
 
-// next returns the steps that are due, which may run concurrently. It returns none when the conversion is complete.
-// It is pure, and accepts any state of Docker that an interruption may have left.
+// next returns the conversion's next steps, or nil if the conversion is complete. The steps may run concurrently.
+//
+// next has no side effects. It can resume an interrupted conversion, whatever state Docker was left in.
 func (c *conversion) next(h host) []step {
 	for _, phase := range []func(host) []step{c.placeholders, c.stops, c.removals, c.creations, c.connections, c.starts, c.pauses} {
 		if steps := phase(h); len(steps) > 0 {

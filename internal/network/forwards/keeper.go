@@ -198,8 +198,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 
 // observe collects the current forwarded ports and their containers.
 //
-// This node's copy of the cluster state can be older than the state that `last` was built from, as after a restart.
-// observe then reuses the ports of `last`, and sets `complete` to false.
+// The argument last is the previous result. After a restart, for example, last can be newer than this node's copy of
+// the cluster state. In that case, observe reuses the previous ports and returns false.
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {

@@ -50,9 +50,10 @@ func (m *Manager) Fingerprints() map[string]string {
 	return m.plan.Load().without(m.failed).fingerprints()
 }
 
-// InForce waits until this node has applied the network configuration at the given Raft index, or until ctx ends. It returns
-// the applied index and, if that is lower than requested, the reason. A change to a network that has failed on this node
-// does not count as applied.
+// InForce waits until this node has applied the network configuration at the given Raft index, or until ctx ends. It
+// returns the index applied so far. If that index is lower than requested, the error gives the reason.
+//
+// If a network has failed on this node, a change to that network does not count as applied.
 func (m *Manager) InForce(ctx context.Context, index uint64) (uint64, error) {
 	for {
 		m.mu.Lock()

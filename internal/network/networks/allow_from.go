@@ -23,9 +23,10 @@ func dockerAllowFrom(s *ipam.State) ipam.AllowFrom {
 	return ipam.AllowNone
 }
 
-// proposeUpProject proposes c. If a member is too old to support c.Closed, it creates the networks first and sets
-// --allow-from none afterwards, before they have containers. Only servers may change that setting, so on other nodes it
-// returns a warning for each network instead.
+// proposeUpProject proposes c, with a fallback for clusters in which a member is too old to support c.Closed.
+//
+// The fallback creates the networks, and then sets --allow-from none before any container is attached. Only servers may
+// change that setting. On other nodes the second step fails, and the result has a warning for each new network.
 func proposeUpProject(ctx context.Context, m Members, c ipam.UpProject) (notices []string, err error) {
 	if err := m.Propose(ctx, c); !c.Closed || !errors.Is(err, raftstore.ErrOldMember) {
 		return nil, err
@@ -57,8 +58,9 @@ func openToLANNotice(network string) string {
 		network, setCommand(network, ipam.AllowNone))
 }
 
-// OpenToLAN returns a note for each of Docker's networks that has --allow-from private although the default is now "none".
-// The parameter names lists the networks in which Docker has containers on this node.
+// OpenToLAN returns a note for each Docker network that is more open than the default. That is the case if the network
+// uses --allow-from private while the default is "none". The caller passes the names of the networks that have Docker
+// containers on this node.
 func OpenToLAN(s *ipam.State, names []string) (notes []string) {
 	if dockerAllowFrom(s) != ipam.AllowNone {
 		return nil

@@ -32,8 +32,8 @@ type DockerEndpoint struct {
 	Container, Name string // the container's ID and name
 	Network         string
 	ByDocker        bool // the container is a member only through a Docker network, and not by a label
-	// Pending means that the agent is still trying to attach the container, and Rejected that it has given up. Reason
-	// explains both states.
+	// Pending is true while the agent is still trying to attach the container. Rejected is true if the agent has given
+	// up. In both cases, Reason holds the explanation.
 	Pending, Rejected bool
 	Reason            string
 	Unpublished       bool // the replicated state lacks the endpoint's names
@@ -224,8 +224,8 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 	}
 }
 
-// unseenNotices names the running containers for which the agent has no endpoint. That is not an error, because such a
-// container may just have exited.
+// unseenNotices returns notices about running containers that have no endpoint in the agent. A missing endpoint is not
+// an error, because the container may have just exited.
 func unseenNotices(candidates []dockernet.Candidate, endpoints []DockerEndpoint) (notices []string) {
 	for _, c := range candidates {
 		unseen := maps.Clone(c.Members)
@@ -242,8 +242,8 @@ func unseenNotices(candidates []dockernet.Candidate, endpoints []DockerEndpoint)
 	return notices
 }
 
-// adds reports whether the endpoint belongs to a network that this call connects. A container with an invalid label
-// has one endpoint without a network.
+// adds reports whether the endpoint belongs to one of the networks being connected. If a container has an invalid
+// label, its only endpoint has an empty Network field. Such an endpoint is matched by container ID alone.
 func (c *connector) adds(e DockerEndpoint) bool {
 	return slices.ContainsFunc(c.candidates, func(n dockernet.Candidate) bool {
 		inNetwork := e.Network == n.Network || e.Network == ""

@@ -18,7 +18,7 @@ import (
 // leading underscore.
 func standaloneProject(network string) string { return "_" + network }
 
-// connectPlan lists the changes to the cluster that a connection of Docker networks needs.
+// connectPlan lists the cluster changes that are required to connect Docker networks.
 type connectPlan struct {
 	projects   []api.ProjectSpec
 	placements []api.PlacementChange
@@ -40,7 +40,7 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		}
 		shared := project.ForCommand(own, placements, project.Command{Join: join, OwnNetworks: true})
 		elsewhere := cmp.Or(shared.UpElsewhere(), shared.JoinedElsewhere())
-		// A network that the user has created by hand counts as external, unless it has a name that compose generates.
+		// Treat a manually created network as external, unless its name follows compose's pattern PROJECT_NETWORK.
 		belongsToCompose := c.Project != "" || strings.HasPrefix(c.Name, owner+"_")
 		takesPart := shared.HasJoined() || n.joinedFor(owner)
 		needsJoin := belongsToCompose && elsewhere != "" && !takesPart
@@ -52,7 +52,7 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		if exists {
 			definition = api.ProjectNetwork(n.Definition(n.Access))
 		}
-		// As in `stellar compose up`, the namespace is nerdctl's, so that machines with either engine can join.
+		// Use nerdctl's namespace, as `stellar compose up` does. This lets both Docker and nerdctl machines join.
 		out.projects = append(out.projects, api.ProjectSpec{
 			Name: owner, Namespace: defaultNamespace, Docker: true, Join: join || takesPart || !belongsToCompose,
 			Networks: []api.ProjectNetwork{definition},
@@ -121,8 +121,9 @@ func exposureNotice(n Network) string {
 // reservedPerSubnet counts a subnet's first address, its gateway and its last address.
 const reservedPerSubnet = 3
 
-// refuseCrowded returns an error if this node's subnet in n has too few addresses for the containers. owners are the
-// containers that have an address there already. A network that is yet to be created gets a /24 at best.
+// refuseCrowded returns an error if this node's subnet in n is too small for the candidate's containers. owners lists
+// the containers that already have an address in the subnet. If n does not exist yet, the check assumes the best case,
+// a /24.
 func refuseCrowded(c dockernet.Candidate, n Network, owners []ipam.Owner) error {
 	bits := cmp.Or(n.SubnetBits, dockerSubnetBits)
 	room := 1<<(32-bits) - reservedPerSubnet

@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// errDeparting is returned for a network whose subnet the cluster may have freed.
+// errDeparting means that this node has asked to leave a network, so its subnet may already have been freed.
 var errDeparting = errors.New("`stellar compose down` has not been confirmed on this node: run `stellar compose up` or `down` again when the cluster has a leader")
 
 // departure identifies a subnet that this node has asked the cluster to free. The request may be committed without this node
@@ -83,8 +83,10 @@ func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.departures.unconfirmed = slices.DeleteFunc(m.departures.unconfirmed, func(d departure) bool { return slices.Contains(was, d) && !slices.Contains(open, d) })
 }
 
-// confirmHeld cancels the pending departure from each given network in which this node still has its subnet. Call it only
-// after a successful proposal, which guarantees that the local state includes all earlier proposals.
+// confirmHeld cancels the pending departures from the given networks, provided that this node still holds the subnets.
+//
+// Call it only after a successful Raft proposal. Only then is the local state guaranteed to reflect all earlier
+// proposals.
 func (m *Manager) confirmHeld(networks ...string) {
 	latest := m.latest()
 	m.logUnsaved(m.changeDepartures(func(d *departures) {

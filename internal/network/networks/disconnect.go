@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// leaveTimeout bounds the wait for a leader when the node leaves the Stellar network of a disconnected network.
+// leaveTimeout limits how long `stellar docker disconnect` waits for a Raft leader in order to leave a Stellar network.
 const leaveTimeout = 8 * time.Second
 
 // DisconnectDocker implements server.DockerConnector.
@@ -61,8 +61,8 @@ func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnec
 	return result, nil
 }
 
-// disconnectNotices warns of the settings that are lost when a project's network is removed because its last node
-// leaves.
+// disconnectNotices returns a warning if disconnecting would lose a network's settings. This happens when the last node
+// leaves a project's network, because the network is then deleted.
 func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
 	n, _ := s.Network(o.Network)
 	if n.Project.Name == "" || len(o.OtherNodes) > 0 {
@@ -104,9 +104,9 @@ func (p *Parts) awaitDetached(ctx context.Context, outcomes []api.DockerConnecti
 	}
 }
 
-// leaveDisconnected takes this node out of the Stellar network of a disconnected Docker network, unless another Docker
-// network still uses that Stellar network. It returns a notice if leaving fails, or if containers still have leases
-// there.
+// leaveDisconnected makes this node leave a Stellar network after the corresponding Docker network was disconnected. It
+// does nothing if another Docker network still uses the Stellar network. It returns a notice for the user if leaving
+// fails, or if containers still have addresses in the network.
 func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerConnectionOutcome) (notice string) {
 	m := p.Manager
 	n := m.latest().network(o.Network)
@@ -133,9 +133,10 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	return ""
 }
 
-// recordedOnlyByConnect reports whether this node's record of a project can be deleted: `stellar compose` has not
-// started the project here, and the node has left all the project's networks. A record that is marked as joined must
-// stay, because it says which machine has a service's data.
+// recordedOnlyByConnect reports whether this node's record of a project can be deleted. All of these must be true:
+//   - `stellar compose` has not started the project on this node.
+//   - The node has left all of the project's networks.
+//   - The record is not marked as joined. A joined record is needed to tell which machine has a service's data.
 func (m *Manager) recordedOnlyByConnect(project string) bool {
 	p := m.Projects().ProjectOf(project, nil)
 	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.joinedFor(project) })

@@ -9,8 +9,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A project's network is deleted when its last node leaves it, and the next `up` creates it without discovery. Discovery
-// does not come back by itself, because an unrelated project may have taken the name. This file tells the user instead.
+// This file warns the user when a project's network has lost its --discovery setting.
+//
+// The setting is lost when the last node leaves, because the network is then deleted. The next `stellar compose up`
+// recreates the network with discovery off. The setting is not restored automatically, because an unrelated project may
+// now be using the same name.
 
 func endedDiscoveryText(network string) string {
 	return fmt.Sprintf("discovery of network %s ended when `stellar compose down` or another command deleted the network, so proxies get no updates%s"+

@@ -31,8 +31,9 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 	return b.Docker.Convert(ctx, call, progress)
 }
 
-// joinStandalone handles `network create --docker` for a network that `stellar docker connect` has created. The network
-// cannot change its owner, so only this node joins it and gets a managed Docker network.
+// joinStandalone handles `network create --docker` when `stellar docker connect` has already created the network. Such
+// a network belongs to a synthetic project, and its owner cannot be changed. The command therefore affects only this
+// node, which joins the network and creates a managed Docker network for it.
 func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api.NetworkSpec) (api.NetworkDetail, error) {
 	var hasDiscovery bool
 	p.View(func(state *ipam.State) { hasDiscovery = state.Discovery(n.Name) })

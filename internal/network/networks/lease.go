@@ -84,8 +84,10 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 	return addr, giveBack, err
 }
 
-// hasBroadcast reports whether containers treat the last address of this node's subnet as a broadcast address. Routed
-// containers use the whole network's prefix length, so for them this applies only to the last subnet of the prefix.
+// hasBroadcast reports whether containers treat the last address of this node's subnet as a broadcast address.
+//
+// In routed mode, containers are configured with the prefix length of the whole network. Their broadcast address is
+// therefore in this node's subnet only if that subnet is the last in the network's prefix.
 func (n Network) hasBroadcast() bool {
 	subnet := n.Subnet.Prefix
 	i := slices.IndexFunc(n.Prefixes(), subnet.Overlaps)

@@ -54,7 +54,8 @@ type Config struct {
 	Phase func(string)
 	// HostRanges, if set, lists the address ranges that the host uses outside Stellar.
 	HostRanges func() ([]HostRange, error)
-	// Docker owns the node's Docker networks, and DockerBridges is netsetup.Network.DockerBridges. Both may be nil on a node without Docker.
+	// Docker manages the node's Docker networks. DockerBridges lists their bridges; see netsetup.Network.DockerBridges.
+	// Both fields may be nil on a node without Docker.
 	Docker        *dockernet.Keeper
 	DockerBridges func() map[string]string
 }
@@ -281,9 +282,10 @@ func (m *Manager) retired() []*allocator {
 	return slices.DeleteFunc(slices.Clone(m.allocators()), func(a *allocator) bool { return !a.retired.Load() })
 }
 
-// specs returns p.specs with two adjustments. If this node has lost its subnet in a network, the old subnet stays
-// configured, so that its containers keep working. If a prefix still contains containers of a removed network, it gets no
-// subnet, so that those containers are isolated.
+// specs is like Plan.specs, but adjusts the result for existing containers:
+//   - If this node has lost a subnet, the subnet stays configured, so that its containers keep working.
+//   - If containers of a removed network still use a prefix, no subnet is configured in that prefix. This isolates the
+//     leftover containers.
 func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	former := map[string]netip.Prefix{}
 	for _, a := range slices.Backward(m.allocators()) {
@@ -313,13 +315,17 @@ func (m *Manager) leftoversIn(prefix netip.Prefix) *allocator {
 	return nil
 }
 
-// errOccupied returns the error for a new network whose addresses this retired allocator still uses.
+// errOccupied returns an error saying that this retired allocator's addresses are still in use. The error explains why
+// a new network cannot use them yet.
 func (a *allocator) errOccupied() error {
 	return fmt.Errorf("containers of the former network %s still have addresses in %s", a.network.Name, a.network.Subnet.Prefix)
 }
 
-// openAll opens an allocator for each new subnet in the plan, and returns the errors of unusable networks by name. If
-// saveErr is set, it opens no allocator, because the subnet would be forgotten after a restart.
+// openAll opens an allocator for each new subnet in the plan. It returns an error for each unusable network, keyed by
+// network name.
+//
+// saveErr is the error from saving the plan. If it is not nil, no allocator is opened, because the node would forget
+// the new subnets after a restart.
 func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string]error {
 	failed := map[string]error{}
 	open := m.allocators()

@@ -35,8 +35,8 @@ type overlapTracker struct {
 	seen    map[netip.Prefix]bool // the host ranges observed since the agent started
 }
 
-// mark returns the plan with Network.Overlap filled in. Only networks that are new to this node can become unavailable, so
-// that a host route added later does not disconnect running containers.
+// mark returns the plan with Network.Overlap filled in. It looks for new overlaps only in networks that this node sees
+// for the first time. Otherwise, adding a host route could disconnect running containers.
 func (t *overlapTracker) mark(p, before Plan) Plan {
 	ranges := sync.OnceValue(func() []HostRange { return t.hostRanges(p) })
 	p.Networks = slices.Clone(p.Networks)

@@ -72,8 +72,9 @@ func (n Network) admits(namespace string) bool {
 	return n.Access.Admits(namespace) || ofDocker && admitsDocker
 }
 
-// closedToGuests reports whether the network blocks containers in other Docker networks, as Docker itself would. Those
-// containers are blocked despite --allow-from private, so the operator has to allow them explicitly.
+// closedToGuests reports whether the network blocks connections from containers in other Docker networks. This mirrors
+// Docker's own isolation. The option --allow-from private does not admit those containers; the operator must allow them
+// explicitly.
 func (n Network) closedToGuests() bool {
 	return (n.Project.Name != "" || n.Docker) && n.AllowFrom == ipam.AllowPrivate
 }

@@ -7,9 +7,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// keepHeld carries networks and subnets over from the earlier plan if a restore has dropped them from the replicated state.
-// Containers thus keep working until the node has reclaimed its subnets. A network that is carried over has no grants, and
-// replaces any older network with the same name or addresses.
+// keepHeld handles networks and subnets that are missing from the replicated state after a backup was restored. It
+// copies them from the earlier plan into p, so that containers keep working until the node has reclaimed its subnets.
+//
+// A copied network has no grants. It replaces any older network with the same name or addresses.
 func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 	generation, reclaim := s.Generation()
 	if self, _ := s.Node(node); !reclaim || self.Removed {

@@ -10,9 +10,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// resize changes the size of a network's per-node subnets. One log entry removes the network and creates it again with its
-// settings and grants, so no node sees it missing. This node's containers lose their interface for a moment, and get their
-// address again if it lies in the new subnet.
+// resize changes the size of a network's per-node subnets, by recreating the network with the same settings and grants.
+// The removal and the creation share one Raft log entry, so no node sees the network disappear.
+//
+// This node's containers briefly lose their interfaces. A container keeps its address if the new subnet contains that
+// address.
 func (b *Backend) resize(ctx context.Context, p *Parts, name string, bits int) error {
 	var commands []ipam.Command
 	var snapshot *ipam.Snapshot

@@ -9,12 +9,12 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// saved is the content of the file in which a node stores its networks. A node that starts without a leader needs it to know
-// its subnets, because its replica may be out of date.
+// saved is the on-disk form of a node's networks. A node that starts without a Raft leader reads its subnets from this
+// file, because its copy of the cluster state may be out of date.
 type saved struct {
 	Plan    Plan      `json:"plan"`
 	Leaving []Network `json:"leaving,omitempty"` // former networks in which containers still have addresses
-	// Departing are subnets of Plan that the cluster may have freed.
+	// Departing lists the subnets in Plan that this node has asked to give up. The cluster may already have freed them.
 	Departing []departure `json:"departing,omitempty"`
 }
 
@@ -62,8 +62,9 @@ func (m *Manager) write(now saved) error {
 	return nil
 }
 
-// leavingBy returns s.Leaving plus the saved networks in which this node has since lost its subnet. Their endpoints must not
-// be adopted by a new network that reuses the addresses.
+// leavingBy returns the networks that this node is leaving. The result includes s.Leaving, and each saved network whose
+// local subnet is missing from the later plan. If a new network reuses their addresses, it must not adopt their
+// endpoints.
 func (s saved) leavingBy(later Plan, first Network) []Network {
 	leaving := slices.Clone(s.Leaving)
 	for _, n := range s.Plan.named() {

@@ -97,8 +97,8 @@ func (r *store) change(view View, c api.PlacementChange) error {
 	})
 }
 
-// apply updates a project's placement in f. If the record is full, it evicts the oldest project that is down and has no
-// services that other machines depend on.
+// apply updates a project's placement in f. If f is full, apply evicts the oldest project that is no longer needed. A
+// project is still needed if it is up, or if other machines depend on its services.
 func (r *store) apply(f *record.File, view View, c api.PlacementChange) error {
 	was := f.Project(c.Project)
 	now := project.Changed(was, c)

@@ -50,8 +50,8 @@ type applied struct {
 
 	// damaged is true if PathsFile was unreadable. The node then assumes encrypt=always until its replica has caught up.
 	damaged bool
-	// current is true once this process has applied an up-to-date state. Only later changes get a grace period, so that
-	// restarting the agent cannot extend the period.
+	// current is true once this process has applied an up-to-date cluster state. Until then, turning on encryption
+	// starts no grace period. Otherwise each restart of the agent could extend the grace period.
 	current  bool
 	graceEnd time.Time
 	// settleEnd is the time until which direct paths are kept after a restore.
@@ -81,8 +81,8 @@ func (a *applied) policy(v replica.View) (policy routes.Policy, frozen bool) {
 	return policy, older || !policy.Encrypt
 }
 
-// update sets the peers and the router of w, and advances each peer's path. The map alive holds the peers with a recent
-// handshake. It reports whether the state has to be saved.
+// update fills in w.Peers and w.Router, and moves each peer's path toward the wanted path. It reports whether the state
+// has to be saved. The argument alive is the set of peers with a recent WireGuard handshake.
 func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[string]bool, now time.Time) (changed bool) {
 	at, v := versionOf(s), replica.View{State: s, CaughtUp: w.Complete}
 	if at.Cluster != "" && a.Version.Cluster != "" && at.Cluster != a.Version.Cluster {
@@ -134,8 +134,9 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	return changed
 }
 
-// restorePath sets a peer's path to the path that the previous agent process saved, because the replica may still lack keys,
-// LANs or routers. It never restores an unencrypted path under encrypt=always.
+// restorePath applies the path that the previous agent process saved for a peer. The saved path is needed because the
+// local copy of the cluster state may still lack keys, LANs or routers. Under encrypt=always, an unencrypted path is
+// never restored.
 func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
 	switch {
 	case p.Path == routes.Tunnel, p.Path == routes.Relay:
@@ -151,8 +152,8 @@ func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
 	}
 }
 
-// step advances the path to each peer in w, and returns the new paths. A peer that is missing after a restore keeps its
-// path, like its routes, until the reclaim phase ends.
+// step calls peerPath.step for each peer in w, and returns the new paths. After a backup is restored, a peer may be
+// missing from w. That peer's path is kept until the reclaim phase ends, just as its routes are.
 func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[string]peerPath {
 	next := make(map[string]peerPath, len(a.Peers))
 	own := append([]netip.Prefix{w.Subnet}, w.Own...)

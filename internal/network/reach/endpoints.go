@@ -8,7 +8,8 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// addCandidates adds Config.Candidates to the endpoints of the nodes that can be dialled.
+// addCandidates extends each peer's tunnel endpoints with the addresses from Config.Candidates. It skips peers that
+// cannot be dialled.
 func (w *Ways) addCandidates(peers []tunnel.Peer) {
 	if w.cfg.Candidates == nil {
 		return

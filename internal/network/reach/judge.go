@@ -21,8 +21,8 @@ import (
 // enoughTries is the number of unanswered handshakes or probes after which a peer is reported as unreachable.
 const enoughTries = 4
 
-// recentAnswer is the maximum age of a probe reply that outweighs failed handshakes. It is shorter than the time that
-// enoughTries handshakes take.
+// recentAnswer is how long a probe reply counts as proof that a tunnel works, even if handshakes have failed. It is
+// shorter than the time needed for enoughTries handshake attempts.
 const recentAnswer = 2 * time.Second
 
 // known holds the facts from which problems with peer paths are diagnosed.

@@ -142,8 +142,8 @@ func (k *lanKeeper) next() time.Time {
 	return slices.MinFunc(append(times, next), time.Time.Compare)
 }
 
-// changing must be called before a new LAN is published. It resets the timers, so that the next step searches immediately
-// and reaches the same decision again if publishing fails.
+// changing resets the timers, so that the next call of step searches for a LAN immediately. Call it before publishing a
+// new LAN ID. If publishing then fails, step reaches the same decision again.
 func (k *lanKeeper) changing() {
 	k.nextJoin, k.searches = time.Time{}, 0
 	k.proveFailed()

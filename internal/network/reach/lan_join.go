@@ -94,9 +94,10 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	return lan
 }
 
-// splitting reports whether at least half of the responding members of o's LAN are off this node's link. In that case, o has
-// probably just moved here and not yet left its old LAN. Joining that LAN would replace working tunnels with broken direct
-// routes.
+// splitting reports whether node o seems to have moved to this link without leaving its old LAN yet. Joining that LAN
+// would replace working tunnels with broken direct routes.
+//
+// splitting probes the LAN's members, and returns true if at least half of those that respond are on another link.
 func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool {
 	members := slices.DeleteFunc(slices.Clone(v.others), func(m neighbour) bool { return m.lan != o.lan || m.ID == o.ID || !m.tunnels })
 	var here, elsewhere atomic.Int32
@@ -117,8 +118,8 @@ func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool 
 // joinCandidates returns the nodes that have a lower LAN ID and an on-link address. The least recently tried node comes first.
 func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	exists := map[ipam.NodeID]bool{}
-	// Nodes without a tunnel publish no LAN, so they appear in the first LAN wherever they are. Skip them if that LAN has a
-	// member with a tunnel.
+	// A node without a tunnel publishes no LAN ID. It therefore appears to be in the first LAN, whose ID is "",
+	// regardless of its real location. Skip such nodes if the first LAN also has a member with a tunnel.
 	proven := slices.ContainsFunc(v.others, func(o neighbour) bool { return o.lan == "" && o.tunnels })
 	for _, o := range v.others {
 		exists[o.ID] = true

@@ -111,8 +111,8 @@ func (k *lanKeeper) proveFailed() {
 	}
 }
 
-// reconnected is called when a tunnel comes up or goes down. If no LAN member is present, it repeats all link proofs,
-// because they may have failed only while no server was reachable.
+// reconnected is called when a tunnel comes up or goes down. If no LAN member is known to be on the link, reconnected
+// tests the direct link to every member again. The earlier tests may have failed only because no server was reachable.
 func (k *lanKeeper) reconnected() {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(k.members)), (*lanMember).present) {
 		k.proveAll()
@@ -201,8 +201,9 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	if !onLink {
 		mac = k.probe.resolve(ctx, m.link, nil)
 	}
-	// Under encrypt=always, container addresses should not appear on the link, so only check that the member is there. Run a
-	// full link proof only to confirm a failure, because that proof also alerts the member.
+	// Under encrypt=always, container addresses should not appear on the link, but a full link proof would expose them.
+	// So normally just check that the member is present. A failure is still confirmed with a full proof, because the
+	// proof also alerts the member.
 	var passes, answers bool
 	switch {
 	case encrypt && mac != nil && k.probe.dial(ctx, m.neighbour):
@@ -232,11 +233,12 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	return silent
 }
 
-// outvoted reports whether this node must leave its LAN. It must leave if the members with failed link proofs outnumber its
-// own group, which consists of itself and the members that are present. Silent members do not count.
+// outvoted reports whether this node must leave its LAN. It compares two groups, and ignores silent members:
+//   - this node and the members that are present on its link;
+//   - the members whose link proofs have failed.
 //
-// In a tie, the group with the lowest node ID stays. In a one-to-one tie this node always leaves, because the other node may
-// be unable to.
+// The smaller group leaves. In a tie, the group with the lowest node ID stays. As an exception, this node always leaves
+// if each group has one node, because the other node may be unable to leave.
 func outvoted(self ipam.NodeID, members []*lanMember) bool {
 	with, against := []ipam.NodeID{self}, []ipam.NodeID(nil)
 	for _, m := range members {

@@ -19,8 +19,8 @@ const (
 	probeInterval = 50 * time.Millisecond
 )
 
-// Probe tries a handshake with each peer that encrypt=always would reach by the tunnel, and
-// returns one result for each peer that this node can evaluate. It changes no route.
+// Probe tests the tunnels that encrypt=always would use, by attempting a handshake with each peer. It returns a result
+// for each peer that this node can evaluate. It does not change any routes.
 func (w *Ways) Probe(ctx context.Context) []api.TunnelProbe {
 	w.setProbing(+1)
 	defer w.setProbing(-1)
@@ -105,8 +105,9 @@ func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
 	return cut
 }
 
-// PlainPairs returns a problem for each unencrypted path of a node whose agent does not answer. That node cannot switch to
-// the tunnel, so its peers would drop its packets under encrypt=always.
+// PlainPairs returns a problem for each unencrypted path between the given node and its peers. Call it for a node whose
+// agent does not answer. Such a node cannot switch to the tunnel, so the peers would drop its packets under
+// encrypt=always.
 func PlainPairs(s *ipam.State, silent ipam.Node) (out []api.TunnelProbe) {
 	for _, p := range nodesOf(routes.PeersOf(s, silent.ID)) {
 		if plain(p.Path) {

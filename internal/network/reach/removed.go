@@ -8,9 +8,9 @@ import (
 // maxRemoved limits the removed subnets in PathsFile. The oldest are dropped first.
 const maxRemoved = 4096
 
-// SavedSubnets reads the PathsFile at path, and returns all subnets that this node routes or used to route. The replicated
-// state is not enough for finding stale connections, because it forgets a subnet while the kernel still tracks connections
-// to it.
+// SavedSubnets reads the PathsFile at path, and returns all subnets that this node routes or used to route. The result
+// is used to find stale connections. The kernel can still track connections to a subnet after that subnet has been
+// deleted from the replicated state.
 func SavedSubnets(path string) ([]netip.Prefix, error) {
 	a, err := loadApplied(path)
 	return append(a.Removed, allSubnets(a.Own, a.Peers)...), err

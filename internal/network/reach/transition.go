@@ -60,7 +60,8 @@ type plainPath struct {
 	Path routes.Path `json:"path"`
 	From netip.Addr  `json:"from"` // this node's address
 	To   netip.Addr  `json:"to"`   // the peer's address
-	// Keyless is true if either node had no tunnel key. A handshake then proves that the peer has applied the change.
+	// Keyless is true if either node had no WireGuard key while this path was in use. In that case, a successful
+	// handshake is enough to prove that the peer has applied the switch to the tunnel.
 	Keyless bool `json:"keyless,omitempty"`
 }
 

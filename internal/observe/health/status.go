@@ -28,8 +28,8 @@ const (
 	// DockerPending names a warning that appears while a running dockerd lacks a --docker network. `stellar wait ready`
 	// and `stellar status --wait` wait until the warning disappears.
 	DockerPending = "docker-pending"
-	// RecentJoin names a check that appears, with the state OK, while a recent join may explain another check's
-	// warning. `stellar status --wait` waits until the check disappears.
+	// RecentJoin is the name of an informational check, whose state is always OK. The check appears while other
+	// warnings may be due to a node that has just joined. `stellar status --wait` waits until the check disappears.
 	RecentJoin = "recent-join"
 )
 

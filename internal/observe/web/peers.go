@@ -51,7 +51,8 @@ type peerReply struct {
 	received  time.Time
 }
 
-// get returns the replies of the other nodes that can have containers, by node name.
+// get returns the latest reply from each other node, keyed by node name. It skips routers and removed nodes, which have
+// no containers.
 func (c *peerCache) get(ctx context.Context, nodes []api.Node) map[string]peerReply {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n api.Node) bool {
 		return n.Self || n.Role == api.RoleRouter || n.Status == api.NodeRemoved

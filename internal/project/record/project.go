@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// ProjectOf returns the named project as this node's agent sees it. The argument networks adds networks in which the
-// project has no address yet, such as the networks of a container that is just starting.
+// ProjectOf returns the named project as this node's agent sees it. The project is treated as using the given networks,
+// even if it has no address in them yet. This is needed, for example, for a container that is just starting.
 func (f File) ProjectOf(name string, all []api.Placement, networks ...string) project.Project {
 	own := f.Project(name)
 	own.Local = true
@@ -33,9 +33,11 @@ func (f File) Verdict(c workload.Container, all []api.Placement) workload.Verdic
 	return verdict
 }
 
-// Joins examines each local project whose name is marked as joined on another machine, but not on this machine. It
-// decides whether the other machine has joined the local project or runs an unrelated project. It calls placements only
-// if there is a project to examine.
+// Joins determines which local projects another machine has joined.
+//
+// It examines a local project if the project is not yet marked as joined, but another machine has a joined project with
+// the same name. If the two are the same project, the name is returned in joined. Otherwise it is returned in
+// unrelated. The placements function is called only if there is a project to examine.
 func (f File) Joins(published []project.Published, placements func() []api.Placement) (joined, unrelated []string) {
 	for _, own := range f.Projects {
 		namesakeIsJoined := slices.ContainsFunc(published, func(p project.Published) bool { return p.Joined && p.Project == own.Project })

@@ -67,8 +67,8 @@ type Sources struct {
 	Removed func() bool
 }
 
-// Keeper serves this node's discovery sockets, and collects the container lists that they show from all nodes.
-// Its methods are safe for concurrent use.
+// Keeper collects container lists from all nodes, and serves them on this node's discovery sockets. Its methods are
+// safe for concurrent use.
 type Keeper struct {
 	cfg       Config
 	wake      chan struct{}

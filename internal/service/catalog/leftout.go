@@ -10,18 +10,21 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// These limits ensure that report.LeftOut still fits in a peer message that holds maxReportBytes of containers.
+// Limits on the size of report.LeftOut. They ensure that a report fits in one peer message, even if its container list
+// already takes maxReportBytes.
 const (
 	maxLeftOut      = 1024
 	maxLeftOutBytes = 256 << 10
 )
 
-// leftOut is a container that has labels for a proxy, but is not listed. Its labels stay on its node.
+// leftOut describes a container that has reverse proxy labels but is omitted from the discovery list. The labels
+// themselves are not sent to other nodes.
 type leftOut struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
-	// Middlewares are the middlewares that the container defines and a listed container uses. Every node knows their
-	// names already, from the labels of the listed container.
+	// Middlewares lists the Traefik middlewares that this container defines, limited to those used by a listed
+	// container. Sharing these names reveals nothing new, because every node already sees them in the listed
+	// container's labels.
 	Middlewares []middleware `json:"middlewares,omitempty"`
 }
 
@@ -36,8 +39,11 @@ func hasCaddyLabel(labels map[string]string) bool {
 	return false
 }
 
-// findLeftOut returns the field LeftOut for this node's report. reports holds the network's reports of all nodes,
-// including this node. The containers with a used middleware come first, so that a limit affects them last.
+// findLeftOut computes report.LeftOut for this node. reports holds every node's report for one network, including this
+// node's own report.
+//
+// The result is truncated if it is too large. Containers whose middlewares are in use sort first, so they are dropped
+// last.
 func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report) (list []leftOut) {
 	listed := map[string]bool{}
 	for _, e := range reports[self].Containers {

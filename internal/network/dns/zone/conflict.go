@@ -12,13 +12,14 @@ import (
 // Conflict describes a DNS name that unrelated containers share, or that shadows a static record.
 type Conflict struct {
 	Name string // fully qualified, without the trailing dot
-	// Record is the name of a record that the containers shadow, as `stellar dns set` takes it.
-	// If it is empty, the containers are unrelated and share Name.
+	// Record is the name of the static record that the containers shadow, in the form that `stellar dns set` accepts.
+	// If Record is empty, the conflict is between unrelated containers that share Name.
 	Record     string
 	Containers []string // "NAMESPACE/ID on NODE", sorted
 }
 
-// Inventory is a copy of the names in a state, so that Conflicts needs no lock.
+// Inventory holds the hosts, static records and node names from the replicated state. It is a copy, so Conflicts can
+// run without locking the state.
 type Inventory struct {
 	hosts   []Host
 	records []Record
@@ -90,9 +91,9 @@ func (in Inventory) unrelated(hosts []*Host) bool {
 	return len(roles) > 1 && !separated
 }
 
-// shadowed returns the names of the static records that a container's fully qualified name would hide. These are the name
-// itself, with and without the network, and its parent. For example, a container named a.printer also hides the record
-// printer.
+// shadowed returns the names of the static records that a container would hide. The argument full is the container's
+// fully qualified name. For example, a container named a.printer hides three names under Domain: a.printer.NETWORK,
+// a.printer and printer.
 func shadowed(full, network string) []string {
 	name := strings.TrimSuffix(full, "."+network+"."+Domain)
 	return slices.Compact([]string{full, name + "." + Domain, name[strings.LastIndexByte(name, '.')+1:] + "." + Domain})

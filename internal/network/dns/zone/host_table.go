@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// hostTable holds the hosts of a zone by their IPv4 address, in a third of the memory that Host
-// values take. Entries are replaced and never changed, so a clone of the map is a snapshot.
+// hostTable holds the hosts of a zone, keyed by IPv4 address. Its packed entries use a third as much memory as Host
+// values. Entries are immutable, so cloning the map is enough to take a snapshot.
 type hostTable map[[4]byte]*packedHost
 
 // packedHost is a Host without its address, in 64 bytes.
@@ -84,7 +84,7 @@ func (t hostTable) get(a netip.Addr) (h Host) {
 	return h
 }
 
-// sublist returns list[from:to] without spare capacity, nil if that is empty.
+// sublist returns list[from:to] without spare capacity. It returns nil if the range is empty.
 func sublist(list []string, from, to int) []string {
 	if from == to {
 		return nil
@@ -92,7 +92,7 @@ func sublist(list []string, from, to int) []string {
 	return list[from:to:to]
 }
 
-// sorted yields the hosts by address.
+// sorted yields the hosts in order of their addresses.
 func (t hostTable) sorted() iter.Seq[Host] {
 	return func(yield func(Host) bool) {
 		for _, a := range slices.SortedFunc(maps.Keys(t), func(a, b [4]byte) int { return bytes.Compare(a[:], b[:]) }) {

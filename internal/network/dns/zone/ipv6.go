@@ -12,8 +12,8 @@ import (
 
 const Reverse6 = ".ip6.arpa."
 
-// IPv6 is the cluster's IPv6 setting. The zone stores no IPv6 address of a container: it maps the
-// IPv4 address into Prefix.
+// IPv6 is the cluster's IPv6 setting. The zone does not store containers' IPv6 addresses. It computes each address from
+// Prefix and the container's IPv4 address.
 type IPv6 struct {
 	// Prefix remains set while IPv6 is off, so that reverse queries for it are never forwarded upstream.
 	Prefix netip.Prefix `json:"prefix,omitzero"`

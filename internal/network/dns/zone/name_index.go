@@ -46,7 +46,8 @@ func (x nameIndex) matches(ref nameRef, key string) bool {
 	return ok && strings.HasPrefix(rest, ".") && rest[1:] == p.group.Value().network
 }
 
-// find looks up a fully qualified name. If single is true, the name resolves only to host. Otherwise n is its entry, or nil.
+// find looks up a fully qualified name. If the name is stored in x.single, find returns the host's address and sets
+// single to true. Otherwise it returns the name's entry n, which is nil if the name does not exist.
 func (x nameIndex) find(full string) (n *name, host [4]byte, single bool) {
 	key, ok := strings.CutSuffix(full, "."+Domain)
 	if !ok {

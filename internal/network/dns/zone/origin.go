@@ -14,7 +14,8 @@ type Origin struct {
 	// Position is zero in a zone that an earlier release saved.
 	Position replica.Position `json:"position,omitzero"`
 	Peers    []Peer           `json:"peers"`
-	// Fetched are the addresses for which a peer's report overrides the replicated state.
+	// Fetched lists the addresses whose data was fetched directly from a peer. That data overrides the replicated
+	// state.
 	Fetched []netip.Addr `json:"fetched"`
 }
 

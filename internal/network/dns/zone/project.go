@@ -13,7 +13,7 @@ import (
 // defaultCNINetwork is the CNI network name that `stellar cni install` gives to the default network.
 const defaultCNINetwork = "stellar"
 
-// maxProjectServices bounds the service names that the zone remembers of one project.
+// maxProjectServices is the maximum number of service names that the zone remembers per project.
 const maxProjectServices = 1024
 
 // project is a compose project with at least one host in the zone.
@@ -95,7 +95,8 @@ func (z *Zone) InheritServices(earlier *Zone) {
 	}
 }
 
-// StoppedServices are the full service names of this node's stopped containers, by compose project.
+// StoppedServices lists the services that have a stopped container on this node. It maps each compose project to fully
+// qualified service names.
 type StoppedServices map[string][]string
 
 func (s StoppedServices) Add(h Host) {

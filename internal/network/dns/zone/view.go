@@ -13,8 +13,8 @@ import (
 // container's networks. The file therefore need not change when the container joins or leaves a network.
 type view struct {
 	host Host // zero if the client is not a container, or is not in the zone yet
-	// source is the network of the client's address. Its Sees field also includes the client's other networks, and the networks
-	// that they may access.
+	// source is the network that contains the client's address. source.Sees is extended to include the client's other
+	// networks, as well as every network accessible from those networks.
 	source   Network
 	networks []string // the client's networks, in search order
 }
@@ -149,7 +149,7 @@ func (z *Zone) hasData(full string) bool {
 	return isAddr || z.records[full] != nil
 }
 
-// reserved reports whether the name directly under Domain is already taken, for example by a static record.
+// reserved reports whether the name <short>.stellar.internal is already taken, for example by a static record.
 func (z *Zone) reserved(short string) bool {
 	full := short + "." + Domain
 	return full == ownHostName || z.hasData(full)
