@@ -47,7 +47,7 @@ type Env struct {
 	copies map[string]string // see Rereadable
 }
 
-// ConfirmAll has the user confirm all actions with one question. Without actions, it asks nothing.
+// ConfirmAll asks the user to confirm all actions in a single prompt. It does nothing if the list is empty.
 func (e *Env) ConfirmAll(actions []string) error {
 	if len(actions) == 0 {
 		return nil

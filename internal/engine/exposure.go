@@ -10,8 +10,11 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// Exposure holds the names of the containers that a command brings into networks with discovery, by Stellar network.
-// A proxy may publish these containers, so the command must announce them before it changes anything.
+// Exposure lists the containers that a command adds to networks that have discovery enabled. It maps each Stellar
+// network's name to container names.
+//
+// A reverse proxy may publish these containers, so the command must tell the user about them before it changes
+// anything.
 type Exposure map[string][]string
 
 // AddDocker adds all containers of a Docker network.
@@ -19,8 +22,8 @@ func (x Exposure) AddDocker(network string, n api.DockerNetwork) {
 	x[network] = slices.Concat(x[network], n.Containers, n.Stopped, n.Sidecars)
 }
 
-// DropListed removes the containers that discovery already lists for this node. If the agent does not answer, the
-// containers stay, so that the command announces too many rather than too few.
+// DropListed deletes from x the local containers that are already visible through discovery. If the agent does not
+// answer, DropListed keeps the entries, because an unneeded warning is safer than a missing one.
 func (x Exposure) DropListed(ctx context.Context, cl *client.Client) {
 	if len(x) == 0 {
 		return

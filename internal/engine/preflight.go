@@ -44,9 +44,10 @@ func (e *Env) CheckMappings(ctx context.Context, mappings []string, warn func(fo
 	return nil
 }
 
-// HostListens reports whether a socket on the host already uses the port. It leaves two cases to the agent and returns false
-// for them: port 53, where Stellar's DNS server and systemd-resolved are not conflicts, and IPv6-only ports, which cannot
-// conflict while IPv6 is off.
+// HostListens reports whether a socket on the host already uses the port. It always returns false for two kinds of
+// ports, which the agent checks instead:
+//   - Port 53. Stellar's DNS server and systemd-resolved listen there, but do not count as conflicts.
+//   - IPv6-only ports. They cannot conflict while IPv6 is off.
 func HostListens(p publish.Port) bool {
 	if p.HostPort == publish.DNSPort || !p.ServesIPv4() {
 		return false
@@ -71,9 +72,14 @@ func tryListen(address netip.AddrPort, protocol uint8) (err error) {
 // maxNodeSubnet is the prefix length of the largest subnet that a node can hold.
 const maxNodeSubnet = 16
 
-// MakeRoom makes sure that this node can assign the given static addresses in an operator-created network. In a single-node
-// cluster it grows the node's subnet to the network's whole range, to match Docker. With several nodes, it returns an error
-// for an address outside this node's subnet. The agent reports all other problems.
+// MakeRoom ensures that this node can assign the given static addresses. It applies only to networks that an operator
+// created.
+//
+// If an address is outside this node's subnet, the result depends on the number of nodes in the network:
+//   - With one node, MakeRoom grows the subnet to the network's whole range. Any address then works, as in Docker.
+//   - With several nodes, MakeRoom returns an error.
+//
+// The agent reports all other problems.
 func (e *Env) MakeRoom(ctx context.Context, network string, addrs ...netip.Addr) error {
 	if len(addrs) == 0 || network == ipam.DefaultNetwork || network == "true" {
 		return nil

@@ -16,9 +16,9 @@ import (
 
 // Record saves the services that Select chose in this machine's placement record. Call it after Create.
 //
-// A command on another machine may have chosen the same service in the meantime. So Record first publishes its choice,
-// and then reads the other machines' records again. If the cluster has a leader, at least one of two such commands sees
-// the other. That command withdraws its choice and fails, before it has started a container.
+// Commands on two machines may claim the same service at the same time. To detect this race, Record first publishes its
+// own claim, and then rereads the other machines' records. If the cluster has a leader, at least one of the two
+// commands sees the conflict. That command withdraws its claim and fails before it starts any container.
 func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 	if err := c.save(ctx, cl, c.change); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (c *Cluster) refuseRivalClaim(service string, now *LocalServices) error {
 	return nil
 }
 
-// withdrawal returns the change that restores the services that this machine had before the command.
+// withdrawal returns a change that resets this machine's service list to its state before the command.
 func (c *Cluster) withdrawal() api.PlacementChange {
 	own := c.before.Own
 	return api.PlacementChange{

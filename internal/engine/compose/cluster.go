@@ -152,7 +152,8 @@ func missingNetworkHint(n Network, existing []api.Network) string {
 	return input.Suggest(n.Name, names, "create it with `stellar network create "+n.Name+"`")
 }
 
-// WarnIfNothingJoins warns if `up` starts only services whose network mode keeps them out of the cluster.
+// WarnIfNothingJoins warns if none of the services that `up` starts will join the cluster, and the cause is a
+// network_mode of "host" or "bridge".
 func (c *Cluster) WarnIfNothingJoins(services []string) {
 	var reasons []string
 	for _, name := range services {

@@ -139,8 +139,11 @@ func (s *LocalServices) succeedsLocal(service string) bool {
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
 }
 
-// chooseNamed returns the named services plus their dependencies that belong on this machine. skipped lists the
-// remaining dependencies, and the sidecars that this machine does not have.
+// chooseNamed selects the services to start when the command line lists service names. It returns those services, plus
+// any dependencies that belong on this machine.
+//
+// The second result lists the dependencies that were not selected. It also lists the selected services' sidecars,
+// unless they are assigned to this machine.
 func (s *LocalServices) chooseNamed(named []string) (services, skipped []string, err error) {
 	services = slices.Clone(named)
 	for i := 0; i < len(services); i++ {

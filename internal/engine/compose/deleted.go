@@ -14,8 +14,8 @@ import (
 
 func (s *LocalServices) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 
-// findLeftovers sets LocalServices.leftovers to the services that were deleted from the compose file, but whose containers will
-// still exist after this command.
+// findLeftovers sets c.Local.leftovers. A leftover is a service that was deleted from the compose file, but will still
+// have containers after this command.
 func (c *Cluster) findLeftovers(ctx context.Context) error {
 	if len(c.Local.deleted()) == 0 || c.Line.Switch("remove-orphans") {
 		return nil

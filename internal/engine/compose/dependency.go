@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// remoteDependency is an entry of depends_on whose service this machine does not run.
+// remoteDependency is a depends_on entry that refers to a service that does not run on this machine.
 type remoteDependency struct {
 	Dependency
 	dependent string
@@ -88,9 +88,8 @@ func (s *LocalServices) assess(dep Dependency, instances []api.ServiceInstance) 
 	return a
 }
 
-// blockerOf finds the dependency that keeps a service from starting, and returns that dependency's assessment. A
-// required dependency counts if it is pending or has failed. If nothing blocks the service, blockerOf
-// returns its first argument.
+// blockerOf explains why a service has not started. It looks for a required dependency that is pending or has failed,
+// and returns that dependency's assessment. If there is no such dependency, it returns its first argument.
 func (s *LocalServices) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
 	// Omit this service's instances, so that a dependency cycle cannot cause endless recursion.

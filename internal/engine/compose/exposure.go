@@ -7,8 +7,10 @@ import (
 	"stellar.io/stellar/internal/engine"
 )
 
-// Exposure returns the containers that the services will have in networks with discovery. existing lists the cluster's
-// networks, and scale holds the values of --scale.
+// Exposure predicts which of the services' containers will be visible to reverse proxies. A container is visible if it
+// joins a network that has discovery enabled.
+//
+// `scale` holds the replica counts from --scale. `existing` lists the cluster's networks.
 func (p *Plan) Exposure(services []string, scale map[string]int, existing []api.Network) engine.Exposure {
 	exposure := engine.Exposure{}
 	for _, service := range services {

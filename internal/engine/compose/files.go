@@ -35,7 +35,8 @@ func DefaultFiles(dir, list, separator string) []string {
 	}
 }
 
-// OverrideFile returns the path at which plain `docker compose` finds an override for the files in dir.
+// OverrideFile returns the path of the override file that `docker compose` loads automatically from dir. The file need
+// not exist.
 func OverrideFile(dir string) string {
 	if existing := firstIn(dir, overrideFiles); existing != nil {
 		return existing[0]

@@ -140,8 +140,8 @@ func isNeededByOthers(n api.Network, own api.Placement, all []api.Placement) boo
 	})
 }
 
-// leaveIfEmpty takes this node out of a project's network, and returns the matching Docker network to Docker. It
-// reports false if a container on this machine still uses the network.
+// leaveIfEmpty removes this node from a project's network. Stellar also stops managing the corresponding Docker
+// network. If a local container still uses the network, the node stays and leaveIfEmpty returns false.
 func leaveIfEmpty(ctx context.Context, env *engine.Env, cl *client.Client, n api.Network, inDocker []api.DockerNetwork) (left bool, err error) {
 	var docker api.DockerNetwork
 	if i := slices.IndexFunc(inDocker, func(d api.DockerNetwork) bool { return d.Network == n.Name }); i >= 0 {

@@ -185,7 +185,7 @@ func (l *Line) OneOff() *OneOff {
 	return &OneOff{Service: l.Args[0], Name: l.Value("name"), ServicePorts: l.Switch("service-ports"), UseAliases: l.Switch("use-aliases")}
 }
 
-// Scale returns the replica counts from --scale, by service.
+// Scale returns the replica counts from --scale, keyed by service name.
 func (l *Line) Scale() (map[string]int, error) {
 	scale := map[string]int{}
 	for _, text := range l.Values("scale") {

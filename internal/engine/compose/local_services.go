@@ -9,9 +9,10 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// LocalServices determines which of a compose project's services run on this machine. It combines the cluster's placements with the
-// compose file and the command line. Its methods only make decisions, which Cluster carries out. The rules for starting a
-// service are in decision.go.
+// LocalServices determines which of a compose project's services run on this machine. Its inputs are the compose file,
+// the command line, and each machine's saved service list (api.Placement).
+//
+// LocalServices only makes decisions; Cluster carries them out. The rules for starting a service are in decision.go.
 type LocalServices struct {
 	line *Line
 	plan *Plan // the services that compose loaded for this command
@@ -42,7 +43,8 @@ func newLocalServices(plan *Plan, line *Line, all []api.Placement) *LocalService
 	return s
 }
 
-// LocalServicesOf returns the LocalServices of a project for a caller that runs no compose command.
+// LocalServicesOf returns a project's LocalServices. Use it outside `stellar compose`, where there is no compose
+// command line.
 func LocalServicesOf(plan *Plan, all []api.Placement) *LocalServices {
 	return newLocalServices(plan, &Line{}, all)
 }

@@ -79,8 +79,8 @@ func (s *LocalServices) upCommand() string {
 	return "stellar compose up -d"
 }
 
-// requireLocalProfile rejects a command that has selected none of this machine's services. It returns nil only if no
-// service in the compose file is assigned to this machine.
+// requireLocalProfile is called when the enabled profiles select none of this machine's services. It returns an error
+// if any service in the compose file is assigned to this machine.
 func (s *LocalServices) requireLocalProfile() error {
 	local := filter(s.own.Services, s.whole.Has)
 	if len(local) == 0 {
@@ -100,10 +100,11 @@ func (s *LocalServices) profilesHint() string {
 	return "set COMPOSE_PROFILES in .env to this machine's profile"
 }
 
-// isRequired reports whether the failure of a dependency keeps a service from starting.
+// isRequired reports whether the service must not start if the dependency fails.
 //
-// A dependency in another machine's profile counts as required, even with `required: false`. That profile is disabled
-// here, so Compose forces the user to write `required: false`.
+// `required: false` is ignored if the dependency belongs to a compose profile that runs on another machine. Such a
+// profile is disabled here, and Compose accepts a dependency on a disabled service only with `required: false`. The
+// setting therefore does not show what the user wants.
 func (s *LocalServices) isRequired(service string, dep Dependency) bool {
 	if dep.Required || !s.whole.hasProfile(dep.Service) {
 		return dep.Required

@@ -53,8 +53,8 @@ func (p *Plan) hasVolume(service string) bool {
 	return slices.ContainsFunc(p.dataMounts(service), func(m dataMount) bool { return m.writable })
 }
 
-// storageOf returns the named volumes and host paths that a service can write to, as keys for
-// api.ProjectSource.Storage.
+// storageOf returns the named volumes and host paths that a service can write to. The results have the same format as
+// the keys of api.ProjectSource.Storage.
 func (p *Plan) storageOf(service string) (sources []string) {
 	for _, m := range p.dataMounts(service) {
 		if m.writable && m.source != "" {

@@ -19,8 +19,8 @@ var ErrDependency = errors.New("dependency failed")
 
 const (
 	pollInterval = 500 * time.Millisecond
-	// silenceGrace is how long to keep waiting for a silent dependency, counted from its last "not ready" report.
-	// Without this delay, one lost report would end the wait and start a service too early.
+	// silenceGrace is how long to keep waiting for a dependency after its status reports stop. The period starts at the
+	// last "not ready" report. Without it, one lost report would end the wait and start a service too early.
 	silenceGrace = 15 * time.Second
 )
 
@@ -142,8 +142,8 @@ func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err e
 	return true, nil
 }
 
-// withGrace keeps a brief failure or a lost status report from ending the wait for a dependency. It returns `pending`
-// during the grace period after such an event, and a.outcome otherwise.
+// withGrace returns a.outcome, except that it returns `pending` for a grace period after a dependency fails or stops
+// reporting. A brief failure or one lost report therefore does not end the wait.
 func (w *waiter) withGrace(dep remoteDependency, a assessment) outcome {
 	if _, seen := w.firstSeen[a.String()]; !seen {
 		w.firstSeen[a.String()] = time.Now()

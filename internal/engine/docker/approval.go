@@ -40,8 +40,9 @@ func (c *Compose) approve(j *joining, recreated []string, exposure engine.Exposu
 	return c.env.ConfirmAll(actions)
 }
 
-// exposure returns the containers that the plan adds to discovery. These are the services' containers, and all other
-// containers of the Docker networks that the plan converts or connects.
+// exposure returns the containers that the plan would newly reveal to reverse proxies through discovery. It considers
+// the containers of the given services. If the plan converts or connects a Docker network, it also considers every
+// container in that network.
 func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, services []string) (engine.Exposure, error) {
 	scale, _ := c.line.Scale() // Compose reports a malformed --scale, and then starts nothing.
 	exposure := c.plan.Exposure(services, scale, c.inStellar)
@@ -70,8 +71,8 @@ func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, s
 	return exposure, nil
 }
 
-// sayRestarts prints and returns the containers that the conversion restarts. It suggests `stellar docker connect`
-// where that command avoids the restart.
+// sayRestarts tells the user which containers the network conversion will restart, and returns these containers. If
+// `stellar docker connect` would avoid a restart, sayRestarts suggests that command.
 func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
 	var connectable []string
 	for _, n := range j.outcomes {

@@ -22,9 +22,13 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// CheckProjects finds local projects that no longer match their compose files, and adds warnings to the report. It
-// checks each project's networks, Stellar's saved override file, and the settings that a split breaks. An unreadable
-// project gets a note. `docker` is the path of the docker program, or "" if Docker is not installed.
+// CheckProjects compares this machine's projects with their compose files, and adds warnings to the report. It checks:
+//   - each project's networks;
+//   - the override file that Stellar saved;
+//   - settings that do not work when a project spans several machines.
+//
+// If a project cannot be read, CheckProjects adds a note. `docker` is the path of the docker program, or "" if Docker
+// is not installed.
 //
 // The agent cannot run this check, because the agent cannot read compose files in home directories.
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
@@ -224,7 +228,7 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
 		case n.External || inDocker[n.Source].id == "":
 		case inDocker[n.Source].managedFor == "" && disablesICC(project.Networks[n.Key].DriverOpts):
-			// `stellar compose up` leaves such a network to Docker.
+			// This is not a mismatch: `stellar compose up` does not add a network with enable_icc=false to the cluster.
 		case !exists && k.split:
 			// The project spans several machines, but this network exists only in Docker, so the other machines cannot
 			// reach it. A plain `docker compose` has created the network without Stellar.

@@ -31,8 +31,11 @@ func (c Connector) List(ctx context.Context) ([]api.DockerNetwork, error) {
 	return c.Client.ListDocker(ctx, c.hostNetworkID(ctx))
 }
 
-// hostNetworkID identifies the daemon of the user's docker command. It returns "" if that command is missing or fails. That
-// is not an error, because the agent reads Docker's state itself.
+// hostNetworkID returns the ID of Docker's "host" network. The ID identifies the daemon that the user's docker CLI
+// talks to.
+//
+// The result is "" if the CLI is missing or fails. The caller can still proceed, because the agent reads Docker's state
+// directly.
 func (c Connector) hostNetworkID(ctx context.Context) string {
 	if c.Docker == "" {
 		return ""
@@ -102,7 +105,8 @@ func disconnectActions(plan api.DockerConnectionResult) (actions []string) {
 	return actions
 }
 
-// carryOut prints the notices of a plan. Unless this is a dry run, it then has the user confirm the actions, and calls change.
+// carryOut prints the plan's notices, asks the user to confirm the actions, and then calls change() to apply the plan.
+// In a dry run, it only prints the notices.
 func (c Connector) carryOut(plan api.DockerConnectionResult, actions []string, change func() (api.DockerConnectionResult, error)) (ConnectionReport, error) {
 	for _, notice := range plan.Notices {
 		c.Env.Warn("%s", notice)
@@ -124,8 +128,8 @@ func (c Connector) carryOut(plan api.DockerConnectionResult, actions []string, c
 	return ConnectionReport{DockerConnectionResult: result}, err
 }
 
-// namedSpecs pairs each Docker network with the Stellar network that `stellar compose` would use for it as an external
-// network. It drops repeated names.
+// namedSpecs returns one spec for each distinct Docker network name. It derives the Stellar network's name in the same
+// way as `stellar compose` does for an external network.
 func namedSpecs(names []string) (specs []api.DockerNetworkSpec) {
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {

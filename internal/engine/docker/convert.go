@@ -41,7 +41,8 @@ func preview(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	return env.ConvertDocker(ctx, cl, call)
 }
 
-// convert sends a conversion request to the agent, and explains an interruption.
+// convert sends a conversion request to the agent. If the request is interrupted, convert tells the user that the agent
+// will finish the conversion.
 func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
 	result, err := env.ConvertDocker(ctx, cl, call)
 	switch {
@@ -71,7 +72,7 @@ func blockedHint(reason string) string {
 }
 
 // convertNetworks sends the approved conversion to the agent, and tells the user about each changed network. If Docker
-// rejects the conversion of a network, convertNetworks adds that network to the networks to connect.
+// rejects a network's conversion, the network is added to j.connection, to be connected in place instead.
 func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joining) error {
 	call := j.conversion
 	result, err := convert(ctx, c.env, cl, call)

@@ -63,9 +63,11 @@ func (c *Compose) removeContainers(ctx context.Context) ([]string, error) {
 	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
 		return services, err
 	}
-	// `down db` may be the first step of moving db to another machine, so services that depend on db keep running. The
-	// exception is a sidecar: it shares db's network namespace, so it is removed with db. Newer versions of compose
-	// remove a sidecar only if the command names it, but with --volumes that would delete the sidecar's volumes too.
+	// `down db` may be the first step of moving db to another machine, so services that depend on db keep running.
+	// Sidecars must be removed, however, because they share db's network namespace.
+	//
+	// Remove the sidecars in a separate step. Newer versions of compose remove only the sidecars listed on the command
+	// line, and listing them there would make --volumes delete their volumes too.
 	if sidecars := c.plan.Sidecars(services); len(sidecars) > 0 {
 		if err := c.removeServices(ctx, sidecars); err != nil {
 			return nil, err
@@ -110,7 +112,8 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 		if networks, _, err := cl.Networks(ctx); err == nil {
 			c.alone = compose.IsAlone(networks)
 		} else {
-			// Cluster.Down has already warned. Another machine may run the disabled services, so they stay disabled.
+			// The cluster's state is unknown. Keep disabled services disabled, because another machine may be running
+			// them. Cluster.Down has already printed a warning.
 			c.alone = !c.savedDisablesServices()
 		}
 	}
@@ -144,9 +147,11 @@ func (c *Compose) keepForPlainUp(removed []string) {
 	}
 }
 
-// leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to release the
-// matching Docker networks, and reports whether it sent such a request. These networks are also dropped from
-// c.inDocker, even if a container blocks the release: the agent removes such a network once the container is gone.
+// leaveNetworks removes this node from the project's unused Stellar networks. It then asks the agent to release the
+// corresponding Docker networks, and reports whether it sent such a request.
+//
+// The Docker networks are always deleted from c.inDocker. If a container still blocks a network's release, the agent
+// removes the network after the container is gone.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err

@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// joining is a command's plan for bringing its Docker networks into the cluster. A network is converted if that would break
-// nothing. Otherwise it is connected in place.
+// joining is a plan for adding a command's Docker networks to the cluster. There are two ways to add a network:
+//   - Converting recreates the network with Stellar's addresses. This is preferred, unless it would break something.
+//   - Connecting leaves the network unchanged, and gives each container an additional Stellar interface.
 type joining struct {
 	networks []compose.Network       // the Stellar networks to create or join
 	specs    []api.DockerNetworkSpec // all Docker networks that the command needs
@@ -30,7 +31,7 @@ type joining struct {
 	unconnectable []compose.Network             // the networks with enable_icc=false
 }
 
-// connect adds a Docker network to the networks to connect.
+// connect marks the named Docker network to be connected in place. `cause` explains why it is not converted.
 func (j *joining) connect(name, cause string) {
 	j.causes[name] = cause
 	for _, s := range j.specs {
@@ -159,9 +160,11 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 	return err
 }
 
-// refuseChangedInternal returns an error if the compose file has changed the setting `internal` of an existing network
-// that is not managed. Some versions of compose keep the old network, which would then differ from its Stellar
-// network.
+// refuseChangedInternal returns an error if a network's `internal` setting differs between the compose file and Docker.
+// It checks only the project's existing networks that Stellar does not manage.
+//
+// Some versions of compose do not recreate the network after such a change. The Docker network and the Stellar network
+// would then have different settings.
 func (c *Compose) refuseChangedInternal(n compose.Network) error {
 	existing := c.inDocker[n.Source]
 	isOwnPlain := existing.project == c.project.Name && existing.managedFor == ""
@@ -194,8 +197,10 @@ func disablesICC(options map[string]string) bool {
 	return err == nil && !enabled
 }
 
-// carryOut makes the changes of an approved plan. It records a connection even if compose has yet to create the network,
-// so that the containers have their interfaces when they start.
+// carryOut applies an approved plan.
+//
+// It asks the agent to connect a Docker network even if compose has not created that network yet. The containers then
+// have their Stellar interfaces as soon as they start.
 func (c *Compose) carryOut(ctx context.Context, cl *client.Client, j *joining) error {
 	if _, err := c.cluster.Create(ctx, cl, j.networks); err != nil {
 		return err

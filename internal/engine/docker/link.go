@@ -24,9 +24,10 @@ func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Proje
 	}
 }
 
-// unlabelledLinks returns the existing containers that have a link with an alias, and lack the label stellar.io/links.
-// Docker resolves all links of the containers in `local`. Those in `remote` need the label, because a target is not on
-// this machine.
+// unlabelledLinks finds the existing containers that use a link alias but lack the label stellar.io/links. It returns
+// them in two groups:
+//   - local: all link targets are on this machine, so Docker can resolve them.
+//   - remote: some link target is not on this machine, so the container needs the label.
 func (c *Compose) unlabelledLinks(ctx context.Context, project *compose.Project) (local, remote []container) {
 	hasLinks := func(s compose.ServiceConfig) bool {
 		return len(aliasedTargets(slices.Concat(s.Links, s.ExternalLinks))) > 0

@@ -51,8 +51,8 @@ func (c *Compose) readStakes(ctx context.Context, plan api.DockerConversionResul
 	return s, nil
 }
 
-// convertsPlainNetwork reports whether a predicted outcome replaces an existing plain network with a managed network,
-// or would do so if no container blocked it.
+// convertsPlainNetwork reports whether the dry-run result n would replace an existing ordinary Docker network with a
+// Stellar-managed network. A conversion counts even if a container currently blocks it.
 func (c *Compose) convertsPlainNetwork(n api.DockerNetworkOutcome) bool {
 	existing := c.inDocker[n.Name]
 	wantsConversion := n.Managed || n.Blocked != ""
@@ -125,8 +125,8 @@ func resolveProjectDirectory(cwd, dir string) (string, error) {
 	return path, nil
 }
 
-// attachedDirectory returns the project directory that the command line of an attached `docker compose up` selects. It
-// returns "." if compose searches for the file, and "" for any other command line.
+// attachedDirectory extracts the project directory from the arguments of a foreground `docker compose up`. It returns
+// "." if the arguments specify neither a directory nor a file. It returns "" if argv is any other command.
 func attachedDirectory(argv []string) string {
 	if filepath.Base(argv[0]) != "docker-compose" {
 		return ""

@@ -17,9 +17,12 @@ import (
 // that Docker picked into the new container, and Docker stores that copy like an address that the user chose. Only the
 // compose files can tell the two apart.
 
-// previewReplacingMACs previews a conversion, and lets it discard MAC addresses that an updater has copied. It sets
-// call.ReplaceableMACs, and warns about each address that would be lost. An address is considered copied if Docker could
-// have generated it and the service's compose files specify no MAC address.
+// previewReplacingMACs performs a dry run of a network conversion. It allows the conversion to discard MAC addresses
+// that the user did not choose. It lists the affected containers in call.ReplaceableMACs, and warns about each address
+// that would be lost.
+//
+// An address may be discarded if it looks Docker-generated and the compose files set no MAC address for the service. An
+// updater such as Watchtower has probably copied it from an older container.
 func previewReplacingMACs(ctx context.Context, env *engine.Env, cl *client.Client, docker string, call *api.DockerConversion) (api.DockerConversionResult, error) {
 	blocked, err := preview(ctx, env, cl, *call)
 	uncertain := map[string]string{}

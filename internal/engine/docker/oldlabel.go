@@ -13,11 +13,14 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// Earlier releases attached a service by labels if they could not convert its network. Such a service must keep those
-// labels until its networks are connected. Otherwise it would lose its Stellar interface when `stellar compose` runs
-// while the agent is stopped, or rewrites the override file for another service.
+// When earlier releases could not convert a Docker network, they used container labels to attach its services to
+// Stellar. These labels must be preserved until the service's networks are connected in place. Otherwise the service
+// would lose its Stellar interface in two cases:
+//   - `stellar compose` runs while the agent is stopped.
+//   - `stellar compose` rewrites the override file for another service.
 
-// oldLabels holds the attachment labels that a service has in its containers or in the saved override.
+// oldLabels holds the labels that an earlier release used to attach a service to Stellar. They are read from the
+// service's containers or from the saved override file.
 type oldLabels struct {
 	values     map[string]string
 	containers []string // the names of the containers that have the labels
@@ -39,8 +42,8 @@ func (c *Compose) readOldLabels(ctx context.Context) {
 	}
 }
 
-// generatedFor returns the labels that Stellar once generated for a service, or nil if there are none. It omits the
-// networks that the service has left since.
+// generatedFor returns the labels that an earlier release generated for a service, or nil if there are none. Networks
+// that the service no longer uses are omitted from the labels.
 func (o oldLabels) generatedFor(project *compose.Project, service string) map[string]string {
 	own := project.Services[service].Labels
 	if o.values[labels.Network] == "" {
@@ -69,8 +72,10 @@ func (c *Compose) isLabelledFor(service, network string) bool {
 	return slices.Contains(strings.Split(c.oldLabels[service].values[labels.Network], ","), network)
 }
 
-// droppingOldLabels returns the services whose old labels this command drops. A service keeps its labels if they
-// attach it to one of the networks that can be neither converted nor connected.
+// droppingOldLabels returns the services that will lose the network labels set by an earlier release.
+//
+// `unconnectable` lists the networks that can be neither converted nor connected. A service keeps its labels if they
+// refer to one of these networks.
 func (c *Compose) droppingOldLabels(services []string, unconnectable []compose.Network) (dropping []string) {
 	if !c.updatesContainers() {
 		return nil

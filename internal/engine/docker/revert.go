@@ -18,7 +18,7 @@ import (
 type Reversion struct {
 	api.DockerConversionResult
 	DryRun bool `json:"dryRun"`
-	// Disconnected lists the networks that were connected.
+	// Disconnected lists the networks that Revert disconnects from the cluster.
 	Disconnected []api.DockerConnectionOutcome `json:"disconnected,omitempty"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`

@@ -17,7 +17,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// The saved override makes a plain `docker compose` act like `stellar compose`.
+// This file saves Stellar's settings in a compose override file, so that a plain `docker compose` behaves like
+// `stellar compose`.
 
 // saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
 func (c *Compose) saveOverride(ctx context.Context) error {
@@ -68,7 +69,7 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 	return err
 }
 
-// overridePath returns where plain `docker compose` finds an override for the project's files.
+// overridePath returns the path of the override file that `docker compose` loads automatically for this project.
 func (c *Compose) overridePath() string {
 	if files := slices.Concat(c.line.Files, c.found); len(files) > 0 {
 		return compose.OverrideFile(filepath.Dir(files[0]))

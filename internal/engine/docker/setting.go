@@ -15,7 +15,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// setting is an environment variable, a label, a command line or another key of a service that contains IPv4 addresses.
+// setting is a piece of a service's configuration that contains IPv4 addresses. Examples are an environment variable, a
+// label and a command line.
 type setting struct {
 	name   string // such as "the variable TRUSTED_PROXIES of the service app"
 	ranges []addressRange

@@ -106,8 +106,10 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 	return warnings, affected
 }
 
-// remoteClientWarnings returns one warning for each setting that admits the whole subnet of a connected network, but not
-// the network's containers on other machines. It also returns the affected networks, keyed by name.
+// remoteClientWarnings warns about settings that would exclude clients on other machines. Such a setting covers a
+// connected network's whole Docker subnet, but not the Stellar addresses that remote containers use.
+//
+// It returns one warning per setting, and the affected networks keyed by name.
 func remoteClientWarnings(settings []setting, networks []api.DockerNetworkOutcome) (warnings []string, affected map[string]api.DockerNetworkOutcome) {
 	affected = map[string]api.DockerNetworkOutcome{}
 	for _, s := range settings {

@@ -253,7 +253,8 @@ func where(all []Container, match func(Container) bool) []Container {
 	return slices.DeleteFunc(slices.Clone(all), func(k Container) bool { return !match(k) })
 }
 
-// each runs a nerdctl command for each container in parallel. It prints a progress line that starts with doing, such as "Stopping".
+// each runs a nerdctl command for each container in parallel. `doing` is the verb for the progress messages, such as
+// "Stopping".
 func (c *Compose) each(ctx context.Context, doing string, containers []Container, args ...string) error {
 	var group errgroup.Group
 	for _, k := range containers {

@@ -229,13 +229,17 @@ func (d *deployment) creation(service string) Creation {
 	return Creation{Service: service, Replicas: replicas, Hash: d.hashes[service], Image: d.images[d.plan.Image(service)], Iptables: HasIptables()}
 }
 
-// keeps reports whether a service should keep its existing containers, because it was selected only on behalf of another service.
+// keeps reports whether a service's existing containers should be reused rather than recreated. That is the case during
+// `compose run`, and for a service that was selected only because it depends on another selected service.
 func (d *deployment) keeps(service string) bool {
 	return d.oneOff != nil || slices.Contains(d.followers, service)
 }
 
-// updateNext is the stepFunc for up, create and run. It batches new services that are ready, because each nerdctl call
-// reloads the whole project. A batch stops at the first existing service, which may have to release a port first.
+// updateNext is the stepFunc for up, create and run.
+//
+// Each nerdctl call reloads the whole project, so updateNext creates several new services in one call if they are
+// ready. The batch ends before the first service that already exists. That service may hold a port that a later service
+// needs.
 func (d *deployment) updateNext(ctx context.Context, pending []string, next int) (done []string, err error) {
 	for _, service := range pending[next:] {
 		if !d.isNew(service) {

@@ -17,7 +17,8 @@ import (
 )
 
 var (
-	// minNerdctl is the oldest supported version. Versions before mergeNerdctl cannot read the override at all.
+	// minNerdctl is the oldest supported version of nerdctl. mergeNerdctl is the oldest version that can parse
+	// Stellar's override file.
 	minNerdctl   = Version{2, 2}
 	mergeNerdctl = Version{2, 0}
 )

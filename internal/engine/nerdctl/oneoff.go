@@ -133,8 +133,10 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 	return err
 }
 
-// attach starts a container on this process's standard streams. Without a terminal `nerdctl start` passes
-// no input and may lose the end of the output, so this process starts the task itself.
+// attach starts a container and connects it to this process's standard streams.
+//
+// If there is no terminal, attach starts the container directly through containerd. In that case, `nerdctl start` would
+// not forward standard input, and could truncate the output.
 func (d *deployment) attach(ctx context.Context, id string) error {
 	if d.oneOff.Terminal {
 		return d.attachTerminal(ctx, id)

@@ -14,9 +14,12 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// Override returns Stellar's compose override file for nerdctl. It keeps only the depends_on entries that point to a service
-// in ordered, because nerdctl applies every command to dependencies too. Configuration hashes are computed with
-// Override(nil).
+// Override returns Stellar's compose override file for nerdctl.
+//
+// nerdctl applies every command to a service's dependencies too. To limit that, the file removes each depends_on entry
+// whose target is not listed in `ordered`.
+//
+// The services' configuration hashes are computed with Override(nil).
 func (p *plan) Override(ordered []string) []byte {
 	var b bytes.Buffer
 	// Redefine the default network instead of deleting it. A service in a disabled profile would otherwise make nerdctl create it.
@@ -93,7 +96,7 @@ type Creation struct {
 	Replicas int
 	Hash     string // the service's configuration hash, without CreationOverride
 	Image    engine.Image
-	// Inherited are the anonymous volumes of the container that is replaced, by mount point.
+	// Inherited holds the anonymous volumes to take over from the old container, keyed by mount point.
 	Inherited map[string]string
 	// Iptables is true if iptables is installed, so that nerdctl accepts port mappings. Stellar still publishes the ports, and
 	// passes them to nerdctl only for `nerdctl port`.

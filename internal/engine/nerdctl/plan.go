@@ -52,9 +52,11 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 	return out
 }
 
-// avoidLabels returns labels that list the project's fixed addresses and ports, so that the agent does not assign them
-// dynamically to s. Starting their owners first would not suffice, because an owner may depend on s or be started by a later
-// command.
+// avoidLabels returns labels that list the project's fixed addresses and ports. The agent avoids these values when it
+// picks a dynamic address or port for s.
+//
+// It would not be enough to start the services with fixed values first. Such a service may depend on s, or may be
+// started by a later command.
 func (p *plan) avoidLabels(s *service) map[string]string {
 	var addresses []string
 	for _, n := range s.Networks {
@@ -139,8 +141,9 @@ func (s *service) shareNetwork(p *compose.Project) {
 	}
 }
 
-// dropStdin turns tty and stdin_open off. nerdctl refuses one without the other. With both, even
-// `up -d` needs a terminal, and stays attached to the container instead of starting the next.
+// dropStdin disables the service's tty and stdin_open options, because nerdctl cannot support them in the background.
+// If only one option is set, nerdctl rejects the service. If both are set, even `up -d` requires a terminal and stays
+// attached to the container, so the remaining containers do not start.
 func (s *service) dropStdin() {
 	var options []string
 	if s.Config.TTY {

@@ -56,8 +56,10 @@ func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []
 	return nil
 }
 
-// publishedPort asks the agent for the answer to `compose port`, because nerdctl knows a dynamically chosen port only after
-// a detached start. It returns the zero value if the agent has no such port, and the caller then falls back to nerdctl.
+// publishedPort asks the agent for the host address and port that `compose port` should print. nerdctl may not have the
+// answer, because it learns dynamically chosen ports only after a detached start.
+//
+// If the agent does not know the port, the result is the zero value and the caller falls back to nerdctl.
 func (c *Compose) publishedPort(ctx context.Context) (address netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()

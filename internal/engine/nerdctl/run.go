@@ -9,8 +9,10 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// RunArgs returns the `nerdctl run` arguments that attach the container to Stellar's networks. Any nerdctl network that the
-// user has named is kept. iptables says whether that program is installed, because nerdctl rejects --publish without it.
+// RunArgs returns the `nerdctl run` arguments that attach the container to Stellar's networks. The container also joins
+// any nerdctl networks that the user specified.
+//
+// The boolean argument reports whether iptables is installed. Without iptables, nerdctl rejects --publish.
 func RunArgs(r runline.Line, iptables bool) []string {
 	r, front, theirs := r.WithNetworkLabels(func(names []string) []string { return []string{strings.Join(names, ",")} })
 	isSidecar := len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:")

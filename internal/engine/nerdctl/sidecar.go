@@ -39,8 +39,10 @@ func (d *deployment) stranded() []Container {
 	})
 }
 
-// stopOutsiders stops and returns the containers outside this project that share a network namespace with one of owners. It
-// is called before the owners are removed. It warns the user, because this command cannot recreate those containers.
+// stopOutsiders stops and returns the sidecars that do not belong to this project. A sidecar is a container that shares
+// the network namespace of one of the given owners. Call stopOutsiders before removing the owners.
+//
+// It prints a warning for each sidecar, because this command cannot recreate them.
 func (c *Compose) stopOutsiders(ctx context.Context, owners []Container) ([]Container, error) {
 	if len(owners) == 0 {
 		return nil, nil

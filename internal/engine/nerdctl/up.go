@@ -194,8 +194,8 @@ func (c *Compose) watch(ctx context.Context, cl *client.Client) (*startwatch.Wat
 	})
 }
 
-// rollBack undoes a failed command by leaving the networks that it added. Except for `compose run`, it first removes the
-// newly created containers. Named volumes are kept.
+// rollBack undoes a failed command. First it removes the newly created containers, unless the command was
+// `compose run`. Then it removes this node from the networks that the command added. Named volumes are kept.
 func (c *Compose) rollBack(ctx context.Context, cl *client.Client, added map[string][]string, before []Container) {
 	ctx, cancel := context.WithTimeout(ctx, 5*engine.WaitTimeout)
 	defer cancel()

@@ -19,7 +19,7 @@ const (
 type step struct {
 	action     action
 	containers []Container // the containers to act on, or to replace for actionCreate and actionRecreate
-	// inherited are the anonymous volumes that the new container gets, by mount point.
+	// inherited holds the anonymous volumes to pass on to the new container, keyed by mount point.
 	inherited    map[string]string
 	losesVolumes bool // Anonymous volumes will be lost, because only a single replica can inherit them.
 }

@@ -129,8 +129,8 @@ func (d *deployment) once(key string, tell func()) {
 	}
 }
 
-// healthy runs a container's health check if it is due, and reports whether it has passed. A container without a health
-// check counts as healthy, but is an error if required is true.
+// healthy runs a container's health check if it is due, and reports whether the check has passed. If the container has
+// no health check, healthy returns an error when `required` is set, and true otherwise.
 func (d *deployment) healthy(ctx context.Context, k Container, required bool) (bool, error) {
 	if verdict, decided := d.verdicts[k.ID]; decided {
 		return verdict == nil, verdict

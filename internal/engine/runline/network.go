@@ -79,9 +79,12 @@ func (r Line) Address() netip.Addr {
 	return addr
 }
 
-// WithNetworkLabels moves Stellar's networks from --network into labels. It returns the remaining command line, the flags to
-// prepend, and the engine's own networks, which default to "none". The new flags go first so that the user's labels override
-// them. networkValues formats the engine's networks as --network values.
+// WithNetworkLabels moves Stellar's networks from --network into labels. It returns:
+//   - rest: the remaining command line.
+//   - front: the new flags. They must come first, so that the user's own labels override them.
+//   - theirs: the engine's own networks. This is "none" if the user specified only Stellar networks.
+//
+// The callback networkValues formats the engine's networks as --network values.
 func (r Line) WithNetworkLabels(networkValues func([]string) []string) (rest Line, front []Flag, theirs []string) {
 	ours, theirs := r.SplitNetworks()
 	if rest = r; len(ours) > 0 {
@@ -148,8 +151,10 @@ func (r Line) WithPublishLabel(move, keep func(mapping string) bool) Line {
 	return r
 }
 
-// WithPublishAllLabel replaces -P with Stellar's label. It adds --publish-all=false, so that a nerdctl that is too old to
-// record exposed ports rejects the command.
+// WithPublishAllLabel replaces -P with the equivalent Stellar label.
+//
+// It also adds --publish-all=false as a version check. Old versions of nerdctl do not record exposed ports, and the
+// flag makes these versions reject the command.
 func (r Line) WithPublishAllLabel() Line {
 	if r.enabled("publish-all") {
 		off := Flag{"publish-all", "false", []string{"--publish-all=false"}}

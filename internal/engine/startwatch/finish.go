@@ -47,8 +47,9 @@ func (w *Watch) Finish(ctx context.Context, ids ...string) error {
 	return cmp.Or(w.Err(), err)
 }
 
-// Await waits like Finish and returns the result of Err, but stops no container. The caller can thus report a failure before
-// Finish causes a foreground nerdctl to exit.
+// Await is like Finish, but only waits and returns the result of Err. It does not stop failed containers.
+//
+// Use Await to report a failure while nerdctl is still running in the foreground. Finish would make nerdctl exit.
 func (w *Watch) Await(ctx context.Context, ids ...string) error {
 	_, _ = w.await(ctx, ids) // Finish reports a cancelled context.
 	return w.Err()
@@ -107,8 +108,8 @@ func (w *Watch) isStarting(ctx context.Context, id string) bool {
 	})
 }
 
-// discard stops a failed container so that it does not restart. It also removes the container, unless it existed before
-// Start and so may hold data.
+// discard stops a failed container so that it does not restart. If the container was created after Start, discard also
+// removes it. An older container is kept, because it may hold data.
 func (w *Watch) discard(ctx context.Context, id string) error {
 	list, err := w.cli.Inspect(ctx, id)
 	if err != nil || len(list) == 0 {

@@ -62,7 +62,8 @@ func writePorts(path string, ports []api.PublishedPort) error {
 	return err
 }
 
-// withReported returns nerdctl's own mappings, followed by the ports that are not among them.
+// withReported appends Stellar's published ports to nerdctl's own port mappings, skipping duplicates. It drops any
+// mappings that an earlier call added.
 func withReported(old []publish.Mapping, ports []api.PublishedPort) []publish.Mapping {
 	own := slices.DeleteFunc(slices.Clone(old), func(m publish.Mapping) bool { return m.Reported })
 	all := slices.Clone(own)

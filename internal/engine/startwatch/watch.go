@@ -59,9 +59,11 @@ type failure struct {
 	name, reason string
 }
 
-// Start begins watching, and must be called before nerdctl runs. match selects the command's containers by Namespace,
-// Container and Name, and may be called concurrently. Start fails if the agent is not ready within a few seconds. The caller
-// must call Close.
+// Start begins watching containers. Call it before running nerdctl, and call Close when done. Start fails if the agent
+// is not ready within a few seconds.
+//
+// The `match` callback reports whether an endpoint belongs to the command. It may use the endpoint's Namespace,
+// Container and Name fields, and must be safe for concurrent use.
 func Start(ctx context.Context, agent *client.Client, cli engine.Client, match func(api.Endpoint) bool) (*Watch, error) {
 	if err := AwaitAgent(ctx, agent); err != nil {
 		return nil, err
@@ -190,8 +192,8 @@ func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 // fail records a container's first failure.
 func (w *Watch) fail(id, name, reason string) { w.failAt(time.Now(), id, name, reason) }
 
-// failAt records a container's first failure. It ignores failures long after the container was attached, because such a
-// container has started successfully and may hold data.
+// failAt records a container's first failure. A failure is ignored if it occurs long after the container was attached.
+// Such a container has started successfully and may hold data, so Finish must not remove it.
 func (w *Watch) failAt(at time.Time, id, name, reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

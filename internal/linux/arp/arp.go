@@ -35,7 +35,7 @@ type Query struct {
 	From netip.Addr
 	// To restricts requests and replies to one hardware address. If it is nil, requests are broadcast.
 	To net.HardwareAddr
-	// Waits has the timeout of each attempt. Only silent targets are asked again.
+	// Waits holds one timeout per attempt. Each retry queries only the targets that have not replied yet.
 	Waits []time.Duration
 	// First ends the query at the first reply.
 	First bool
@@ -79,7 +79,8 @@ func (q Query) WhoHas(ctx context.Context) (map[netip.Addr][]string, error) {
 		if err := q.receive(socket, found, wait); err != nil {
 			return nil, err
 		}
-		// No reply is the normal result for the sender's own address.
+		// Do not retry targets that have replied. Do not retry the sender's own address either, because it normally
+		// gets no reply.
 		silent = slices.DeleteFunc(silent, func(a netip.Addr) bool { return len(found[a]) > 0 || a == q.From })
 	}
 	if err := ctx.Err(); err != nil {
@@ -100,7 +101,7 @@ func request(mac []byte, from, target netip.Addr) []byte {
 	return slices.Concat([]byte(requestHeader), mac, from.AsSlice(), make([]byte, 6), target.AsSlice())
 }
 
-// send waits for room in the socket's buffer, which a large query can fill.
+// send sends one packet. It blocks while the socket's buffer is full, which can happen during a large query.
 func send(socket *os.File, packet []byte, to unix.Sockaddr) error {
 	raw, err := socket.SyscallConn()
 	if err != nil {

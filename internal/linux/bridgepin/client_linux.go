@@ -12,19 +12,24 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// A reverse proxy still uses its old backend addresses after the agent restarts, so the new agent holds the previous
-// agent's pins for a while.
+// After the agent restarts, a reverse proxy still uses the backend addresses that it read earlier. The new agent
+// therefore keeps the previous agent's pins for a limited time.
 const (
-	// reconnectTimeout ends the hold for a client that sends no request. Traefik waits up to 90 seconds between attempts.
+	// reconnectTimeout is how long to keep the old pins if a client does not reconnect. Traefik waits up to 90 seconds
+	// between connection attempts.
 	reconnectTimeout = 2 * time.Minute
-	// reloadTime is how long the hold lasts after a client's first request. Traefik delays a reload by up to 2 seconds.
+	// reloadTime is how long to keep the old pins after a client's first request. Traefik takes up to 2 seconds to
+	// apply the new addresses.
 	reloadTime = 5 * time.Second
 )
 
-// Clients pins addresses for the containers that have read them from a discovery socket. Such a container keeps the
-// addresses while the agent is stopped, whereas other containers ask Docker's DNS server and need no pins.
+// Clients manages the pins for discovery clients. A client is a container, such as a reverse proxy, that reads other
+// containers' addresses from a discovery socket.
 //
-// The methods are safe for concurrent use. The pins stay when the process ends.
+// Clients need pins because they keep using these addresses while the agent is stopped. Other containers get current
+// addresses from Docker's DNS server.
+//
+// The methods are safe for concurrent use. The pins remain in effect after the process exits.
 type Clients struct {
 	namespace int
 	apply     func([]noderules.DiscoveryPin) error
@@ -39,14 +44,16 @@ type client struct {
 	heldUntil time.Time
 }
 
-// NewClients returns the Clients of the network namespace with this descriptor; -1 is the caller's namespace.
-// It changes nothing. apply must replace all discovery pins in the node's ruleset.
+// NewClients returns a Clients for a network namespace, without changing any rules. `namespace` is a file descriptor,
+// or -1 for the caller's namespace. The `apply` callback must replace all discovery pins in the node's ruleset.
 func NewClients(namespace int, apply func([]noderules.DiscoveryPin) error) *Clients {
 	return &Clients{namespace: namespace, apply: apply}
 }
 
-// Set replaces the pins of all clients, and forgets the clients that have stopped. If holding is
-// true, an outdated pin of the previous agent is still in force, and the caller must call Set again soon.
+// Set replaces the pins of all clients, and forgets the clients that have stopped.
+//
+// It returns true if an outdated pin from before the agent's restart is still in effect. The caller must then call Set
+// again soon, so that the pin can expire.
 func (c *Clients) Set(pins []Pin, now time.Time) (holding bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +74,8 @@ func (c *Clients) Set(pins []Pin, now time.Time) (holding bool, err error) {
 	return holding, err
 }
 
-// Add applies the pins to the container of a process, until that container stops.
+// Add registers a container as a client, given the ID of a process inside it. The pins apply to that container until it
+// stops.
 func (c *Clients) Add(pid int, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +101,8 @@ func (c *Clients) Add(pid int, now time.Time) error {
 	})
 }
 
-// load adopts the clients and the pins of the previous agent, once.
+// load restores the clients and pins from the rules that the previous agent installed. After one successful call,
+// further calls do nothing.
 func (c *Clients) load(now time.Time) error {
 	if c.byPort != nil {
 		return nil

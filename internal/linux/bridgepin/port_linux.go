@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// withPorts calls use with the bridge ports of a namespace that lead to containers.
+// withPorts lists the container-facing bridge ports in the given network namespace, and passes them to the callback.
 func withPorts(namespace int, use func(*nlx.Conn, []nlx.Link) error) error {
 	conn, err := nlx.Dial(netns.NsHandle(namespace), unix.NETLINK_ROUTE)
 	if err != nil {

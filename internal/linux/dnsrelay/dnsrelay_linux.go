@@ -1,6 +1,8 @@
-// Package dnsrelay diverts a container's queries for Docker's DNS server to a socket in the container's network
-// namespace, for as long as the socket's holder sends heartbeats. Without them the rules do nothing, so a holder that
-// is dead, frozen or removed takes no name away. The namespace has:
+// Package dnsrelay redirects a container's DNS queries from Docker's DNS server to a relay socket in the container's
+// network namespace. The redirection lasts only while the relay sends heartbeats. If the relay dies, freezes or is
+// removed, Docker's server answers the queries again.
+//
+// The package installs these nftables rules in the namespace:
 //
 //	table ip stellar-dns {
 //	    set alive { type ipv4_addr; timeout 1s }
@@ -10,13 +12,15 @@
 //	    chain input { type filter hook input priority 300;
 //	        ip saddr 127.0.0.11 udp sport 147 udp sport set 53 } }
 //
-// The rules rewrite each packet by itself. Plain NAT would keep a client with one lasting socket, such as nginx, at whichever
-// server it had asked first. Where the kernel refuses such rules, byNAT achieves the same with a conntrack zone.
+// The rules rewrite each packet statelessly. With plain NAT, a client that reuses one socket, such as nginx, could
+// never switch servers. If the kernel rejects stateless rewriting, byNAT achieves the same effect with a conntrack
+// zone.
 //
-// TCP has the same rules with the set alive-tcp. Only heartbeats from TCPSource refresh that set, so TCP stays with
-// Docker while the holder lacks the sockets of OpenTCP.
+// TCP uses equivalent rules with the set alive-tcp. Only heartbeats from TCPSource refresh that set. TCP queries
+// therefore go to Docker until the relay serves the sockets from OpenTCP.
 //
-// On Docker's default bridge a container has no such server. It asks Stellar's, and the heartbeats hold back a Failover.
+// Docker provides no DNS server on its default bridge. A container there queries Stellar's server directly, and falls
+// back to another server when the heartbeats stop; see Failover.
 package dnsrelay
 
 import (
@@ -37,9 +41,11 @@ import (
 )
 
 const (
-	// Port is that of the socket. No program uses it, and it is below the ports that the kernel picks.
+	// Port is the port on which the relay listens. No other program uses this port, and it is below the kernel's
+	// ephemeral port range.
 	Port = 147
-	// Timeout is how long a heartbeat lasts. It outlasts two of HeartbeatInterval.
+	// Timeout is how long queries stay redirected after a heartbeat. It is more than twice HeartbeatInterval, so one
+	// missed heartbeat does no harm.
 	Timeout, HeartbeatInterval = 950 * time.Millisecond, 450 * time.Millisecond
 
 	dnsPort = 53
@@ -50,11 +56,12 @@ var Resolver = netip.AddrPortFrom(address, dnsPort)
 
 var address = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// Failover sends the queries for a name server to another while there are no heartbeats.
+// Failover describes a fallback DNS server. When the heartbeats stop, queries addressed to From are redirected to To.
 type Failover struct{ From, To netip.Addr }
 
-// Open writes the rules into a container's network namespace, and returns the socket. It receives at all loopback
-// addresses, and from no other interface. With a Failover it receives nothing.
+// Open installs the nftables rules in a container's network namespace, and returns the relay's UDP socket. The socket
+// listens on all addresses of the loopback interface, and on no other interface. If f is set, the socket only sends
+// heartbeats and receives no queries.
 func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPConn, err error) {
 	if err := WriteRules(namespace, f); err != nil {
 		return nil, err
@@ -71,8 +78,8 @@ func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPC
 	return socket, err
 }
 
-// WriteRules writes the table into a container's network namespace, unless all its rules are already there. If it replaces the table
-// of an earlier release, the last heartbeat stays in force.
+// WriteRules installs the nftables table in a container's network namespace. It does nothing if all rules are already
+// present. When it replaces an earlier release's table, the most recent heartbeat remains valid.
 func WriteRules(namespace *os.File, f Failover) error {
 	keeper := rules.New(int(namespace.Fd()))
 	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
@@ -93,8 +100,10 @@ func WriteRules(namespace *os.File, f Failover) error {
 	return nil
 }
 
-// RemoveRules deletes the table from a container's network namespace. It first stops redirecting new queries, and calls
-// drain while the answers to earlier queries still reach their clients.
+// RemoveRules deletes the nftables table from a container's network namespace, in three steps:
+//  1. It stops redirecting new queries.
+//  2. It calls drain. During that call, answers to pending queries still reach their clients.
+//  3. It deletes the table.
 func RemoveRules(namespace *os.File, drain func()) error {
 	keeper := rules.New(int(namespace.Fd()))
 	defer keeper.Close()

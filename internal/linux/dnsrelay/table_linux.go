@@ -17,15 +17,17 @@ const (
 	// relayZone is the conntrack zone of the UDP queries that NAT sends to the relay.
 	relayZone = 147
 
-	// These are chain priorities. Connection tracking has -200, and Docker's NAT has -100 and 100.
+	// These are nftables chain priorities. For comparison, connection tracking runs at -200, Docker's DNAT at -100, and
+	// Docker's SNAT at 100.
 	beforeConntrack, beforeDNAT, beforeSNAT, afterFilters = -300, -101, 99, 300
 )
 
 // diversion is a method of sending a container's queries to the relay's port.
 type diversion struct {
-	// queries are the last rules of the chain "output".
+	// queries holds the rules that handle DNS queries. They are appended to the "output" chain.
 	queries []rules.Rule
-	// chains give the answers the source port 53. They divert no query unless the chain "output" exists too.
+	// chains holds additional chains that make the relay's answers appear to come from port 53. Without the "output"
+	// chain, these chains do not redirect any queries.
 	chains []rules.Chain
 }
 
@@ -37,7 +39,8 @@ func diversionFor(keeper *rules.Keeper) diversion {
 	return byNAT()
 }
 
-// byRewriting changes the port in each packet. The container's own filter sees what it would see of Docker's NAT.
+// byRewriting returns a diversion that rewrites the port in each packet. To a firewall inside the container, the
+// packets look the same as with Docker's own NAT.
 func byRewriting() diversion {
 	return diversion{
 		queries: []rules.Rule{
@@ -51,10 +54,12 @@ func byRewriting() diversion {
 	}
 }
 
-// byNAT is for user namespaces, where newer kernels refuse rules that rewrite packets.
+// byNAT returns a diversion that uses NAT. It is needed in user namespaces, where newer kernels reject rules that
+// rewrite packets.
 //
-// NAT decides once per connection. So UDP queries are tracked in relayZone while there are heartbeats, and in the default
-// zone otherwise. A client's socket then has one connection to each server, and the heartbeats select between them.
+// NAT picks a destination only once per connection, so a long-lived UDP socket could never switch DNS servers. To allow
+// the switch, byNAT uses two conntrack zones, each with its own entry for the socket. While heartbeats arrive, queries
+// use relayZone and go to the relay. Otherwise they use the default zone and go to Docker.
 func byNAT() diversion {
 	toRelay := rules.SendToAddrPort(netip.AddrPortFrom(address, Port))
 	return diversion{
@@ -84,8 +89,8 @@ func (d diversion) table() []rules.Table {
 // answersOnly returns a table that diverts no new query, but still delivers the answers to earlier ones.
 func (d diversion) answersOnly() []rules.Table { return tableOf(d.chains, aliveSet, aliveTCPSet) }
 
-// table returns the rules for a container on Docker's default bridge. They translate the source too, because the other
-// server is behind another interface.
+// table returns the failover rules for a container on Docker's default bridge. The rules also masquerade the redirected
+// queries, because f.To is reached through a different interface than f.From.
 func (f Failover) table() []rules.Table {
 	failover := rules.Chain{Name: "failover", Type: rules.NAT, Hook: rules.Output, Priority: beforeDNAT}
 	source := rules.Chain{Name: "source", Type: rules.NAT, Hook: rules.Postrouting, Priority: beforeSNAT}

@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// Datapath is the loaded programs and their maps. It is not safe for concurrent use.
+// Datapath holds the loaded BPF programs and their maps. It is not safe for concurrent use.
 type Datapath struct {
 	objects                   programObjects
 	container, docker, uplink filter
@@ -122,7 +122,7 @@ func (d *Datapath) SetEndpoints(all []Endpoint) error {
 	return err
 }
 
-// SetDockerPorts replaces all ports of Docker's bridges. Call AttachDockerPort on their links first.
+// SetDockerPorts replaces all DockerPort entries in the BPF map. Call AttachDockerPort on each port's link first.
 func (d *Datapath) SetDockerPorts(all []DockerPort) error {
 	want := make(map[uint32]programDockerPort, 2*len(all))
 	for _, p := range all {

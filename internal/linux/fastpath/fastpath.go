@@ -26,8 +26,8 @@ type Endpoint struct {
 	// Network is an IPv4 address that identifies the network.
 	Network netip.Addr
 	Index   int // the interface index of the veth's host end
-	// RouteIndex is the interface through which the host routes to the endpoint. It is the bridge's index, or equal to
-	// Index.
+	// RouteIndex is the index of the interface through which the host routes to the endpoint. That interface is the
+	// bridge, if there is one. Otherwise RouteIndex equals Index.
 	RouteIndex      int
 	MTU             int
 	MAC, GatewayMAC net.HardwareAddr
@@ -35,7 +35,7 @@ type Endpoint struct {
 	Published []uint16
 }
 
-// DockerPort is a container's link to a bridge of Docker on this node.
+// DockerPort describes the veth that connects a local container to a Docker bridge.
 type DockerPort struct {
 	Addr, Lease     netip.Addr // the addresses assigned by Docker and by Stellar
 	Network         netip.Addr // as in Endpoint

@@ -35,8 +35,8 @@ func filterAttrs(index int) netlink.FilterAttrs {
 	return netlink.FilterAttrs{LinkIndex: index, Handle: 1, Parent: netlink.HANDLE_MIN_INGRESS, Priority: tcfilter.FastPathPriority, Protocol: unix.ETH_P_ALL}
 }
 
-// attach adds the filter to a link, or atomically replaces an earlier program. The parameter has is the ID of the
-// link's current program, or 0.
+// attach adds the filter to a link, or atomically replaces an earlier program. The last argument is the ID of the
+// link's current program, or 0 if there is none.
 func (f filter) attach(c *nlx.Conn, index int, has ProgramID) error {
 	if has == f.id {
 		return nil
@@ -55,7 +55,7 @@ func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, has ProgramID) error {
 	return d.container.attach(c, index, has)
 }
 
-// AttachDockerPort runs the program for Docker's containers on a port of Docker's bridge.
+// AttachDockerPort attaches the BPF program for Docker containers to the bridge port with the given interface index.
 func (d *Datapath) AttachDockerPort(c *nlx.Conn, index int) error {
 	has, err := programAt(c, index)
 	if err != nil {
@@ -98,7 +98,8 @@ func programAt(c *nlx.Conn, index int) (ProgramID, error) {
 	return 0, nil
 }
 
-// Attached returns the links that run a program of this package, whichever process has attached it.
+// Attached returns the IDs of all attached fast path programs, keyed by link index. It includes programs that other
+// processes have attached.
 func Attached(c *nlx.Conn) (map[int]ProgramID, error) {
 	links, err := c.IngressLinks()
 	if err != nil {
@@ -117,8 +118,8 @@ func Attached(c *nlx.Conn) (map[int]ProgramID, error) {
 	return found, attachedByTCX(c, found)
 }
 
-// Detach removes the program of a link that Attached has listed, and reports whether that was a tc filter.
-// The filter's qdisc stays.
+// Detach removes the fast path program from a link. The index should come from Attached. Detach reports whether the
+// program was attached as a tc filter, rather than with tcx. It does not remove the filter's qdisc.
 func Detach(c *nlx.Conn, index int) (wasFilter bool, err error) {
 	if id := queryTCX(c, index, ebpf.AttachTCXIngress).own; id != 0 {
 		if err := detachTCX(c, index, id); err != nil {

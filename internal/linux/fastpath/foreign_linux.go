@@ -35,9 +35,11 @@ func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
 	return byLink, nil
 }
 
-// Foreign describes a third-party qdisc, filter or tcx program on a link that the fast path would bypass or break. It
-// returns "" if there is none. Fast path packets still pass an uplink's root qdisc, but they skip the root qdisc of a
-// veth or a bridge.
+// Foreign checks whether the fast path would bypass or break another program's traffic control on a link. It returns a
+// description of the affected qdisc, filter or tcx program, or "" if there is none.
+//
+// Most root qdiscs are allowed on an uplink, because fast path packets still pass through them. On a veth or a bridge,
+// the packets skip the root qdisc.
 func (all Qdiscs) Foreign(c *nlx.Conn, index int, uplink bool) (string, error) {
 	for _, q := range all[index] {
 		needsHostPath := !uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)

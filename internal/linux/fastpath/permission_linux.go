@@ -21,8 +21,10 @@ func TryBPF() error {
 	return program.Close()
 }
 
-// explainLoadError names the cause if the kernel accepts no program at all. The library
-// blames every EPERM on RLIMIT_MEMLOCK, which is right only if a small program loads.
+// explainLoadError returns a feature.Missing if the kernel rejects even an empty BPF program. Otherwise it wraps err.
+//
+// The check is needed because the ebpf library attributes every EPERM to RLIMIT_MEMLOCK. That message is misleading
+// when BPF is forbidden altogether.
 func explainLoadError(err error) error {
 	if refusal := TryBPF(); errors.Is(refusal, unix.EPERM) || errors.Is(refusal, unix.ENOSYS) {
 		return feature.Missing{Feature: feature.BPF, Err: refusal}

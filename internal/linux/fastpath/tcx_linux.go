@@ -17,7 +17,7 @@ import (
 // uplinkProgramName identifies Stellar's tcx program, even if an earlier process attached it.
 const uplinkProgramName = "from_uplink"
 
-// tcxHook describes the programs of one direction of a link.
+// tcxHook describes the tcx programs attached to a link's ingress or egress hook.
 type tcxHook struct {
 	available bool      // the kernel has tcx, and this process may use it
 	own       ProgramID // Stellar's program, or 0
@@ -90,7 +90,7 @@ func detachTCX(c *nlx.Conn, index int, id ProgramID) error {
 	return nil
 }
 
-// attachedByTCX adds the links that have this package's tcx program to found.
+// attachedByTCX finds the links to which Stellar's tcx program is attached, and adds them to the map.
 func attachedByTCX(c *nlx.Conn, found map[int]ProgramID) error {
 	links, err := c.LinkList()
 	if err != nil {

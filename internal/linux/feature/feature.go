@@ -16,7 +16,7 @@ type Need int
 const (
 	// Always means that no node works without the feature.
 	Always Need = iota
-	// InBridgeMode means that a node in mode bridge needs the feature. In mode routed, the feature counts as OnDemand.
+	// InBridgeMode means that the feature is required in bridge mode. In routed mode, it is treated as OnDemand.
 	InBridgeMode
 	// Optional means that a node works without the feature, except for the function described in Feature.Purpose.
 	Optional
@@ -84,8 +84,8 @@ func (f Feature) Essential(routed bool) bool {
 	return f.Need == Always || f.Need == InBridgeMode && !routed
 }
 
-// LinkError takes the error from creating a link whose driver is f. It returns a Missing if the kernel lacks the
-// driver, and otherwise err.
+// LinkError interprets an error from creating a network link. f is the link's driver. If the kernel lacks that driver,
+// LinkError returns a Missing error. Otherwise it returns err unchanged.
 func (f Feature) LinkError(err error) error {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return Missing{Feature: f, Err: err}
@@ -113,5 +113,5 @@ func (m Missing) Error() string {
 
 func (m Missing) Unwrap() error { return m.Err }
 
-// refused reports whether the kernel denies this process the feature.
+// refused reports whether the feature is unavailable because of a permission error.
 func (m Missing) refused() bool { return errors.Is(m.Err, fs.ErrPermission) }

@@ -34,11 +34,10 @@ type DNAT struct {
 func (d DNAT) String() string { return d.Where + " (" + d.Rule + ")" }
 
 // ForeignDNAT returns another program's DNAT or REDIRECT rule that would intercept the connection, at least for some
-// clients.
-//
-// It ignores rules that lead to the given container or name it in a comment, and rules that intercept the host's
-// outgoing connections to any address. A rule without a port counts only if it is certain to forward all traffic to
-// another machine.
+// clients. It ignores:
+//   - rules that forward to the given container, or mention it in a comment;
+//   - rules that intercept the host's outgoing connections regardless of their destination address;
+//   - rules without a port, unless they are certain to forward all traffic to another machine.
 func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 	p := Packet{In: call.In, Dst: call.Addr, Protocol: call.Protocol, Port: call.Port}
 	hook := "prerouting"
@@ -67,7 +66,8 @@ func (r Ruleset) Intercepts(in string, src, dst netip.Addr) (DNAT, bool) {
 	return DNAT{}, false
 }
 
-// DNATTargets maps each target address of other programs' DNAT rules to one of the rules that use it.
+// DNATTargets returns other programs' DNAT rules, keyed by target address. If several rules have the same target, only
+// one is included.
 func (r Ruleset) DNATTargets() map[netip.Addr]DNAT {
 	targets := map[netip.Addr]DNAT{}
 	for _, c := range r.Chains {

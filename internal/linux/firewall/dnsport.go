@@ -6,8 +6,8 @@ import (
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
-// translatedDNSPort returns the port to which a rule of Stellar translates the queries to the gateway, or 0 for any other
-// rule. Such rules exist only where the kernel refuses to rewrite packets.
+// translatedDNSPort returns the target port if r is Stellar's DNAT rule for DNS queries to the gateway. It returns 0
+// for any other rule. Stellar installs such rules only if the kernel does not allow it to rewrite packets directly.
 func (r *nftRule) translatedDNSPort() uint16 {
 	if r.Table != layout.Table || r.Chain != layout.DNSNAT {
 		return 0

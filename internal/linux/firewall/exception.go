@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// containerGroup is the link group of Stellar's bridge and of the host ends of its containers.
+// containerGroup is the interface group that contains Stellar's bridge and the host end of each container's veth.
 const containerGroup = 147
 
 // exception is a rule that accepts packets. Zero fields match everything.
@@ -17,7 +17,7 @@ type exception struct {
 	arp      bool
 	protocol string
 	port     uint16
-	// hostPorts are the published ports to which the connection was opened.
+	// hostPorts matches the connection's original destination port, which is the published port on the host.
 	hostPorts PortRange
 	// established limits the rule to connections that the other side has opened.
 	established bool
@@ -27,8 +27,8 @@ func (e exception) ipv6() bool {
 	return slices.ContainsFunc(slices.Concat(e.src, e.dst), func(p netip.Prefix) bool { return p.Addr().Is6() })
 }
 
-// link is an interface in a rule. The names of containers' veths change, so a rule for one container's veth must match
-// all of them.
+// link selects the interfaces that a rule matches. A rule cannot select a single container's veth, because veth names
+// change. It must match the veths of all containers instead.
 type link struct {
 	name       string
 	containers bool
@@ -65,7 +65,8 @@ func exceptions(h Hook, p Packet) []exception {
 	case p.Published:
 		e.src = nil // Stellar's own rules restrict the port's clients.
 		e.hostPorts = p.HostPorts
-		// A forwarded port has a label and keeps the whole prefix, because its container's address can change.
+		// Narrow the rule to the container's address, except for a forwarded port (p.Label != 0). The address behind a
+		// forwarded port can change, so that rule must cover the whole prefix.
 		if p.Label == 0 {
 			e.dst = []netip.Prefix{single(p.Dst)}
 		}

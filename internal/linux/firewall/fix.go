@@ -33,8 +33,9 @@ func (r Ruleset) fix(h Hook, d dropRule) string {
 	return cmp.Or(open(r.manager(d.chain), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
 }
 
-// Fix returns a command that lets the first packet pass the hook, or "" if no rule is certain to drop that packet. The
-// command also covers the other packets that the same rule drops.
+// Fix finds the rule that drops packets[0] at the hook, and returns a command that allows the packet. If the same rule
+// drops other packets in the list, the command allows them too. Fix returns "" if no rule is certain to drop
+// packets[0].
 func (r Ruleset) Fix(h Hook, packets []Packet) string {
 	var all dropRule
 	for i, p := range packets {

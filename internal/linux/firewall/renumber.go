@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Renumbering is the change of a Docker network's addresses and bridge.
+// Renumbering describes a Docker network's move to a new subnet and a new bridge.
 type Renumbering struct {
 	Network  string
 	Old, New Segment

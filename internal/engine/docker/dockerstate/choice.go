@@ -9,7 +9,7 @@ import (
 // Docker's API does not show whether the user chose an address or Docker assigned it. The functions below read that
 // information from Docker's state files.
 
-// FixedMACs returns the MAC addresses that the user has chosen for a container, by network.
+// FixedMACs returns the MAC addresses that the user has chosen for a container, keyed by network name.
 func FixedMACs(dataRoot, id string) (map[string]string, error) {
 	var conf struct {
 		NetworkSettings struct {

@@ -27,7 +27,7 @@ var stopSignals = []syscall.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGK
 // signalExitBase is added to a signal's number to form the exit code of a process that the signal has killed.
 const signalExitBase = 128
 
-// exitLog remembers how containers have ended, by container ID.
+// exitLog records how each container exited. The key is the container ID.
 type exitLog map[string]exitState
 
 type exitState struct {

@@ -80,8 +80,9 @@ func (w *HealthWatcher) Paused(id string) bool {
 	return w.paused[id]
 }
 
-// ExitedByItself reports whether the watcher has seen the container exit after the given start, without a request to
-// stop. It returns false if the watcher was not connected at the time. It does not block.
+// ExitedByItself reports whether the container exited without being asked to stop. Only exits after the given start
+// time count. An exit is missed if the watcher was disconnected from dockerd at the time. ExitedByItself does not
+// block.
 func (w *HealthWatcher) ExitedByItself(id string, started time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -83,11 +83,11 @@ func (s *Session) readEvent(events *json.Decoder) error {
 	return err
 }
 
-// List is like API.List, but its result reflects every pause and unpause event that the session has already reported
-// through OpenSession's callback.
+// List is like API.List, but the containers' pause states are never older than the events that the session has
+// reported.
 //
-// dockerd sends these two events before it updates its listing, and holds the container's lock during both steps.
-// List therefore inspects such a container first, which waits for that lock.
+// dockerd sends a pause or unpause event before it updates its container list. It holds the container's lock during
+// both steps. To wait for the update, List first inspects the container, which blocks until dockerd releases the lock.
 func (s *Session) List(ctx context.Context) ([]Listed, error) {
 	s.mu.Lock()
 	pauses := s.pauses

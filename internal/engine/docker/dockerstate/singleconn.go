@@ -56,7 +56,7 @@ func (c *singleConn) exchange(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// CloseIdleConnections closes the connection for good. http.Client's method of the same name calls it.
+// CloseIdleConnections closes the connection permanently. It is called by http.Client.CloseIdleConnections.
 func (c *singleConn) CloseIdleConnections() {
 	if c.conn != nil {
 		_ = c.conn.Close() // No request changes anything, so a failed Close loses nothing.
