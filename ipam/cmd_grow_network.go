@@ -9,11 +9,12 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// GrowNetwork adds Prefix to a network. Unless the network belongs to a compose project, every member without a subnet
-// then gets a subnet. The command is idempotent. Like CreateNetwork, it can fail with ErrPrefixInUse or ErrReclaiming.
+// GrowNetwork adds Prefix to a network, and then assigns a subnet to every member that lacks one. That assignment is
+// skipped for the network of a compose project. The command is idempotent. Like CreateNetwork, it can fail with
+// ErrPrefixInUse or ErrReclaiming.
 //
-// If Prefix is zero, the command acts like ClaimSubnet for Node. Its log entry has growthLevel, which lets a full
-// network grow even in a cluster that has not used that level yet.
+// If Prefix is zero, the command claims a subnet for Node, like ClaimSubnet. The difference is that its log entry is
+// marked with growthLevel. A full network can therefore grow even if the cluster has not used that level before.
 type GrowNetwork struct {
 	Node    NodeID
 	Network string

@@ -46,8 +46,9 @@ func (n Network) Same(o Network) bool {
 	return n == o
 }
 
-// Lost reports whether a recovery from an older state has lost the network n or some of its prefixes. It returns false
-// if the network was deliberately removed or replaced after the revision created.
+// Lost reports whether network n, or one of its prefixes, is missing because the cluster was recovered from an older
+// state. The created argument is n's revision; see State.Created. A network that was deliberately removed or replaced
+// after that revision is not lost.
 func (s *State) Lost(n Network, created Revision) bool {
 	if removed := s.age(networkObject(n), false); n.First() || removed != (Revision{}) && !created.after(removed) {
 		return false
@@ -131,7 +132,8 @@ func (c ReclaimNetwork) apply(t *tx) Result {
 	if known.Same(n) {
 		t.putNetwork(known.extendedBy(n))
 	} else {
-		// Store the attributes without a revision, so that restoring any snapshot that has this network overrides them.
+		// Store the attributes without a revision. If a snapshot with this network is restored later, the snapshot's
+		// attributes then take precedence.
 		t.allowFrom.set(n.Name, AllowNone)
 		t.putNetwork(n)
 		t.touch(Access{Network: n.Name, Internal: c.Internal, Namespaces: c.Namespaces})
@@ -146,8 +148,8 @@ func (c ReclaimNetwork) apply(t *tx) Result {
 	return Result{}
 }
 
-// reporter returns the member that is reporting state from before a recovery. It fails unless the cluster is in the
-// reclaim phase and seen belongs to an earlier generation.
+// reporter looks up a member and checks that it may report state from before a recovery. The cluster must be in the
+// reclaim phase, and the reported revision, seen, must be from an earlier generation.
 func (t *tx) reporter(id NodeID, seen Revision) (Node, error) {
 	n, err := t.member(id)
 	switch {

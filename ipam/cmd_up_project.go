@@ -191,7 +191,8 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 	return projectStep{Network: n, internal: d.Internal}, nil
 }
 
-// place returns the step's network with prefixes that contain a subnet for the node. It picks a new prefix if necessary.
+// place returns the step's network, after ensuring that it has room for the node's subnet. It picks a new prefix if
+// necessary.
 func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
 	n = s.Network
 	switch _, hasSubnet := t.SubnetIn(n.Name, c.Node); {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Difference shows an object's value in a snapshot, before the restore and after the restore, if these differ. The
-// values are human-readable. An empty value means that the object does not exist.
+// Difference describes an object whose three values are not all equal: the value in a snapshot, the value before the
+// restore, and the value after it. The values are human-readable. An empty value means that the object does not exist.
 type Difference struct {
 	Kind                    string // client, grant, network, node, port, record, reservation, setting or token
 	Name                    string

@@ -12,8 +12,8 @@ const settingDiscovery = "discovery/"
 // containers and their labels, so that a reverse proxy can find containers on every node.
 func (s *State) Discovery(network string) bool { return s.Setting(settingDiscovery+network) != "" }
 
-// DiscoveryEnded reports whether discovery is off only because a network of this name was removed while it had discovery.
-// The result is false once the setting has changed again, or its tombstone has been pruned.
+// DiscoveryEnded reports whether discovery was turned off as a side effect of removing a network with this name. It
+// returns false if the setting has changed since, or if the setting's tombstone has been pruned.
 func (s *State) DiscoveryEnded(network string) bool {
 	ended := s.tombstone(object{kindSetting, settingDiscovery + network})
 	if ended == (Revision{}) {

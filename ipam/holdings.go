@@ -89,8 +89,9 @@ func (h Holdings) Reclaim(s *State) (commands []Command) {
 	return commands
 }
 
-// Claimable reports whether the holder of f should claim its subnet again. That is the case if the state has an older
-// epoch for the subnet, or has quarantined the holder's subnet in the same epoch.
+// Claimable reports whether the node f.Node should claim the subnet f.Subnet again. It should if f's epoch is newer
+// than the stored epoch. If the epochs are equal, it should only if the subnet is quarantined and still recorded as
+// that node's.
 func (s *State) Claimable(f Fence) bool {
 	sub, _ := s.subnets.get(f.Subnet)
 	order := f.Epoch.Compare(sub.Epoch)
@@ -98,8 +99,9 @@ func (s *State) Claimable(f Fence) bool {
 	return order > 0 || ownIsQuarantined
 }
 
-// unrecorded infers removals of clients and grants from before revisionLevel, when removals left no tombstone. An
-// object counts as removed if it is older than h but missing from h.
+// unrecorded returns revocations for the clients and grants that were removed without a tombstone. Clusters below
+// revisionLevel wrote no tombstones, so these removals must be inferred. An object in s counts as removed if it was
+// created before h was saved, yet h does not contain it.
 func (h Holdings) unrecorded(s *State) (revoked []Revocation) {
 	for c, l := range s.Clients() {
 		if s.revision(clientObject(c.Key)) == (Revision{}) && l.Since < h.At.Index && h.Clients[c.Name] != c.Key {

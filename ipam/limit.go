@@ -55,8 +55,8 @@ type growth struct {
 	rows  int
 }
 
-// grower is a command that can add rows to a table with a limit. ClaimHeld deliberately does not implement it, because
-// a limit must never cost a node a subnet that it already uses.
+// grower is a command that can add rows to a size-limited table. ClaimHeld is deliberately not a grower: a node must be
+// able to keep a subnet that it already uses, even if the table is full.
 type grower interface {
 	// growth returns how many rows the command would add to each table of s. It does not modify s.
 	growth(s *State) []growth
@@ -72,10 +72,11 @@ func (e Envelope) Grows() bool {
 	return false
 }
 
-// Admit returns ErrLimit if applying the commands would take a table past its limit, and
-// ErrInvalid for a new network with a reserved name. Commands that add nothing pass, also
-// when a table is over its limit. Each command is compared with s, not with the result of
-// the commands before it.
+// Admit checks commands against the table limits. It returns ErrLimit if they would exceed a limit, and ErrInvalid if
+// they would create a network with a reserved name. Commands that add no rows are accepted even if a table is already
+// over its limit.
+//
+// Each command's new rows are counted relative to s, as if the preceding commands had not been applied.
 func (s *State) Admit(commands ...Command) error {
 	var order []*limit
 	added := map[*limit]int{}

@@ -2,9 +2,11 @@ package ipam
 
 import "strings"
 
-// newer orders the backup and the live state by age. The newer state wins for objects that have no revision. A higher
-// generation does not prove that the live state is newer, because it may have been recovered from a copy that is older
-// than the backup.
+// newer returns the backup and the live state, with the more recent one first. The merge uses this order for objects
+// that have no revision.
+//
+// The live state can be the older one even if its generation is higher. That happens when the cluster was recovered
+// from a copy that predates the backup.
 func (m *merger) newer() (newer, older *State) {
 	b, l := m.backup, m.live
 	if b.cluster.Generation > l.cluster.Generation || b.index > l.index {
@@ -99,12 +101,13 @@ func (m *merger) settings() error {
 	return nil
 }
 
-// opensPorts reports whether a setting lets clients in, so that a restore must not undo its removal.
+// opensPorts reports whether the setting with this key opens ports to clients. If such a setting was deleted, a restore
+// must not bring it back.
 func opensPorts(key string) bool { return key == settingIPv6 || strings.HasPrefix(key, settingPort) }
 
-// clients merges the WireGuard clients of both states, with their leases. It drops a client that either state has
-// removed since the client was added. An exact restore follows the same rule, so that it never revives or revokes a
-// credential.
+// clients merges the WireGuard clients and their leases from the backup and the live state. A client is dropped if
+// either state records a later removal of it. This also applies to an exact restore, because a restore must never
+// revive or revoke a credential.
 func (m *merger) clients() error {
 	leases, lengths := map[string]leaseKey{}, m.out.reservationLengths()
 	for k, r := range m.out.leases.all() {

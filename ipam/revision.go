@@ -14,8 +14,8 @@ import (
 // revisionLevel is the Level that introduced revisions.
 const revisionLevel = 3
 
-// MaxTombstones is the maximum size of each of the two tombstone tables, which are for clients and for all other
-// objects. When a table overflows, its oldest quarter is dropped.
+// MaxTombstones is the maximum size of a tombstone table. There is one table for clients and one for all other objects.
+// When a table overflows, the oldest quarter of its entries is dropped.
 const MaxTombstones = 4096
 
 // Revision identifies the log entry that last changed an object. It is zero if the object has not changed since the

@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// accepting returns the rules of our chains for iptables.
+// accepting returns the rules that belong in Stellar's iptables chains.
 func (ipt *iptables) accepting() exception {
 	settings, node := ipt.describe()
 	return exception(settings.Exception(node))
@@ -19,7 +19,7 @@ func (ipt *iptables) acceptingIPv6(p ula.Prefix) exception {
 	return exception(settings.IPv6Exception(node, p))
 }
 
-// describe returns everything on which the exception depends.
+// describe returns the settings and node state from which Stellar's iptables rules are generated.
 func (ipt *iptables) describe() (noderules.Iptables, noderules.Node) {
 	networks, docker := ipt.filters.networks.Load(), ipt.docker.state.Load()
 	settings := noderules.Iptables{

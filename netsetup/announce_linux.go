@@ -8,8 +8,9 @@ import (
 	"stellar.io/stellar/internal/linux/arp"
 )
 
-// announceMAC corrects the ARP caches of the bridge's other containers, if the endpoint's address had
-// another MAC address before. The bridge floods nothing, so each port gets a packet of its own.
+// announceMAC sends an ARP announcement if the endpoint's IP address previously had a different MAC address. This
+// updates the ARP caches of the other containers on the bridge. Flooding is disabled on the bridge, so a separate
+// packet is sent to each port.
 func (ls *endpointLinks) announceMAC(ep Endpoint) error {
 	if ep.Routed || !ls.table.noteMAC(ep.Addr, ep.MAC) {
 		return nil

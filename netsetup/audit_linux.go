@@ -57,8 +57,10 @@ func (n *Network) needsFullAudit() bool {
 		slices.ContainsFunc(n.iptables.backends, func(b *backend) bool { return b.failure != "" })
 }
 
-// quickAudit checks the containers' IPv6 addresses, whose changes are announced
-// only in their own namespaces. After an error it returns false, and the full audit reports the error.
+// quickAudit reports whether the containers' IPv6 addresses are still correct. They must be polled, because the kernel
+// sends notifications about them only inside each container's namespace.
+//
+// On an error, quickAudit returns false and leaves it to the full audit to report the error.
 func (ls *endpointLinks) quickAudit() bool {
 	c, err := ls.conn()
 	if err != nil {

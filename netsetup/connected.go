@@ -20,8 +20,8 @@ import (
 //	rule 32768: from DOCKER lookup 1000+IFINDEX
 //	table ip stellar-link-stellar0
 const (
-	// replyMarkBase plus the interface's index is the packet mark for the replies of the connections
-	// that were translated from LEASE to DOCKER.
+	// replyMarkBase is used to mark reply packets on connections translated from LEASE to DOCKER. The packet mark is
+	// replyMarkBase plus the interface index.
 	replyMarkBase = 0x91000000
 
 	replyMarkPriority = sourceRulePriority - 1

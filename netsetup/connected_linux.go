@@ -12,8 +12,9 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// looseReversePath is needed because the route from Docker's address back to a client may lead to Docker's interface.
-// A container inherits rp_filter from its host, and the strict mode would drop such a request after its translation.
+// looseReversePath sets rp_filter to loose mode, in case the container has inherited strict mode from its host. Strict
+// mode would drop translated requests: they arrive on Stellar's interface, but the route back to the client may use
+// Docker's interface.
 var looseReversePath = nlx.Setting{Number: nlx.ConfRPFilter, Value: 2}
 
 // observeConnected reads the addresses on which the routes and rules of a connected network depend.
@@ -30,8 +31,8 @@ func (a *attachment) observeConnected() error {
 	if slices.ContainsFunc(guestAddrs, func(have nlx.Addr) bool { return have.Prefix.Addr() == a.spec.ConnectedAddr }) {
 		a.connectedAddr = a.spec.ConnectedAddr
 	}
-	// Docker refuses to give a container an address that a route of the container's main table covers. So the on-link
-	// routes are left out if a subnet of the host, such as a Docker network, overlaps the Stellar network.
+	// Omit the on-link routes if the Stellar network overlaps one of the host's subnets, such as a Docker network.
+	// Docker refuses to assign an address if the container's main table already has a route that covers it.
 	prefixes := a.links.filters.networks.Load().prefixesOf(a.routing.network.Prefix)
 	overlaps := slices.ContainsFunc(hostAddrs, func(have nlx.Addr) bool { return slices.ContainsFunc(prefixes, have.Prefix.Overlaps) })
 	a.routing.onLink = a.spec.OwnTable && a.routing.network.named && !overlaps

@@ -52,7 +52,8 @@ func (r routing) table() uint32 {
 	return unix.RT_TABLE_MAIN
 }
 
-// sourceTable returns the table for packets from the address of the interface with an index.
+// sourceTable returns the number of an interface's own routing table. The table routes packets sent from that
+// interface's address.
 func sourceTable(index int) uint32 { return uint32(sourceTableBase + index) }
 
 // containerRoute is a route of one interface in a container.
@@ -63,8 +64,10 @@ type containerRoute struct {
 	table  uint32
 }
 
-// containerRoutes returns the IPv4 routes of a container's interface. The first is the default route, if the interface
-// has it, and otherwise the route to the network. No other program's route may conflict with that first route.
+// containerRoutes returns the IPv4 routes for a container's interface.
+//
+// If the interface carries the default route, that route comes first. Otherwise the route to the network comes first.
+// The first route must not conflict with another program's route.
 func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute) {
 	w, table := r.network, r.table()
 	add := func(metric int, prefixes ...netip.Prefix) {
@@ -95,7 +98,8 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 		if n.dns != w.gateway { // The DNS server is on the bridge. It needs a route in case another network takes the default route.
 			routes = append(routes, containerRoute{dst: single(n.dns), via: w.gateway, table: unix.RT_TABLE_MAIN})
 		}
-		// For replies to the host, and for programs that add routes through the gateway, as VPN clients do.
+		// Add a direct route to the gateway. Replies to the host use it. Programs such as VPN clients also need it in
+		// order to add their own routes via the gateway.
 		routes = append(routes, containerRoute{dst: single(w.gateway), table: unix.RT_TABLE_MAIN})
 	}
 	if !r.needsSourceRule() {
@@ -120,9 +124,12 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	return append(routes, containerRoute{dst: defaultRoute, via: w.gateway, table: sourceTable(index)})
 }
 
-// containerRoutes6 returns the route to the cluster's IPv6 prefix, and the IPv6 counterparts of the routes to networks.
-// They are in the main table even with Spec.OwnTable, because Docker's IPv6 pools do not overlap the prefix, and no IPv6
-// rule can select packets without a source.
+// containerRoutes6 returns the IPv6 routes for a container's interface. It adds a route to the cluster's IPv6 prefix,
+// and converts the IPv4 network routes to IPv6.
+//
+// These routes go into the main table even if Spec.OwnTable is set. A separate table is unnecessary, because Docker's
+// IPv6 pools do not overlap the prefix. It would not work either, because an IPv6 rule cannot match packets that have
+// no source address yet.
 func containerRoutes6(ipv4 []containerRoute, r routing, p ula.Prefix, index int) (routes []containerRoute) {
 	add := func(dst netip.Prefix, metric, table uint32) {
 		routes = append(routes, containerRoute{dst, IPv6Gateway, metric6(metric, index), table})
@@ -143,7 +150,9 @@ func containerRoutes6(ipv4 []containerRoute, r routing, p ula.Prefix, index int)
 	return routes
 }
 
-// metric6 converts an IPv4 route metric to an IPv6 metric, preserving the order. The result is above 1024, so the
-// default route of another network of the container wins, and it differs between interfaces, because the kernel balances
-// over IPv6 routes with equal metrics.
+// metric6 converts an IPv4 route metric to an IPv6 metric, preserving the order of metrics.
+//
+// The result is above the kernel's default of 1024, so that a default route from another network takes precedence. The
+// result also depends on the interface index, because the kernel would balance traffic across IPv6 routes with equal
+// metrics.
 func metric6(metric uint32, index int) uint32 { return (metric+2)*1000 + uint32(index%1000) }

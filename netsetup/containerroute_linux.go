@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncRoutes gives the container's end its other IPv4 routes and its source rule, and removes those
-// that it no longer needs. It adds before it deletes, so no packet is lost.
+// syncRoutes updates the IPv4 routes and the source routing rule of the container's interface. The caller has already
+// added the first route. New routes are added before obsolete ones are deleted, so that no packet is lost.
 func (a *attachment) syncRoutes(want guestState) (err error) {
 	have := want.routes[:1]
 	if a.t.Adopted {
@@ -51,8 +51,10 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 	return nil
 }
 
-// deletes reports whether an IPv4 route that is no longer wanted must be deleted. A network route with metric 0 stays,
-// because another interface's route for a grant would otherwise win over the default route.
+// deletes reports whether an obsolete IPv4 route should be deleted.
+//
+// A route to a network is kept if its metric is 0. Without it, traffic might not fall back to the default route:
+// another interface may have a more specific route to that network because of a grant.
 func (r routing) deletes(have containerRoute, index int) bool {
 	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
 		return true
@@ -87,8 +89,8 @@ func (r containerRoute) ipv6(index int) nlx.TableRoute {
 	return nlx.TableRoute{Table: r.table, Route: nlx.Route{Dst: r.dst, Via: r.via, Index: index, Metric: r.metric, Protocol: protocol}}
 }
 
-// syncSourceRule adds or deletes the rule for an address of a container's interface. In that
-// address's family it also deletes the rules of removed addresses, which the kernel keeps.
+// syncSourceRule adds or deletes the routing rule for packets that a container sends from addr. It also deletes stale
+// source rules in the same address family, because the kernel does not delete a rule when its address is removed.
 func syncSourceRule(guest *nlx.Conn, addr netip.Addr, index int, needed bool) error {
 	family := unix.AF_INET
 	if addr.Is6() {

@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// ruleParts splits a rule of `iptables -S` into its matches, without a comment, and its target.
+// ruleParts parses a rule in the format of `iptables -S`. Group 1 captures the match options, excluding a trailing
+// comment. Group 2 captures the target.
 var ruleParts = regexp.MustCompile(`^(.*?)(?:-m comment --comment (?:"(?:[^"\\]|\\.)*"|\S+) )?-[jg] (\S+)`)
 
-// targetOf returns a rule's target, "" if it has none, and whether all packets match the rule.
+// targetOf returns a rule's target, or "" if the rule has none. The always result is true if the rule matches every
+// packet.
 func targetOf(rule string) (target string, always bool) {
 	m := ruleParts.FindStringSubmatch(rule)
 	if m == nil {
@@ -23,9 +25,11 @@ func (r ruleset) deniesByDefault(chain string) bool {
 	return r.policy[chain] == "DROP" || slices.ContainsFunc(r.chains[chain], r.deniesAll)
 }
 
-// deniesAll reports whether a rule drops or rejects all packets, itself or in the chain that it jumps
-// to, as with ufw's `default reject`. A chain that also denies particular packets does not count: an
-// exception before it would override the user's rules.
+// deniesAll reports whether a rule drops or rejects all packets. It follows jumps to other chains, which ufw uses for
+// `default reject`.
+//
+// It returns false for a jump to a chain that first denies specific packets. Inserting Stellar's accept rules before
+// such a jump would override the user's rules.
 func (r ruleset) deniesAll(rule string) bool {
 	target, always := targetOf(rule)
 	if !always || target == "DROP" || target == "REJECT" {
@@ -74,8 +78,8 @@ func (r ruleset) position(rules []string) int {
 	return at
 }
 
-// effects reports whether a rule, or the chain that it jumps to, logs packets, and whether it may do
-// anything else but accept them.
+// effects reports what a rule may do to a packet, following jumps to other chains. The logs result is true if the
+// packet may be logged. The denies result is true if the packet may reach a target that neither logs nor accepts it.
 func (r ruleset) effects(rule string) (logs, denies bool) {
 	target, _ := targetOf(rule)
 	inner, isChain := r.chains[target]

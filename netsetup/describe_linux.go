@@ -34,8 +34,8 @@ func (r *networkList) describe() (n noderules.Networks) {
 	return n
 }
 
-// networkListOf is the inverse of networkList.describe. The networks have no names, and the lowest
-// prefix of a network counts as its first.
+// networkListOf is the inverse of networkList.describe. It cannot recover the networks' names, so it leaves them empty.
+// It treats each network's lowest prefix as the first prefix.
 func networkListOf(c Config, n noderules.Networks) (*networkList, error) {
 	var specs []NetworkSpec
 	for _, w := range n.Named {

@@ -35,8 +35,8 @@ type natVersion struct {
 	legacy    uint64 // fingerprint of the legacy nat table
 }
 
-// takenByRule returns a *publish.TakenError if another program's NAT rule uses one of the ports. It skips the ports that
-// addr already publishes, so that a newer rule does not close them.
+// takenByRule returns a *publish.TakenError if another program's NAT rule uses one of the ports. Ports that are already
+// published for addr are not checked, so they stay open even if a conflicting rule appears later.
 func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
 	if len(list) == 0 {
 		return nil
@@ -68,8 +68,9 @@ func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip
 	return nil
 }
 
-// takenByIPv6Rules returns a function that describes another program's IPv6 NAT rule for a port, or returns "" if the
-// port is free. The function is nil if other programs have no IPv6 NAT rules.
+// takenByIPv6Rules returns a function that checks a port against other programs' IPv6 NAT rules. That function returns
+// a description of the conflicting rule, or "" if the port is free. If there are no rules to check, takenByIPv6Rules
+// returns nil.
 func (pub *publishing) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) string, error) {
 	foreign, err := pub.foreignNAT(context.Background(), iptables6) // it has its own timeout
 	h := pub.forwarding.observed.Load()

@@ -12,9 +12,10 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// SetOwnDNS says whether Stellar's DNS server holds port 53 at the gateway. Internal networks reach that port only
-// while it does, because another server would forward their queries. SetOwnDNS is
-// idempotent, and may be called before Ensure. After an error, call it again.
+// SetOwnDNS records whether Stellar's DNS server is the one serving port 53 of the gateway. If own is false, internal
+// networks are blocked from that port, because another DNS server would forward their queries to the outside.
+//
+// SetOwnDNS is idempotent, and may be called before Ensure. After an error, call it again.
 func (n *Network) SetOwnDNS(_ context.Context, own bool) error {
 	n.filters.ownDNS.Store(own)
 	if err := n.filters.rules.Update(func(node *noderules.Node) { node.OwnDNS = n.filters.ownDNS.Load() }); err != nil {
@@ -23,9 +24,11 @@ func (n *Network) SetOwnDNS(_ context.Context, own bool) error {
 	return nil
 }
 
-// RedirectDNS sends the queries for port 53 of the gateway to another port, and returns that port. If the DNS server
-// listens there, other programs can still bind port 53 of all addresses. RedirectDNS is idempotent, and may be called before
-// Ensure. Without Config.DNS it removes the redirection, and returns 0.
+// RedirectDNS redirects DNS queries from port 53 of the gateway to another port, and returns that port. By listening
+// there, Stellar's DNS server leaves other programs free to bind port 53 on the wildcard address. If Config.DNS is
+// false, RedirectDNS removes the redirection and returns 0.
+//
+// RedirectDNS is idempotent, and may be called before Ensure.
 func (n *Network) RedirectDNS() (port uint16, err error) {
 	if err := n.updateRules(context.Background(), func(node *noderules.Node) { node.RedirectDNS = n.cfg.DNS }); err != nil {
 		return 0, fmt.Errorf("redirect port 53 of the gateway: %w", err)

@@ -68,8 +68,10 @@ func (n *Network) DockerBridges() map[string]string {
 	return networks
 }
 
-// SetDiscoveryPins replaces the pins that keep the clients of discovery sockets from reaching the wrong container
-// after Docker has reassigned an address. It keeps the slice, and does nothing before Ensure or after Close.
+// SetDiscoveryPins replaces the discovery pins. A pin ties a Docker address to one bridge port. This prevents a
+// discovery client from reaching the wrong container after Docker reassigns the address.
+//
+// SetDiscoveryPins retains the slice. It does nothing before Ensure or after Close.
 func (n *Network) SetDiscoveryPins(pins []noderules.DiscoveryPin) error {
 	return n.filters.rules.Update(func(node *noderules.Node) { node.DiscoveryPins = pins })
 }
@@ -161,9 +163,11 @@ func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
 	return err
 }
 
-// syncLeaseRoutes keeps a route on lo for each translated lease. No packet takes that route, because NAT changes the
-// destination. The route is needed because the host's own connections look up a route before NAT, and because proxy ARP
-// answers only for addresses behind another interface.
+// syncLeaseRoutes maintains a route on lo for each leased address that NAT translates to a Docker address.
+//
+// No packet follows these routes, because NAT changes the destination, but they must exist for two reasons. First, a
+// connection from the host needs a route before NAT applies. Second, proxy ARP answers only for addresses that are
+// routed through another interface.
 func syncLeaseRoutes(c *nlx.Conn, s *dockerState) error {
 	wanted := map[netip.Prefix]nlx.Route{}
 	for _, p := range s.ports {
@@ -203,8 +207,10 @@ func (d *dockerBridges) answerARP(s *dockerState, links []nlx.Link) error {
 	return errors.Join(errs...)
 }
 
-// enableHairpin lets each container reach its own lease: with br_netfilter, the translated packet must leave the bridge
-// by the port on which it has arrived. Cleanup leaves the mode on, because Docker itself needs hairpin mode when userland-proxy is false.
+// enableHairpin enables hairpin mode on the endpoints' Docker bridge ports, so that a container can reach its own
+// Stellar address. With br_netfilter, such a packet enters and leaves the bridge through the same port.
+//
+// Cleanup does not disable hairpin mode, because Docker itself needs it when userland-proxy is false.
 func enableHairpin(c *nlx.Conn, links []nlx.Link) error {
 	var errs []error
 	for _, l := range links {

@@ -111,8 +111,10 @@ func findDockerLink(host, guest *nlx.Conn, ns *Namespace, b dockerBridge) (docke
 	return dockerLink{}, fmt.Errorf("%w in %s", ErrNoDockerInterface, half)
 }
 
-// syncRouting gives the container the routes and routing rules for this link. Only the link with the default route needs
-// rules for replies. On the other links, the host masquerades clients to which the container has no route.
+// syncRouting updates the container's routes and routing rules for this link.
+//
+// Rules for replies are added only if the link carries the default route. Other links do not need them: if the
+// container has no route to a client, the host masquerades that client.
 func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b dockerBridge, spec Spec) error {
 	var replies []containerRoute
 	keepsReplies := spec.Multihomed && !l.side

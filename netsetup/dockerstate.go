@@ -52,7 +52,8 @@ func encodeDockerAlias(m mark, docker netip.Addr, side bool) (string, error) {
 	return strings.Join([]string{dockerAliasMark, docker.String(), route, alias}, " "), err
 }
 
-// dockerPortOf reads an endpoint from the host's end; ok is false for other links.
+// dockerPortOf decodes the endpoint stored in the alias of a host-side interface. It returns false if the link is not a
+// Docker endpoint.
 func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
 	f := strings.SplitN(l.Alias, " ", 4)
 	if len(f) != 4 || f[0] != dockerAliasMark {
@@ -102,8 +103,8 @@ func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *d
 	return s
 }
 
-// managedBridgeOf finds the network of a bridge. It returns false unless the bridge has Docker's gateway address in one of this
-// node's subnets.
+// managedBridgeOf matches a bridge to a Stellar network by the bridge's IP address. The address must be the one
+// reserved for Docker's gateway in one of this node's subnets. If no network matches, it returns false.
 func managedBridgeOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, bool) {
 	for _, a := range addrs {
 		b := dockerBridge{l.Name, l.Index, networks.of(a.Prefix.Addr())}
@@ -140,7 +141,7 @@ func (s *dockerState) hasLink(index int) bool {
 		slices.ContainsFunc(s.ports, func(p dockerPort) bool { return p.HostIndex == index })
 }
 
-// sameBridges reports whether both have the same bridges, in the same networks.
+// sameBridges reports whether s and o contain the same bridges, assigned to the same networks.
 func (s *dockerState) sameBridges(o *dockerState) bool {
 	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.orphans, o.orphans)
 }

@@ -24,7 +24,8 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) 
 		want[i] = ls.wantIPv4(ep).host
 	}
 	bridged := slices.ContainsFunc(eps, func(ep endpoint) bool { return !ep.Routed })
-	// An FDB cannot be read without a dump, so the entries of a single port are just written.
+	// For a single bridge port, write the entries without reading them first. Reading would require a dump of the whole
+	// FDB.
 	unread := bridged && len(eps) == 1
 	var stale []netip.Addr
 	switch {
@@ -99,9 +100,11 @@ func lookupEntries(c *nlx.Conn, want hostEntries) (have foundEntries, err error)
 	return have, ignoreErrno(err, unix.ENOENT, unix.ENODEV)
 }
 
-// listEntries finds the wanted entries by dumping the kernel's tables. bridged must be true if any endpoint is on the
-// bridge. stale lists Stellar's neighbour entries on the bridge whose endpoints are gone. The entry of an Attach in
-// progress is never stale, because the guard admits its address first.
+// listEntries finds the wanted entries by dumping the kernel's tables. The caller must set bridged if any endpoint is
+// on the bridge.
+//
+// The stale result lists the neighbour entries that removed endpoints have left on the bridge. Entries from a
+// concurrent Attach are not mistaken for stale ones, because Attach first adds its address to the source filter.
 func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bool) (have []foundEntries, stale []netip.Addr, err error) {
 	var routes []nlx.Route
 	var fdb []netlink.Neigh

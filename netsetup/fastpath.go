@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// PlainSubnet is another node's subnet to which an unencrypted route leads.
+// PlainSubnet is a subnet of another node that this node reaches without encryption.
 type PlainSubnet struct {
 	Prefix netip.Prefix
 	Via    netip.Addr // the route's next hop
@@ -26,8 +26,8 @@ type FastPathStatus struct {
 	Packets            uint64
 }
 
-// fastNetwork returns the fast path's ID for the network that contains an address. ok is false unless the active rules
-// have the wanted prefixes for that network.
+// fastNetwork returns the ID that the fast path uses for the network containing a. It returns false if there is no such
+// network, or if the network's prefixes differ between wanted and active.
 func fastNetwork(wanted, active *networkList, a netip.Addr) (id netip.Addr, ok bool) {
 	w := wanted.of(a)
 	prefixes := wanted.prefixesOf(w.Prefix)

@@ -36,7 +36,8 @@ type fastPath struct {
 	removed  bool               // an earlier process's filters are gone
 	err      error
 	filtered map[int]bool // host ends that have the program
-	// dockerMACs has the ports of Docker's bridges that have the program, each with the MAC address of the container's end.
+	// dockerMACs maps the interface index of a Docker bridge port to its container's MAC address. It contains only
+	// ports with the BPF program attached.
 	dockerMACs map[int]net.HardwareAddr
 	// published lists each endpoint's published ports. Withdrawn ports stay in the list, because conntrack keeps translating
 	// their open connections.
@@ -47,8 +48,8 @@ type fastPath struct {
 	foreign   foreignUse
 }
 
-// SetPlainSubnets names the subnets that the fast path may cover. Call it before a route to one of them changes. Until
-// the first call, the previous agent's subnets stay in force.
+// SetPlainSubnets sets the remote subnets that are eligible for the fast path. Call it before changing the route to any
+// of them. Until the first call, the list set by the previous agent stays in effect.
 func (n *Network) SetPlainSubnets(subnets []PlainSubnet) {
 	f := n.fast
 	f.mu.Lock()
@@ -81,8 +82,8 @@ func (n *Network) FastPath() FastPathStatus {
 	return s
 }
 
-// OnFastPath reports whether TCP and UDP between an endpoint and another container take the fast path on this node,
-// apart from published ports. Pass the IPv4 addresses even if ipv6 is true.
+// OnFastPath reports whether this node uses the fast path for TCP and UDP traffic between the containers local and
+// remote. The result does not apply to published ports. Pass the containers' IPv4 addresses even if ipv6 is true.
 func (n *Network) OnFastPath(local, remote netip.Addr, ipv6 bool) bool {
 	n.fast.mu.Lock()
 	defer n.fast.mu.Unlock()
@@ -131,7 +132,7 @@ func (f *fastPath) syncUplinks() {
 	}
 }
 
-// note keeps a failure until the next sync.
+// note stores a non-nil error in f.err, where it remains until the next sync. Only the first error is logged.
 func (f *fastPath) note(err error) {
 	if err == nil {
 		return
@@ -261,7 +262,7 @@ func (f *fastPath) incomplete() bool {
 // concerns reports whether the fast path must look at a link that has changed.
 func (f *fastPath) concerns(index int) bool { return slices.Contains(loadOrZero(&f.uplinks), index) }
 
-// prepareLink attaches the program to a new host end.
+// prepareLink attaches the BPF program to a new endpoint's host-side interface.
 func (f *fastPath) prepareLink(c *nlx.Conn, index int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -39,8 +39,8 @@ func (f *fastPath) syncDocker() {
 // attachDockerPorts attaches the fast path's BPF program to the ports of Docker's bridges, and rebuilds f.dockerMACs.
 // To skip the ports that are already attached, pass the previous f.dockerMACs.
 //
-// A port stays on the ordinary path while a proxy's pin ties its address to another port, because the program would
-// bypass that pin.
+// A port is also skipped if its Docker address is still pinned to a different port; see SetDiscoveryPins. The BPF
+// program would bypass the rule that enforces the pin.
 func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr) (err error) {
 	f.dockerMACs = map[int]net.HardwareAddr{}
 	pins := f.filters.rules.DiscoveryPins()

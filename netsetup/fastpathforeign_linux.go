@@ -23,7 +23,8 @@ type foreignUse struct {
 	nat     firewall.Ruleset
 	targets map[netip.Addr]firewall.DNAT
 	ipsec   []netlink.XfrmPolicy
-	// These maps describe other programs' qdiscs and filters, by interface index. links covers containers' links and bridges.
+	// links and uplinks describe other programs' qdiscs and filters, keyed by interface index. The links map is for
+	// bridges and container interfaces.
 	links, uplinks map[int]string
 }
 
@@ -76,8 +77,8 @@ func (f *fastPath) noteForeignLinks(c *nlx.Conn, names map[int]string) error {
 	return err
 }
 
-// ofEndpoint returns the reason why an endpoint cannot use the fast path, or "" if it can. The parameter in names the
-// interface on which the host's rules see the endpoint's packets.
+// ofEndpoint returns the reason why an endpoint cannot use the fast path, or "" if it can. The argument `in` is the
+// input interface of the endpoint's packets, as seen by the host's firewall.
 func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	if rule, found := u.targets[ep.Addr]; found {
 		return fmt.Sprintf("%s leads to %s", rule, ep.Addr)
@@ -88,8 +89,9 @@ func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	return u.links[ep.HostIndex]
 }
 
-// ofDockerPort is ofEndpoint for a port of Docker's bridge. A DNAT rule to the container, such as a published port's, does not
-// exclude the port: the programs leave each translated connection to conntrack.
+// ofDockerPort is like ofEndpoint, but for a port of a Docker bridge. It ignores DNAT rules that target the container,
+// such as the rules for published ports. That is safe because the BPF programs leave translated connections to
+// conntrack.
 func (u foreignUse) ofDockerPort(p dockerPort) string {
 	if rule, found := u.nat.Intercepts(p.Owner.Interface, p.DockerAddr, p.Addr); found {
 		return fmt.Sprintf("%s translates connections between containers", rule)
@@ -112,7 +114,8 @@ func (u foreignUse) ofSubnet(subnet netip.Prefix, bridge int) string {
 	return u.links[bridge]
 }
 
-// exclusions returns the reasons for which traffic is left to other programs, sorted. f.mu is held.
+// exclusions describes the other programs' rules and filters that exclude traffic from the fast path. The result is
+// sorted. The caller must hold f.mu.
 func (f *fastPath) exclusions() []string {
 	reasons := slices.Collect(maps.Values(f.foreign.uplinks))
 	for _, ep := range f.table.all() {

@@ -71,7 +71,8 @@ func (f *fastPath) notePublished(addr netip.Addr, ports []publish.Port) {
 	f.published[addr] = slices.Compact(all)
 }
 
-// entryOf returns an endpoint's entry, if the source filter admits the endpoint and its link has the program.
+// entryOf returns the BPF map entry for an endpoint, or false if the endpoint cannot use the fast path. In particular,
+// the endpoint must be allowed by the source filter and have the BPF program attached.
 func (f *fastPath) entryOf(ep endpoint) (e fastpath.Endpoint, ok bool) {
 	networks := f.filters.networks.Load()
 	admitted := f.filters.guard.admission(ep.HostIndex)
@@ -120,11 +121,14 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 	return all
 }
 
-// forgetFlows deletes the conntrack entries of untranslated TCP connections within a network. Call it when traffic
-// returns from the fast path to the ordinary path. The entries' sequence numbers are outdated, so a firewall would drop
-// the next packets as invalid. The kernel picks the connections up again.
+// forgetFlows deletes the conntrack entries of TCP connections that stay within one network and use no NAT. Call it
+// when traffic moves from the fast path back to the ordinary path.
 //
-// It keeps the conntrack entries of connections to this node's Docker addresses. Without its entry, a reply would be translated to the lease.
+// The fast path bypasses conntrack, so the entries hold outdated sequence numbers. A firewall would therefore drop the
+// next packets as invalid. After the deletion, the kernel creates fresh entries for the open connections.
+//
+// Entries for connections to this node's Docker addresses are kept. Otherwise NAT would rewrite the source of their
+// replies to the container's Stellar address.
 func (f *fastPath) forgetFlows() error {
 	c, err := nlx.Dial(f.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {

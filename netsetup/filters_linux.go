@@ -71,7 +71,7 @@ func (fs *filters) setNetworks(r *networkList) *networkList {
 // outdated reports whether the networks have changed since the last syncTables.
 func (fs *filters) outdated() bool { return fs.isolation.Load().wanted != fs.networks.Load() }
 
-// isolationFault returns why the kernel's rules would not confine an endpoint with the address.
+// isolationFault returns an error if the isolation rules could not be applied for the network containing a.
 func (fs *filters) isolationFault(a netip.Addr) error {
 	if i := fs.isolation.Load(); i.failed[i.wanted.of(a).Prefix] {
 		return i.err
@@ -79,10 +79,11 @@ func (fs *filters) isolationFault(a netip.Addr) error {
 	return nil
 }
 
-// syncTables applies the wanted networks, and the restrictions for the opened interfaces. syncMu is held.
+// syncTables writes the rules that isolate the wanted networks. It also restricts forwarding on the interfaces where
+// Stellar has enabled it. The caller must hold syncMu.
 //
-// It is no error if the kernel refuses the networks, because the default network still works.
-// fs.isolation records the refusal, and the audit tries again.
+// If the kernel rejects the isolation rules, syncTables does not fail, because the default network still works. It
+// stores the error in fs.isolation, and the audit retries.
 func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 	wanted := fs.networks.Load()
 	result := &isolation{wanted: wanted, active: wanted}
@@ -104,8 +105,8 @@ func (fs *filters) writeNetworks(r *networkList) error {
 	return fs.rules.Update(func(node *noderules.Node) { node.Networks = r.describe() })
 }
 
-// hasUrgentTables reports whether a flush of the ruleset would open a network. That is not so on a node
-// without IPv6 whose only network accepts any source.
+// hasUrgentTables reports whether flushing the ruleset would leave a network unprotected. That is the case if the node
+// has several networks, restricts incoming connections, or uses IPv6.
 func (fs *filters) hasUrgentTables() bool {
 	return fs.isolation.Load().active.isolated() || fs.ingress.active.Load() || fs.v6.rulesPrefix().IsValid()
 }

@@ -78,8 +78,9 @@ func (t iptablesTable) editNative(ctx context.Context, plan func(ruleset) string
 	return commands, t.apply(ctx, plan(r)) // The deletions have shifted the rule numbers, so plan again.
 }
 
-// listOwnChains replaces the outlines of Stellar's chains in r with their complete rules. If iptables cannot list a
-// chain, its outline stays. An outline never equals the desired rules, so the plan then rewrites that chain.
+// listOwnChains reads the complete rules of Stellar's chains into r, replacing the placeholders from outlinedRuleset.
+// If iptables cannot list a chain, the placeholders remain. They never equal the desired rules, so that chain will be
+// rewritten.
 func (t iptablesTable) listOwnChains(ctx context.Context, r ruleset) {
 	for _, chain := range ownChains {
 		if _, exists := r.chains[chain]; !exists {

@@ -14,8 +14,9 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// lastResortMetric is the metric of the unreachable route for a subnet's unused addresses. The highest metric is
-// reserved for package routes, whose route for the whole network may have the same prefix.
+// lastResortMetric is the metric of the unreachable route that covers a subnet's unused addresses. It is one below the
+// maximum to avoid a collision with package routes. That package uses the maximum for a network-wide route, which may
+// have the same prefix.
 const lastResortMetric = 1<<32 - 2
 
 // gateway maintains the address RoutedGateway, and an unreachable route (the "last resort") for each routed subnet.
@@ -32,7 +33,7 @@ type gateway struct {
 
 	known atomic.Bool  // sync has succeeded, so later changes count as repairs
 	turns atomic.Int64 // counts how often the address was added
-	// unrouted holds the error for each subnet of a named network whose unreachable route the kernel has refused.
+	// unrouted holds the errors from adding the unreachable routes of named networks, keyed by subnet.
 	unrouted atomic.Pointer[map[netip.Prefix]error]
 
 	served []netip.Prefix // the subnets that have a last resort; guarded by syncMu
@@ -84,8 +85,8 @@ func (g *gateway) sync(c *nlx.Conn) error {
 	return nil
 }
 
-// refused notes a request for an endpoint's route that has failed. The kernel answers EINVAL if
-// the host has lost the gateway address, which is the route's source.
+// refused handles an error from adding an endpoint's route. On EINVAL, it marks the gateway address as missing. The
+// route uses that address as its source, and the kernel returns EINVAL if the host no longer has the address.
 func (g *gateway) refused(err error) {
 	if errors.Is(err, unix.EINVAL) {
 		g.known.Store(false)

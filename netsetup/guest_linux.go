@@ -12,12 +12,12 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// noIPv6 reports whether IPv6 link-local addresses must be disabled on the veth pair. With them, the bridge floods each
-// new port's first packets, and attaching 1,000 ports takes four times as long.
+// noIPv6 reports whether IPv6 link-local addresses must be disabled on the veth pair. A new interface with such an
+// address sends packets that the bridge floods to all ports. This makes attaching 1,000 ports four times slower.
 func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv6MinMTU }
 
-// inside configures the container's end. It is idempotent, so it completes an end that an
-// earlier process has configured in part.
+// inside configures the interface inside the container. It is idempotent, so it can finish a setup that an earlier
+// process left incomplete.
 func (a *attachment) inside(want guestState) error {
 	mark := time.Now()
 	defer func() { a.t.Guest = time.Since(mark) }()
@@ -76,8 +76,11 @@ func (a *attachment) addGuestAddr(want guestState) nlx.Request {
 	return request
 }
 
-// replaceSingleAddr gives a running container its address with the network's prefix, in place of the /32
-// of earlier releases. Call it after syncRoutes, or the connected route would take the traffic for a moment.
+// replaceSingleAddr changes the prefix length of a running container's address to that of the network. Earlier releases
+// assigned a /32.
+//
+// Call it after syncRoutes. The kernel adds a connected route for the new prefix, and that route would otherwise
+// briefly capture the traffic.
 func (a *attachment) replaceSingleAddr(want guestState) error {
 	old := &netlink.Addr{IPNet: nlx.IPNet(single(want.addr.Addr()))}
 	return nlx.Sequence(a.addGuestAddr(want), nlx.Request{Op: "delete address " + old.String(), Ignore: unix.EADDRNOTAVAIL, Send: func() error {

@@ -8,11 +8,12 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// Ingress says which sources outside the cluster may open connections to the addresses of
-// containers and WireGuard clients, on this node or through it. Replies, published ports and
-// packets from the tunnel always pass.
+// Ingress specifies which sources outside the cluster may connect to containers and WireGuard clients. It applies both
+// to destinations on this node and to traffic that this node forwards. Replies, traffic to published ports and packets
+// from the tunnel are always allowed.
 type Ingress struct {
-	// Networks lists all networks. An address outside these networks accepts only Members, unless every network accepts any source.
+	// Networks lists all networks. Only Members may connect to a destination that is in none of them. That restriction
+	// is lifted if every network accepts any source.
 	Networks []NetworkIngress
 	// Members are the addresses and subnets of the other nodes and routers.
 	Members []netip.Prefix

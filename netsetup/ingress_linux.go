@@ -22,11 +22,12 @@ type ingress struct {
 	want Ingress
 }
 
-// SetIngress replaces the limits on connections from outside the cluster, also for connections that are open. It is
-// idempotent. Until the first call, the previous agent's limits stay in force.
+// SetIngress replaces the restrictions on connections from outside the cluster. The new restrictions also apply to
+// established connections. SetIngress is idempotent. Until the first call, the previous agent's restrictions stay in
+// effect.
 //
-// After an error other than ErrInvalid, Attach fails until the limits are applied; Attach and
-// the next call try again.
+// After an error other than ErrInvalid, each call to Attach or SetIngress retries the update. Attach fails until a
+// retry succeeds.
 func (n *Network) SetIngress(ctx context.Context, in Ingress) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -53,7 +54,7 @@ func (fs *filters) setIngress(ctx context.Context, in Ingress, notReady error) e
 	return fs.syncIngressLocked(ctx)
 }
 
-// retryIngress applies what SetIngress could not.
+// retryIngress retries the last SetIngress call, if its rules have not been applied yet.
 func (fs *filters) retryIngress(ctx context.Context) error {
 	if !fs.ingress.pending.Load() {
 		return nil
@@ -94,8 +95,9 @@ func (i *ingress) reset() {
 	i.pending.Store(false)
 }
 
-// LookIngress returns the parts of the rules for SetIngress that are missing from a network namespace, as nft(8) names
-// them. -1 selects the calling thread's namespace. It needs no Network and changes nothing.
+// LookIngress checks a network namespace for the rules that SetIngress installs. It returns the names of the missing
+// parts, in the notation of nft(8). Pass -1 for the calling thread's namespace. LookIngress is read-only, and works
+// without a Network.
 func LookIngress(namespace int) (missing []string, err error) {
 	k := rules.New(namespace)
 	defer k.Close()

@@ -24,8 +24,8 @@ type IPv6Status struct {
 	Disabled bool
 	// Reason explains why IPv6 does not work, or works only partly, although it is requested.
 	Reason string
-	// Forwarding is the sysctl by which Stellar has made the host forward: "force_forwarding" or
-	// "all.forwarding". It is empty where the host forwards anyway.
+	// Forwarding is the sysctl that Stellar set to enable IPv6 forwarding: "force_forwarding" or "all.forwarding". It
+	// is empty if forwarding was already enabled.
 	Forwarding string
 }
 
@@ -39,8 +39,8 @@ type ipv6State struct {
 
 	canForce bool // the kernel has force_forwarding
 
-	// endpoints orders changes of endpoints' IPv6. Attach and Forget hold it for reading; a change of
-	// the status and a repair hold it for writing. It is not taken under syncMu.
+	// endpoints synchronizes changes to the endpoints' IPv6 configuration. Attach and Forget take the read lock. Status
+	// changes and repairs take the write lock. Do not acquire it while holding syncMu.
 	endpoints sync.RWMutex
 }
 
@@ -185,8 +185,8 @@ func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
 	return sw.setRulesPrefix(ctx, ula.Prefix{})
 }
 
-// setStatus publishes a status. It waits for running Attach calls, so every endpoint that uses an earlier prefix is in
-// the endpoint table when it returns. sw.mu is held.
+// setStatus publishes a new IPv6 status. It first waits for running Attach calls to finish. Afterwards, the endpoint
+// table is therefore sure to contain all endpoints that use an earlier prefix. The caller must hold sw.mu.
 func (sw *ipv6Switch) setStatus(s IPv6Status) {
 	before := sw.v6.current()
 	if s == before {

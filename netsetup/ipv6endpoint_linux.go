@@ -27,8 +27,8 @@ type endpointIPv6 struct {
 	portsStale bool       // updating the published ports for addr has failed
 }
 
-// EndpointIPv6 returns the IPv6 address of an owner's interface, or why it has none although
-// IPv6 is on. It makes no system call.
+// EndpointIPv6 returns the IPv6 address of an owner's interface. If IPv6 is enabled but the interface has no address,
+// reason explains why. EndpointIPv6 makes no system call.
 func (n *Network) EndpointIPv6(o ipam.Owner) (addr netip.Addr, reason string) {
 	return n.links.ipv6Of(o)
 }
@@ -88,7 +88,7 @@ func (e *endpoint6) sync() endpointIPv6 {
 	return endpointIPv6{reason: reason}
 }
 
-// obstacle returns why the host cannot give the endpoint an address; "" if it can.
+// obstacle describes a host-side problem that prevents assigning an IPv6 address. It returns "" if there is none.
 func (e *endpoint6) obstacle() string {
 	switch {
 	case e.NSID == NSID{}: // An earlier process has attached the endpoint, so its routes are unknown.
@@ -106,7 +106,7 @@ func mtuObstacle(mtu int) string {
 	return ""
 }
 
-// guestObstacle returns why the container's end cannot take an address; "" if it can.
+// guestObstacle is like obstacle, but checks the interface inside the container.
 func guestObstacle(l nlx.Link) string {
 	switch {
 	case l.IPv6.Disabled:
@@ -151,8 +151,8 @@ func (e *endpoint6) add(want familyState) error {
 	return waitLocal(e.guest, addr)
 }
 
-// prune deletes our addresses and routes of the container's end, except the wanted ones. Without a
-// wanted address, the gateway and the source rule go too.
+// prune deletes Stellar's IPv6 addresses and routes from the container's interface, except those in want. If want has
+// no address, prune also deletes the gateway's neighbour entry and the source routing rule.
 func (e *endpoint6) prune(want guestState) error {
 	peer := e.link.ParentIndex
 	addrs, errAddrs := e.guest.MarkedAddrs(peer, protocol)
@@ -225,8 +225,8 @@ func (e *endpoint6) hostSysctls() (settings [][2]string) {
 	return settings
 }
 
-// enableIPv6 returns the sysctls that enable IPv6 on one of our links, without a link-local address and
-// without router advertisements from containers (CVE-2020-10749).
+// enableIPv6 returns the sysctls that enable IPv6 on one of Stellar's links. They also disable the link-local address,
+// and make the host ignore router advertisements from containers (CVE-2020-10749).
 func enableIPv6(ifname string) [][2]string {
 	return [][2]string{{sysctlConf6(ifname, "accept_ra"), "0"}, {sysctlConf6(ifname, "addr_gen_mode"), "1"}, {sysctlConf6(ifname, "disable_ipv6"), "0"}}
 }

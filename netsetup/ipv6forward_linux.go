@@ -67,9 +67,11 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 	return t
 }
 
-// recallTransit finds the interfaces on which the previous agent has enabled IPv6 forwarding. The parameter on is true
-// if that agent used IPv6. If its nftables set is gone, every interface with force_forwarding is attributed to Stellar,
-// so that it stays restricted. syncMu is held.
+// recallTransit finds the interfaces on which the previous agent enabled IPv6 forwarding. The argument `on` says
+// whether that agent used IPv6. The caller must hold syncMu.
+//
+// The interfaces are normally listed in an nftables set. If the set is gone, recallTransit assumes that Stellar set
+// every force_forwarding sysctl. This ensures that forwarding stays restricted on those interfaces.
 func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	have, errSet := fw.filters.installed()
 	all, errAll := fw.readHostFile(sysctlConf6("all", "forwarding"))
@@ -89,9 +91,11 @@ func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	return nil
 }
 
-// syncTransit enables IPv6 forwarding on the uplinks with the given sysctl, or undoes that if sysctl is empty. The rule
-// that restricts an interface is in place for as long as it forwards. It reports whether it has switched anything on.
-// syncMu is held.
+// syncTransit enables IPv6 forwarding on the uplinks, using the given sysctl. If sysctl is empty, it reverts Stellar's
+// changes instead. It reports whether it enabled forwarding anywhere. The caller must hold syncMu.
+//
+// An interface never forwards unrestricted: its firewall rule is added before forwarding is enabled, and removed after
+// forwarding is disabled.
 func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, err error) {
 	before := fw.state.ipv6
 	now := planTransit(sysctl, h, before)

@@ -181,7 +181,8 @@ func (sw *ipv6Switch) recall(ctx context.Context, links []nlx.Link) error {
 	return nil
 }
 
-// recallPrefix returns the prefix of the host's address; zero if it has none.
+// recallPrefix derives the IPv6 prefix from the address that Stellar assigned to lo. It returns zero if there is no
+// such address.
 func recallPrefix(c *nlx.Conn) (ula.Prefix, error) {
 	addrs, err := c.MarkedAddrs(loIndex, protocol)
 	for _, a := range addrs {
@@ -228,7 +229,7 @@ func (sw *ipv6Switch) inSync() bool {
 	})
 }
 
-// linksChanged reports whether the host has other interfaces than at the last syncHost.
+// linksChanged reports whether the host's set of interfaces has changed since the last syncHost.
 func (sw *ipv6Switch) linksChanged() bool {
 	host, h := sw.v6.host.Load(), sw.forwarding.observed.Load()
 	return host != nil && h != nil && !sameLinks(host.links, h.Links)

@@ -14,9 +14,12 @@ type isolation struct {
 	failed map[netip.Prefix]bool // named networks whose endpoints the kernel's rules would not confine
 }
 
-// fallback tries stricter rulesets after the kernel has refused wanted, and returns the list that is then in force. It
-// first omits the new grants, then also the new networks, and finally tries all networks without any grants. If the
-// kernel refuses all three, the previous list, have, stays in force.
+// fallback tries stricter rulesets after the kernel has rejected the rules for wanted. It tries, in order:
+//   - wanted without its new grants;
+//   - wanted without its new grants and new networks;
+//   - wanted without any grants.
+//
+// It returns the first list that the kernel accepts. If all three fail, it returns have, which stays in effect.
 func fallback(wanted, have *networkList, write func(*networkList) error) *networkList {
 	kept := slices.DeleteFunc(slices.Clone(wanted.grants), func(g Grant) bool { return !have.allows(g) })
 	known := slices.DeleteFunc(slices.Clone(wanted.named()), func(w localNetwork) bool { return !have.names(w.Prefix) })

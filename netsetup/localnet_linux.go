@@ -16,12 +16,13 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// Where the kernel refuses to rewrite packets, a forwarded port works at 127.0.0.1 only if the outgoing link has the sysctl
-// route_localnet. Stellar sets it to uplinks.Opened instead of 1, so that a later process recognises Stellar's change.
+// This file makes forwarded ports work at 127.0.0.1 on kernels that refuse to rewrite packets. On such a kernel, the
+// sysctl route_localnet must be enabled on the outgoing link. Stellar writes the value uplinks.Opened instead of 1, so
+// that a later process can tell who enabled it.
 
 const routeLocalnet = "route_localnet"
 
-// needsLocalnet reports whether a forwarded port needs route_localnet on the link of Stellar's endpoint with this address.
+// needsLocalnet reports whether the endpoint at addr needs route_localnet because it is the target of a forwarded port.
 func (pf *portForwards) needsLocalnet(addr netip.Addr) bool {
 	return pf.cfg.rewriteRefused && loadOrZero(&pf.wanted).LoopbackLeadsTo(addr)
 }
@@ -37,8 +38,11 @@ func (n *Network) exposeForwarded(s portforward.Spec) error {
 	return errors.Join(errs...)
 }
 
-// syncLocalnet sets route_localnet on the other links that need it. A link keeps the setting until the host has no
-// listener left, because open connections may still lead to an earlier target. syncMu is held.
+// syncLocalnet sets route_localnet where forwarded ports need it, except on the endpoint links that exposeForwarded
+// handles. The caller must hold syncMu.
+//
+// The sysctl is cleared only when this node no longer listens on any forwarded port. Until then, an open connection may
+// still use the link to a port's previous target.
 func (pf *portForwards) syncLocalnet(c *nlx.Conn, links []nlx.Link, s *PortForwardState) error {
 	inUse := pf.cfg.rewriteRefused && len(s.Spec.Listeners) > 0
 	needed := s.Host.LoopbackLinks(s.Spec)

@@ -41,8 +41,11 @@ func guardLoopback(c *nlx.Conn, index int) error {
 	return nil
 }
 
-// expose connects the host's 127.0.0.1 to a container that publishes ports, or for which needsLocalnet is true.
-// A kernel without the filter is an error only if a port is for the host alone.
+// expose makes a container's ports reachable at the host's 127.0.0.1. It does nothing unless the container publishes
+// ports or needsLocalnet is true.
+//
+// If the kernel does not support the required tc filter, expose normally just logs a warning. It returns an error if
+// one of the ports is published only to the host.
 func (ls *endpointLinks) expose(ep endpoint) error {
 	list := ls.ports.publisher().Ports(ep.Addr)
 	if len(list) == 0 && !ls.ports.forwarding.ports.needsLocalnet(ep.Addr) {

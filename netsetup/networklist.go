@@ -10,8 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NetworkSpec describes a network to SetNetworks. Config describes the default network. A network
-// with several prefixes has one spec for each, and Subnet is set in the one that contains it.
+// NetworkSpec describes a named network for SetNetworks. The default network is described by Config instead.
+//
+// A network with several prefixes needs one NetworkSpec per prefix. Set Subnet only in the spec whose Prefix contains
+// the subnet.
 type NetworkSpec struct {
 	Name     string
 	Prefix   netip.Prefix // contains all nodes' subnets of the network
@@ -33,7 +35,7 @@ type Grant struct {
 // withPorts are the protocols that have ports.
 var withPorts = []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
 
-// localNetwork is a network as this node attaches containers to it.
+// localNetwork extends a NetworkSpec with the settings that this node uses to attach containers.
 type localNetwork struct {
 	NetworkSpec
 	named   bool // it is not the default network
@@ -51,8 +53,9 @@ func (w localNetwork) capacity() (limit int, reason string) {
 
 // networkList has the node's networks and the grants between them. It is never modified.
 type networkList struct {
-	// all begins with the default network, whose prefix is the cluster's range: it has the
-	// addresses that no other network has. The named networks follow, sorted by prefix.
+	// all lists the default network first, followed by the named networks sorted by prefix. The default network's
+	// prefix is the cluster's whole range. An address in that range belongs to the default network unless a named
+	// network contains it.
 	all    []localNetwork
 	grants []Grant // sorted, with one entry for each protocol and pair of known prefixes
 	// allPrefixes maps a prefix to all prefixes of its network. It omits networks with a single prefix.
@@ -98,9 +101,11 @@ func (r *networkList) joins(p, q netip.Prefix) bool {
 	return p == q || slices.Contains(r.allPrefixes[p], q)
 }
 
-// checkNetworks returns the valid named networks, sorted, and an error for each invalid network by name. Named networks
-// are routed even in bridge mode, so every packet between two networks passes the isolation rules in the host's IP
-// layer.
+// checkNetworks validates the named networks. It returns the valid networks in sorted order, and the errors keyed by
+// network name.
+//
+// Named networks use routed links even in bridge mode. This forces all traffic between networks through the host's IP
+// layer, where the isolation rules apply.
 func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid map[string]error) {
 	invalid = map[string]error{}
 	for _, w := range slices.SortedStableFunc(slices.Values(all), func(a, b NetworkSpec) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) }) {

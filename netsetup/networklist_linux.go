@@ -47,7 +47,8 @@ func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []G
 	return nil
 }
 
-// InvalidNetworks returns, by name, the networks for which SetNetworks would return ErrInvalid. SetNetworks accepts all others.
+// InvalidNetworks returns an error for each network that SetNetworks would reject with ErrInvalid. The map is keyed by
+// network name. SetNetworks accepts all other networks.
 func (n *Network) InvalidNetworks(all []NetworkSpec) map[string]error {
 	_, invalid := checkNetworks(n.cfg, all)
 	return invalid
@@ -65,7 +66,7 @@ func (n *Network) NetworkFault(prefix netip.Prefix) error {
 	return nil
 }
 
-// faultAt returns why the kernel has refused the network of an address.
+// faultAt returns an error if the kernel has rejected the rules or the route for the network containing a.
 func (ls *endpointLinks) faultAt(a netip.Addr) error {
 	if err := ls.filters.isolationFault(a); err != nil {
 		return err
@@ -76,7 +77,8 @@ func (ls *endpointLinks) faultAt(a netip.Addr) error {
 	return nil
 }
 
-// placementOf returns the network for a new endpoint's address. It considers a named network only once the kernel isolates it.
+// placementOf returns the network that contains a new endpoint's address. A named network cannot be used until its
+// isolation rules are installed.
 func (ls *endpointLinks) placementOf(a netip.Addr) (localNetwork, error) {
 	if err := ls.faultAt(a); err != nil {
 		return localNetwork{}, fmt.Errorf("the network of %s has failed on this node: %w", a, err)

@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// nodeLinks keeps what the node's endpoints share: the bridge, the gateway and the MTU.
+// nodeLinks manages the bridge, the gateway and the MTU, which all endpoints on the node share.
 type nodeLinks struct {
 	*env
 	ports   *publishing
@@ -23,8 +23,8 @@ type nodeLinks struct {
 	mtu     atomic.Int64 // the MTU for new endpoints
 }
 
-// sync creates or repairs what the node's endpoints share: the bridge, if the default network
-// uses it, and the gateway, while any endpoint is routed. It reports repairs.
+// sync creates or repairs the bridge and the gateway, and reports each repair. The bridge is needed only if the default
+// network uses bridge mode. The gateway is needed only for routed endpoints.
 func (nd *nodeLinks) sync(ctx context.Context) error {
 	return nd.shared(ctx, func(c *nlx.Conn) error {
 		if err := nd.updateMTU(c); err != nil {
@@ -60,7 +60,8 @@ func (nd *nodeLinks) version() int64 {
 	return nd.bridge.index.Load() + (nd.gateway.turns.Load()+nd.bridge.repairs.Load())<<32
 }
 
-// removeOtherMode removes the bridge in routed mode, and in bridge mode a gateway that nothing needs.
+// removeOtherMode cleans up after a change of network mode. In routed mode, it removes the bridge. In bridge mode, it
+// removes the gateway for routed endpoints, unless that gateway is still needed.
 func (nd *nodeLinks) removeOtherMode(c *nlx.Conn, links []nlx.Link) error {
 	if !nd.cfg.routed() {
 		if nd.gateway.needed() {
@@ -127,7 +128,8 @@ func defaultRouteLinks(c *nlx.Conn) ([]int, error) {
 
 func (nd *nodeLinks) currentMTU() int { return int(nd.mtu.Load()) }
 
-// reset forgets the bridge and the gateway, which are deleted. Nothing else may run meanwhile.
+// reset clears the cached state of the bridge and the gateway after their deletion. It must not run concurrently with
+// any other operation.
 func (nd *nodeLinks) reset() {
 	*nd.bridge = bridge{env: nd.env, table: nd.bridge.table, v6: nd.bridge.v6}
 	*nd.gateway = gateway{env: nd.env, table: nd.gateway.table, filters: nd.gateway.filters, docker: nd.gateway.docker}

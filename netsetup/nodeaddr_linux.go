@@ -9,11 +9,11 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// SetNodeAddresses names the addresses that the other nodes have in their own subnets, from which they send through the
-// tunnel. The rules treat them like any other address of a node, although they lie in the default network. If complete
-// is false, the previous addresses are kept too.
+// SetNodeAddresses sets the source addresses that the other nodes use in the tunnel. Each address lies in its node's
+// subnet of the default network, but the rules treat it as a node address rather than a container address. If complete
+// is false, addrs is added to the previous list instead of replacing it.
 //
-// Call it after Ensure. It is cheap when nothing changes. After an error, call it again.
+// Call SetNodeAddresses after Ensure. It is cheap when nothing changes. After an error, call it again.
 func (n *Network) SetNodeAddresses(ctx context.Context, addrs []netip.Addr, complete bool) error {
 	// Ignore addresses in this node's own subnet. They belong to containers or clients, even if outdated cluster state lists them.
 	addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !addr.Is4() || n.cfg.Subnet.Contains(addr) })

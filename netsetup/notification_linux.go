@@ -141,7 +141,8 @@ func (w *watcher) route(deleted bool, body []byte) {
 	}
 }
 
-// entriesFor returns the endpoint with an address of either family, and its wanted entries.
+// entriesFor looks up an endpoint by its IPv4 or IPv6 address. It also returns the entries that the host should have
+// for that address.
 func (w *watcher) entriesFor(a netip.Addr) (ep endpoint, want hostEntries, ok bool) {
 	ep, ok = w.n.table.byAddress(unmapped(w.n.v6.rulesPrefix(), a))
 	if ok && a.Is4() {
@@ -224,7 +225,8 @@ func (w *watcher) awaitsLink(index int) bool {
 	return isInterface && unknown && w.n.v6.host.Load() == nil
 }
 
-// mayBeUplink reports whether a new link needs a reading of the host at once. Addresses and routes have their own notifications.
+// mayBeUplink reports whether a new link could be an uplink, in which case the host's state must be reread immediately.
+// It ignores the link's addresses and routes, because they trigger separate notifications.
 func (w *watcher) mayBeUplink(l nlx.Link, msg *nl.IfInfomsg) bool {
 	created := msg.Change == math.MaxUint32
 	return created && l.Kind != "veth" || slices.Contains(w.n.cfg.Uplinks, l.Name)

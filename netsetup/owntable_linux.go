@@ -23,7 +23,8 @@ const (
 )
 
 var ownTableRules = []nlx.PolicyRule{
-	// MinBits passes over the default route, and over the two halves of it that VPN programs add.
+	// MinBits makes the lookup ignore the default route, and also the two /1 routes that VPN programs use to override
+	// it.
 	{Priority: otherRulePriority, Protocol: protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, MinBits: 2},
 	{Priority: ownRulePriority, Protocol: protocol, Lookup: true, Table: ownTable, Src: netip.PrefixFrom(netip.IPv4Unspecified(), 32)},
 }

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// fix is one difference between the kernel and the wanted state, and the requests that remove it.
-// The functions that plan fixes send nothing.
+// fix holds the netlink requests that correct one deviation from the wanted kernel state. Planning a fix does not send
+// its requests; applyFixes does.
 type fix struct {
 	what     string
 	requests []nlx.Request

@@ -14,9 +14,10 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// syncPolicy updates Stellar's routing rules, and the nftables rules that mark replies. A kernel without policy routing
-// or conntrack labels still runs containers, so a failure is logged, once, and the next audit tries again. syncMu is
-// held.
+// syncPolicy updates Stellar's routing rules, and the nftables rules that mark replies. The caller must hold syncMu.
+//
+// A failure is not fatal, because containers can run without policy routing or conntrack labels. The error is logged
+// once, and the next audit retries.
 func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, replies []portforward.ReplyRoute) {
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false), fw.ports.remotes())
@@ -41,7 +42,8 @@ func (fw *forwarding) withoutTunnel(links []nlx.Link) []nlx.Link {
 	return slices.DeleteFunc(slices.Clone(links), func(l nlx.Link) bool { return l.Name == fw.cfg.Tunnel })
 }
 
-// warnPolicy logs a failure of policy routing, unless it is the last one that was logged.
+// warnPolicy logs a policy routing error. It stores the message in *last to avoid logging the same error twice in a
+// row.
 func (fw *forwarding) warnPolicy(last *string, err error) {
 	if err == nil {
 		*last = ""
@@ -58,8 +60,8 @@ func (fw *forwarding) syncReplies() error {
 	return fw.filters.rules.Update(func(node *noderules.Node) { node.SourceRoutes = routes })
 }
 
-// syncPolicyRules replaces Stellar's routing rules with want. It stops at the first failure, so that no rule drops
-// packets without its exceptions.
+// syncPolicyRules replaces Stellar's routing rules with want. It stops at the first error. Continuing could install a
+// drop rule without the rules that exempt legitimate packets from it.
 func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	add, remove := h.Diff(want)
 	for _, r := range add {
@@ -75,8 +77,9 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	return nil
 }
 
-// syncValidMark sets src_valid_mark on the interfaces of the given routes, so that the reverse path filter uses
-// Stellar's marks. It restores the sysctl on other interfaces, and does not set it if the host routes by its own marks.
+// syncValidMark enables src_valid_mark on the interfaces of the given routes, so that the reverse path filter considers
+// Stellar's packet marks. On all other interfaces, it reverts Stellar's change to the sysctl. If the host has its own
+// mark-based routing rules, it enables the sysctl nowhere.
 func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute, replies []portforward.ReplyRoute) error {
 	needed := map[int]bool{}
 	for _, r := range replies {

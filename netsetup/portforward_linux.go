@@ -37,9 +37,11 @@ type PortForwardState struct {
 	Err  error
 }
 
-// SetPortForwards replaces this node's forwarded ports, and ends the connections that are no longer allowed. It is cheap
-// when nothing changes, and the audit retries after an error. Before Ensure it only stores s. Call it then, because
-// Ensure otherwise removes the previous agent's forwarded ports.
+// SetPortForwards replaces this node's forwarded ports, and ends the connections that are no longer allowed. It is
+// cheap when nothing changes. After an error, the audit retries.
+//
+// Make the first call before Ensure, or Ensure will remove the previous agent's forwarded ports. Such an early call
+// only stores s for Ensure to apply.
 func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error {
 	pf := n.forwarding.ports
 	var errs []error
@@ -59,9 +61,11 @@ func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error
 // PortForwards returns the result of the last attempt to apply the forwarded ports. It makes no system call.
 func (n *Network) PortForwards() PortForwardState { return loadOrZero(&n.forwarding.ports.applied) }
 
-// ReplyingAddress returns the address at which the container with these leases can answer outside TCP clients. For a
-// Docker container, that is Docker's address on the interface with the default route. The result is zero if that
-// interface is not in a Stellar network.
+// ReplyingAddress returns the address from which a container can reply to TCP clients outside the cluster. The
+// container is identified by its leased addresses.
+//
+// For a Docker container, the result is the Docker-assigned address of the interface that carries the default route.
+// The result is zero if that interface is not in a Stellar network.
 func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
 	ports := n.docker.state.Load().ports
 	for _, lease := range leases {
@@ -76,9 +80,11 @@ func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// sync writes the reply routes and the rules, and returns the routes. It only records errors, because they affect
-// nothing but forwarded ports. If changed ports cannot be written, all ports close and their connections end. syncMu is
-// held.
+// sync installs the reply routes and rules for the forwarded ports, and returns the routes. The caller must hold
+// syncMu.
+//
+// Errors are stored in pf.applied instead of being returned, because they affect only forwarded ports. If a change to
+// the ports cannot be applied, all forwarded ports are closed and their connections end.
 func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute {
 	before := pf.applied.Load()
 	now := &PortForwardState{Spec: loadOrZero(&pf.wanted)}
@@ -109,8 +115,10 @@ func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute
 	return replies
 }
 
-// writeRules applies the rules for a state. If the kernel refuses changed ports, writeRules empties s.Spec and keeps
-// only the tunnel's source filter, because the previous rules may contain removed ports.
+// writeRules installs the nftables rules for s.
+//
+// If the kernel rejects a change to the ports, the old rules could leave a removed port open. In that case, writeRules
+// closes all forwarded ports and clears s.Spec. Only the tunnel's source filter remains.
 func (pf *portForwards) writeRules(s *PortForwardState) error {
 	var inForce bool // The kernel has these ports already, so an error cannot leave a removed port open.
 	write := func(spec portforward.Spec) error {

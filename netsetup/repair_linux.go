@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// repairSome repairs the host ends with these indexes.
+// repairSome repairs the host-side interfaces with the given interface indexes.
 func (ls *endpointLinks) repairSome(ctx context.Context, indexes []int) error {
 	if len(indexes) == 0 {
 		return ctx.Err()
@@ -46,7 +46,8 @@ func (ls *endpointLinks) repairAll(ctx context.Context) error {
 	return ls.withConn(func(c *nlx.Conn) error { return ls.repair(c, links) })
 }
 
-// repair applies the wanted state to the endpoints among links, except locked ones. It goes on past a failure.
+// repair restores the wanted state of each link that belongs to an endpoint. It skips locked endpoints, and continues
+// after an error.
 func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 	var errs []error
 	var soft, right []endpoint

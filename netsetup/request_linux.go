@@ -73,7 +73,8 @@ func setNeighbour(c *nlx.Conn, index int, a netip.Addr, mac net.HardwareAddr, ma
 	}}
 }
 
-// setFDB pins a MAC address to a bridge's port, whatever other ports send.
+// setFDB pins a MAC address to a bridge port. The entry does not move even if another port sends frames from that
+// address.
 func setFDB(c *nlx.Conn, port int, mac net.HardwareAddr) nlx.Request {
 	return nlx.Request{Op: "set FDB entry", Send: func() error {
 		return c.NeighSet(&netlink.Neigh{

@@ -39,8 +39,9 @@ func discardSavedTables(namespace int) error {
 	if err != nil {
 		return err
 	}
-	// If somebody has deleted the bridge, the rules may still restrict an interface that forwards. An interface
-	// that does not forward is listed only because the ruleset was saved, or because somebody has switched forwarding off.
+	// Keep the restrictions only for interfaces that currently forward. Such interfaces can exist if somebody has
+	// deleted the bridge. The other entries are obsolete: either they come from a saved ruleset, or somebody has
+	// disabled forwarding.
 	var opened []nlx.Link
 	var opened6 ipv6Transit
 	for _, l := range links {

@@ -55,7 +55,8 @@ func (n *Network) updateRules(ctx context.Context, change func(*noderules.Node))
 	return n.filters.rules.Update(change)
 }
 
-// adoptNetworks returns the previous agent's networks. They are also the wanted networks until SetNetworks is called.
+// adoptNetworks returns the networks that the previous agent installed. If SetNetworks has not been called yet, it also
+// stores them as the wanted networks.
 func (fs *filters) adoptNetworks(installed noderules.Networks) *networkList {
 	current := fs.networks.Load()
 	r, err := networkListOf(fs.cfg, installed)
@@ -69,8 +70,8 @@ func (fs *filters) adoptNetworks(installed noderules.Networks) *networkList {
 	return r
 }
 
-// adoptEndpoints returns the host's endpoints, with the MAC addresses that the previous agent has admitted. It leaves
-// out the endpoints of named networks that the rules do not isolate.
+// adoptEndpoints returns the host's endpoints. It takes their MAC addresses from the previous agent's source filter. An
+// endpoint in a named network is omitted if that network has no isolation rules.
 func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.Endpoint, isolated *networkList) map[string]noderules.Endpoint {
 	leftovers := map[string]bool{}
 	for _, ep := range fs.table.all() {
@@ -110,8 +111,8 @@ func (fw *forwarding) describeCurrent(c *nlx.Conn, node *noderules.Node) error {
 	return nil
 }
 
-// describeCurrent returns the managed bridges that the previous agent has joined to their networks, or nil if it had
-// no rules for Docker.
+// describeCurrent describes the managed Docker bridges that appear in the previous agent's rules. It returns nil if
+// that agent had no rules for Docker.
 func (d *dockerBridges) describeCurrent(c *nlx.Conn, links []nlx.Link, installed noderules.Installed, networks *networkList) (*noderules.Docker, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

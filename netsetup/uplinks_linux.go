@@ -21,7 +21,8 @@ type hostState struct {
 	uplinks []nlx.Link
 }
 
-// readHost reads the host's routing in one family, and its interfaces except ours.
+// readHost reads the host's addresses, routes and routing rules for one address family. It also lists the host's
+// interfaces, excluding Stellar's own.
 func (fw *forwarding) readHost(c *nlx.Conn, family int) (*hostState, error) {
 	h := &hostState{}
 	var errs [4]error
@@ -50,7 +51,7 @@ func (fw *forwarding) observeHost(c *nlx.Conn) (*hostState, error) {
 	return h, nil
 }
 
-// forwarding makes the uplinks forward to containers, and keeps the policy routing for them.
+// forwarding enables IP forwarding from the uplinks to containers, and maintains the uplinks' policy routing.
 type forwarding struct {
 	*env
 	table   *table
@@ -109,7 +110,7 @@ func (fw *forwarding) syncLocked(c *nlx.Conn) error {
 	return fw.open(opened)
 }
 
-// inSync is the cheap check between audits: whether the uplinks still forward.
+// inSync reports whether forwarding is still enabled on the uplinks. It is cheap enough to run between audits.
 func (fw *forwarding) inSync() bool {
 	fw.syncMu.Lock()
 	var want [][2]string
@@ -137,9 +138,11 @@ func planOpened(h *hostState) []nlx.Link {
 	return opened
 }
 
-// toOpen is like planOpened, but gives up Stellar's interfaces if another program has just enabled ip_forward. That
-// program wants all interfaces to forward, and a concurrent write by Stellar may have overwritten its value. syncMu is
-// held.
+// toOpen is like planOpened, but also detects that another program has just enabled ip_forward. The caller must hold
+// syncMu.
+//
+// Such a program wants all interfaces to forward, so toOpen omits the interfaces that Stellar has managed so far. It
+// also sets their forwarding sysctl to 1, in case a concurrent write by Stellar has overwritten the program's value.
 func (fw *forwarding) toOpen(h *hostState) (opened []nlx.Link, err error) {
 	err = fw.inHost(func() error {
 		global, err := readSysctl(sysctlForward)

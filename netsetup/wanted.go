@@ -22,8 +22,9 @@ import (
 // containerRoutes adds the container's routes. All neighbour entries are permanent, so nobody sends
 // ARP or neighbour discovery; learned entries would share one table with room for 1,024.
 
-// subnetMetric is the metric of a routed interface's connected route. Programs read their local subnet
-// from that route and from the address. The route through the gateway has a lower one and carries the traffic.
+// subnetMetric is the metric of a routed interface's connected route. Programs use that route and the interface's
+// address to discover their local subnet. The route carries no traffic, because the route through the gateway has a
+// lower metric.
 const subnetMetric = 4096
 
 // hostMetric6 is the kernel's default metric for IPv6 routes.
@@ -49,7 +50,7 @@ var routedSettings = []nlx.Setting{
 	{Number: nlx.ConfAcceptSourceRoute, Value: 0},
 }
 
-// nodeState is what an endpoint's kernel state depends on besides the endpoint itself.
+// nodeState holds the node-wide inputs for computing an endpoint's wanted kernel state.
 type nodeState struct {
 	networks       *networkList
 	dns            netip.Addr

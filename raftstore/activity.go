@@ -46,9 +46,10 @@ func (a *activity) observe(r *raft.Raft) {
 	}))
 }
 
-// watch calls check repeatedly until ctx ends. After each call, it waits for the timer that check returned, which may
-// be nil, or for a signal. After a signal it sleeps for delay, to batch signals and to let hashicorp/raft finish the
-// change.
+// watch calls check repeatedly until ctx ends. Between calls, it waits for a signal or for the timer that check
+// returned. The timer may be nil.
+//
+// After a signal, watch sleeps for delay. This batches signals, and gives hashicorp/raft time to finish the change.
 func (a *activity) watch(ctx context.Context, delay time.Duration, check func() <-chan time.Time) {
 	for ctx.Err() == nil {
 		signalled := a.next()

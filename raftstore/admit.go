@@ -126,8 +126,11 @@ func (s *Store) admitForOldLeader(r *raft.Raft, env ipam.Envelope) (err error) {
 	return err
 }
 
-// validateForwarded validates an envelope that another node sent as size bytes. The original bytes go into the log, so
-// it rejects them if they contain data that decoding discarded, such as an oversized key.
+// validateForwarded validates an envelope received from another node. The size argument is the length of the received
+// encoding.
+//
+// The envelope is rejected if decoding discarded some data, such as an oversized key. That data would otherwise enter
+// the log unchecked, because the log stores the received bytes.
 func validateForwarded(env ipam.Envelope, size int) error {
 	if err := env.Validate(); err != nil {
 		return err

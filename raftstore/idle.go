@@ -19,7 +19,7 @@ import (
 const (
 	// maxIdleDelay bounds the delay of a redundant message.
 	maxIdleDelay = 2 * time.Second
-	// lateMemory is how long the pipeline stops delaying messages to a peer after a message was late or failed.
+	// After a message to a peer is late or fails, the pipeline sends to that peer without delay for lateMemory.
 	lateMemory = 10 * time.Second
 )
 

@@ -82,9 +82,12 @@ func (s *Store) showWithoutRaft(ctx context.Context) {
 	}
 }
 
-// fetchWhileUnwritable keeps View current whenever the log refuses writes, until ctx ends. Raft applies nothing then, but
-// the node still hears the leader's heartbeats, so keepCurrent notices nothing. Even a disk that is full at the start may
-// refuse its first write much later, because the log file has free pages.
+// fetchWhileUnwritable periodically fetches the state for View from other servers while writes to the log fail. Raft
+// applies no entries during that time. keepCurrent does not detect the problem, because the leader's heartbeats still
+// arrive.
+//
+// The loop runs until ctx ends, because writes can begin to fail at any time. Even on a disk that is full at startup,
+// they succeed until the log file runs out of free pages.
 func (s *Store) fetchWhileUnwritable(ctx context.Context) {
 	for chans.Wait(ctx, chans.NextTick(refetchInterval)) {
 		if stats := s.QuickStats(); stats.DiskError != nil {

@@ -40,7 +40,7 @@ type Parts struct {
 // Ready returns the node's components, or an error that explains why the node is still starting.
 type Ready func() (*Parts, error)
 
-// DefaultNetwork returns the default network with the subnet and mode in which this node runs.
+// DefaultNetwork returns the default network, with the subnet and mode that this node currently uses.
 func (p *Parts) DefaultNetwork() networks.Network {
 	return networks.Network{Network: p.Network, Subnet: p.Subnet}
 }
@@ -48,8 +48,8 @@ func (p *Parts) DefaultNetwork() networks.Network {
 // Gateway is the next hop of the default network's containers, where the DNS server listens.
 func (p *Parts) Gateway() netip.Addr { return p.DefaultNetwork().Gateway() }
 
-// Resolver returns the DNS servers and search domains of a network's containers. Without servers,
-// containers keep their resolv.conf and hosts.
+// Resolver returns the DNS servers and search domains for a network's containers. Both are nil if Stellar's DNS is
+// disabled. In that case, the containers' resolv.conf and hosts files are left unchanged.
 func (p *Parts) Resolver(network string) (servers []netip.Addr, search []string) {
 	if !p.DNS {
 		return nil, nil

@@ -18,7 +18,7 @@ var privateNets = publish.PrivateRanges(publish.Both)
 // Config is what a Publisher needs. It is not changed after New.
 type Config struct {
 	Keeper *rules.Keeper
-	// Gateway is an address of the host that all containers can answer to.
+	// Gateway is a host address to which every container can send replies.
 	Gateway netip.Addr
 	// DNS is the address of Stellar's DNS server, if any. Port 53 of that address is never published.
 	DNS netip.Addr
@@ -30,8 +30,8 @@ type Config struct {
 	BridgeSubnet netip.Prefix
 	// IsContainer reports whether an address is in one of this node's subnets. A nil function matches no address.
 	IsContainer func(netip.Addr) bool
-	// IPv6Rules returns a conflict check for a container's ports. The check describes another program's IPv6 NAT rule that
-	// already uses a port, or returns "". If either function is nil, there are no conflicts.
+	// IPv6Rules returns a function that checks a container's port against other programs' IPv6 NAT rules. That function
+	// returns a description of the conflicting rule, or "". The check is skipped if IPv6Rules is nil or returns nil.
 	IPv6Rules func(to netip.Addr) (func(publish.Port) string, error)
 	// InHost runs fn in the host's network namespace.
 	InHost func(fn func() error) error

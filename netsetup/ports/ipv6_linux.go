@@ -207,7 +207,8 @@ func (p *Publisher) heldByRules(to netip.Addr, added map[publish.Port]publish.Po
 	return err
 }
 
-// heldByPrograms records in held the added ports on which a host program listens. It must run in the host's network namespace.
+// heldByPrograms checks whether a program on the host listens on any port in added. It stores an error in held for each
+// such port. It must run in the host's network namespace.
 func heldByPrograms(to netip.Addr, added map[publish.Port]publish.Port, held map[publish.Port]*HeldError) error {
 	var wanted table
 	wanted.Set(to, slices.DeleteFunc(slices.Collect(maps.Keys(added)), unused))

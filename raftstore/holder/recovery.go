@@ -12,9 +12,10 @@ import (
 // claimInterval is how often a holder checks whether its subnet has been reclaimed after a recovery.
 const claimInterval = 200 * time.Millisecond
 
-// awaitsClaim reports whether the holder must wait for its subnet to be reclaimed after a recovery. Until then, the
-// leader would refuse any proposal, and the holder would halt with ErrFenced. If that has already happened, awaitsClaim
-// resumes the holder once the subnet is back.
+// awaitsClaim reports whether the holder must wait for its subnet to be reclaimed after a recovery. If the holder made
+// a proposal too early, the leader would reject it and the holder would halt with ErrFenced.
+//
+// Once the subnet is reclaimed, awaitsClaim also resumes a holder that has halted in this way.
 func (h *Holder) awaitsClaim() bool {
 	var generation uint64
 	var reclaim, held bool
@@ -36,9 +37,9 @@ func (h *Holder) awaitsClaim() bool {
 	return false
 }
 
-// bindClients adds the leases of restored WireGuard clients to the journal, and reports whether it added any. Otherwise
-// the holder would release these leases, which would delete the clients. If a container now uses a client's address,
-// the container keeps it.
+// bindClients adds the leases of restored WireGuard clients to the journal, and reports whether it added any. The
+// holder releases any lease that is missing from the journal, so the clients would be deleted without this step. A
+// client is skipped if a container now uses its address.
 func (h *Holder) bindClients(ctx context.Context, have map[netip.Addr]ipam.Lease) (bound bool, err error) {
 	for addr, l := range have {
 		if l.Owner.Kind != ipam.OwnerClient || l.State == ipam.Cooling {

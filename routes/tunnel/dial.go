@@ -29,10 +29,11 @@ const (
 const (
 	// suspectTimeout is how long to wait for any packet from a peer that missed a probe, before dialling it again.
 	suspectTimeout = 500 * time.Millisecond
-	// minRedialInterval is how long after a dial unanswered probes are ignored.
+	// minRedialInterval is the time that must pass after a dial before an unanswered probe can trigger another dial.
 	minRedialInterval = 5 * time.Second
-	// maxSilence is how long a peer with Redials set may stay silent before it is removed from the device and added
-	// again. WireGuard rejects the handshakes of a peer whose clock has stepped back until the peer is added again.
+	// maxSilence limits how long a peer with Redials set may stay silent. After that time, the peer is removed from the
+	// device and added again. This reset is needed if the peer's clock has stepped back, because WireGuard then rejects
+	// its handshakes.
 	maxSilence = keepaliveBehind + 3*time.Second
 )
 
@@ -152,8 +153,8 @@ const (
 	newPort                      // a random port
 )
 
-// newPortTurn makes every third dial use a new source port. The number must be odd, because the most likely endpoint
-// gets every second dial and must also be tried from a new port.
+// newPortTurn makes every third dial use a new source port. Every second dial goes to the most likely endpoint, so the
+// number must be odd. With an even number, that endpoint might never be tried from a new port.
 const newPortTurn = 3
 
 // sourcePort chooses the source port for the latest dial. A router may have a bad NAT entry for the flow, and each dial

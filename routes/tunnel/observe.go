@@ -16,8 +16,9 @@ type has struct {
 	keepalive time.Duration
 	// stamp is the wall-clock time of the last handshake, as the device reports it.
 	stamp time.Time
-	// inherited is the time at which this process first read the device. It is set only if the last handshake happened
-	// before then. Handshake is an estimate in that case, because the clock may have stepped in between.
+	// inherited is the time at which this process first read the device, or zero if a handshake has happened since. It
+	// is also zero if there was never a handshake. While inherited is set, Handshake is only an estimate, because the
+	// clock may have stepped before that first reading.
 	inherited time.Time
 }
 

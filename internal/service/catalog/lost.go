@@ -8,11 +8,13 @@ import (
 	"stellar.io/stellar/internal/service/inventory"
 )
 
-// lostReports lists the networks whose saved reports could not be read. A proxy may still have routes from those
-// reports, so such a network's socket waits for every reachable node. A network's entry is removed once its socket has
-// a container list.
+// lostReports lists the networks whose saved reports could not be read.
+//
+// A proxy may still have routes from the lost reports. To preserve those routes, the network's socket serves no
+// container list until every reachable node has reported. The network is then removed from lostReports.
 type lostReports struct {
-	// All is true until the agent has learned which networks have discovery. Networks then takes its place.
+	// All means that every network is affected. Once the agent knows which networks have discovery enabled, it clears
+	// All and lists them in Networks.
 	All      bool     `json:"all,omitempty"`
 	Networks []string `json:"networks,omitempty"`
 }
@@ -21,8 +23,8 @@ func (l lostReports) includes(network string) bool {
 	return l.All || slices.Contains(l.Networks, network)
 }
 
-// within keeps only the entries for the given networks, which have discovery. It returns l unchanged until the
-// replicated state has caught up.
+// within returns l restricted to the given networks. The caller passes the networks that have discovery enabled. If the
+// replicated state has not caught up yet, within returns l unchanged.
 func (l lostReports) within(networks map[string]network, caughtUp bool) (rest lostReports) {
 	if !caughtUp {
 		return l

@@ -11,8 +11,10 @@ import (
 // label, so no container or peer can forge it.
 const nodeLabel = "stellar.io/node"
 
-// unreachableLabel marks a stale container; see entry.Stale. The container keeps its last known state, because Traefik
-// would drop the middlewares of a stopped container. The node that serves the socket sets this label too.
+// unreachableLabel marks a stale container; see entry.Stale. Like nodeLabel, it is set by the node that serves the
+// socket.
+//
+// A stale container is listed with its last known state. Listing it as stopped would make Traefik drop its middlewares.
 const unreachableLabel = "stellar.io/unreachable"
 
 // merge joins the nodes' reports into one container list. It has no side effects.

@@ -75,8 +75,8 @@ func parseTraefik(labels map[string]string) (config traefikConfig) {
 	return config
 }
 
-// addUses adds a copy of use for each name in a comma-separated list. A name of another provider, such as sso@file,
-// keeps its suffix, and so matches no container's middleware.
+// addUses appends a copy of use for each middleware in names, a comma-separated list. It strips only the suffix
+// "@docker". A name from another Traefik provider, such as sso@file, therefore never matches a container's middleware.
 func (c *traefikConfig) addUses(use middlewareUse, protocol, names string) {
 	for name := range strings.SplitSeq(names, ",") {
 		use.middleware = newMiddleware(protocol, strings.TrimSuffix(strings.TrimSpace(name), "@docker"))
@@ -94,8 +94,10 @@ type middlewareIndex struct {
 
 func containerOnNode(name, node string) string { return fmt.Sprintf("%.128s on node %s", name, node) }
 
-// middlewareChecks reports the routers of the running, listed containers that lose a middleware because of discovery.
-// It has no side effects. A middleware that no container defines is not reported, because Docker's socket lacks it too.
+// middlewareChecks returns a warning for each Traefik router that loses a middleware because of discovery. It examines
+// only the running containers in listed, and has no side effects.
+//
+// If no container defines the middleware, there is no warning: the router would also fail with Docker's own socket.
 func middlewareChecks(members []member, reports map[ipam.NodeID]*report, listed []*dockerapi.Container) (checks []api.Check) {
 	index := middlewareIndex{
 		enabled: map[middleware]bool{}, unlabelled: map[middleware]string{}, leftOut: map[middleware]string{}, chains: map[middleware][]middleware{},
@@ -161,7 +163,8 @@ func (x middlewareIndex) check(c *dockerapi.Container, isEnabled bool, use middl
 	user := containerOnNode(c.Name, c.Labels[nodeLabel])
 	for _, m := range x.expand(use.middleware) {
 		add := func(code, definer, why string) {
-			// Listing or enabling the other container would also publish that container, so the fix copies its labels.
+			// Suggest copying the labels. Making the defining container visible to Traefik would also supply the
+			// middleware, but Traefik would then publish that container.
 			fix := fmt.Sprintf("copy the labels %.256s.* from %s to %s, and recreate %.128s", m, definer, user, c.Name)
 			reason := problem(strings.ReplaceAll(fix, ";", ","), format, use.router, user, m.name(), definer, why)
 			checks = append(checks, api.Check{Name: code, State: api.Warn, Reason: reason})

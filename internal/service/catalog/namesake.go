@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// Traefik and DNS take all containers with the same compose project and service for replicas. Two machines may instead
-// run separate instances of one stack, from folders of the same name. Such instances differ in their routes.
+// Traefik and DNS treat containers as replicas if they have the same compose project and service. That is wrong when
+// two machines run independent stacks from folders with the same name. This file detects such stacks by comparing their
+// proxy routes.
 
 // routeLabel matches the keys of the labels that tell Traefik or Caddy which requests a container gets.
 var routeLabel = regexp.MustCompile(`(?i)^(traefik\.\w+\.routers\.[^.]+\.rule|caddy(_\d+)?)$`)

@@ -39,7 +39,8 @@ func (k *Keeper) pinAddresses() (finished bool) {
 	return !holding && k.pinErr == nil
 }
 
-// pinClient applies the pins to a client of a socket, and reports whether that has succeeded.
+// pinClient registers a client process with the Pinner, and reports whether that succeeded. Without a Pinner, it
+// returns true.
 func (k *Keeper) pinClient(pid int) bool {
 	if k.cfg.Pinner == nil || k.cfg.Pinner.Add(pid, time.Now()) == nil {
 		return true
@@ -48,8 +49,10 @@ func (k *Keeper) pinClient(pid int) bool {
 	return false
 }
 
-// dropReassignedAddresses removes the saved Docker addresses of the containers that have stopped or restarted since the
-// previous agent saved them. It modifies the reports, so it must run before the first round publishes them.
+// dropReassignedAddresses removes outdated Docker addresses from the reports that the previous agent saved. An address
+// is outdated if its container has since stopped or restarted.
+//
+// The reports are modified in place, so this must run before they are first published.
 func (k *Keeper) dropReassignedAddresses() {
 	if k.cfg.Pinner == nil || len(k.state.Pins) == 0 {
 		return

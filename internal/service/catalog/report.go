@@ -28,7 +28,7 @@ type report struct {
 	// of these containers.
 	Omitted      int      `json:"omitted,omitempty"`
 	OmittedNames []string `json:"omittedNames,omitempty"`
-	// LeftOut names the node's other containers that have labels for a proxy.
+	// LeftOut lists the node's containers that have proxy labels but are not part of this report.
 	LeftOut []leftOut `json:"leftOut,omitempty"`
 }
 

@@ -30,7 +30,7 @@ type socket struct {
 	stop func()
 }
 
-// sockets are the open sockets, by network.
+// sockets manages the open discovery sockets, one per network.
 type sockets struct {
 	cfg       Config
 	pinClient func(pid int) bool

@@ -27,7 +27,7 @@ type state struct {
 	Lost    lostReports                        `json:"lost,omitzero"`
 	// BootID identifies the boot in which the reports' Docker addresses are valid.
 	BootID string `json:"bootID,omitempty"`
-	// Pins has the bridge port of each Docker address in the reports.
+	// Pins records which bridge port each Docker address in the reports belongs to.
 	Pins []bridgepin.Pin `json:"pins,omitempty"`
 }
 
@@ -59,8 +59,10 @@ type stateFile struct {
 
 func newStateFile(dataDir string) stateFile { return stateFile{path: filepath.Join(dataDir, fileName)} }
 
-// load returns an empty state if the file is missing. If the file is unreadable or damaged, the state records the loss.
-// The file then stays until flush replaces it, so that the next agent notices the loss too.
+// load reads the state from the file. A missing file yields an empty state.
+//
+// If the file is unreadable or damaged, load marks all reports as lost. It leaves the bad file for flush to replace, so
+// that an agent that restarts before then also detects the loss.
 func (f *stateFile) load() (s state, err error) {
 	data, err := os.ReadFile(f.path)
 	if err == nil && json.Unmarshal(data, &s) != nil { // The parser's error is dropped, because it could quote a secret label.

@@ -122,8 +122,11 @@ func inspectContainer(reference string) call {
 	}
 }
 
-// inspectImage answers with the names under which the listed containers use an image. Python's SDK makes this call for
-// a container's attribute `image`, and omits the ID's prefix "sha256:".
+// inspectImage returns the handler for /images/ID/json. The response's tags are the image names used by the listed
+// containers.
+//
+// Docker's Python SDK sends this request when a program reads a container's `image` attribute. The SDK omits "sha256:"
+// from the ID, so that prefix is optional.
 func inspectImage(id string) call {
 	return func(w http.ResponseWriter, _ *http.Request, s *snapshot) error {
 		image := imageDetail{ID: "sha256:" + strings.TrimPrefix(id, "sha256:")}

@@ -57,8 +57,11 @@ func (s *snapshot) seenBy(pid int) *snapshot {
 	return &view
 }
 
-// isInContainer reports whether a process is known to have another network namespace than the agent. The host must not
-// count as a member of a Docker network: it shares a macvlan network's subnet, but cannot reach the containers there.
+// isInContainer reports whether a process runs in a different network namespace from the agent. It returns false if the
+// namespaces cannot be read.
+//
+// This check prevents a host process from being treated as a member of a Docker network. The host is in the same subnet
+// as a macvlan network, but cannot reach that network's containers.
 func isInContainer(pid int) bool {
 	own, ownErr := os.Readlink("/proc/thread-self/ns/net")
 	other, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))

@@ -134,7 +134,8 @@ func (n Network) attachment(c *Container) (hostConfig, map[string]endpoint) {
 		return hostConfig{"container:" + c.NetworkOf}, map[string]endpoint{}
 	}
 	addr, prefixLength := n.addressOf(c)
-	// There is only one endpoint, because Prometheus and caddy-docker-proxy make a target of each endpoint.
+	// Report a single endpoint. Prometheus and caddy-docker-proxy create one target per endpoint, so more would cause
+	// duplicates.
 	name := n.Name
 	if requested := c.Labels[caddyNetworkLabel]; n.hasName(requested) {
 		name = requested

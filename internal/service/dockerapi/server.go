@@ -43,8 +43,8 @@ type Server struct {
 	List    *List
 	Node    string // this machine's name
 	Version string // Stellar's version
-	// PinClient, unless it is nil, is called before a process gets Docker's addresses. If it returns false, the process
-	// gets Stellar's addresses.
+	// PinClient is an optional hook that runs before Docker-assigned addresses are sent to a client process. If it
+	// returns false, the server sends Stellar's addresses instead.
 	PinClient func(pid int) bool
 }
 
@@ -173,7 +173,7 @@ func (h *handler) snapshotFor(c *connection, path string) *snapshot {
 	if view == current || h.PinClient == nil {
 		return view
 	}
-	// Each listing pins the client again, because its container may have joined another network.
+	// Call PinClient again for each request for the container list, because the client may have joined another network.
 	if !c.isPinned || path == "/containers/json" {
 		c.isPinned = h.PinClient(c.pid)
 	}

@@ -46,9 +46,10 @@ type Container struct {
 	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
 	Aliases     []string              // the container's DNS names besides Name and Service
 	PlainEngine bool                  // The container is in a Docker or CNI network, but in no Stellar network.
-	// DockerAddresses holds the container's addresses in managed and connected Docker networks, by Stellar network.
+	// DockerAddresses holds the container's addresses in managed and connected Docker networks. It is keyed by the name
+	// of the Stellar network.
 	DockerAddresses map[string]netip.Prefix
-	// DockerNetworks holds Docker's names for these networks, by Stellar network.
+	// DockerNetworks maps the name of a Stellar network to the name of the corresponding Docker network.
 	DockerNetworks map[string]string
 
 	ExposedPorts   []string
@@ -74,8 +75,10 @@ type Inventory struct {
 	connections func() map[string]string
 }
 
-// New returns the inventory of the named node. The function connections returns the Stellar network of each connected
-// Docker network, by Docker's name; it must not block.
+// New returns the inventory of the named node.
+//
+// The connections callback returns a map from each connected Docker network's name to its Stellar network. The callback
+// must not block.
 func New(node, dockerSocket string, parts service.Ready, connections func() map[string]string) *Inventory {
 	return &Inventory{node: node, parts: parts, connections: connections, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}, changed: make(chan struct{}, 1)}
 }
@@ -149,5 +152,5 @@ func (s *scan) complete(c Container) Container {
 	return c
 }
 
-// declines reports whether a value of the label stellar.io/network keeps a container out of Stellar's networks.
+// declines reports whether a container opts out of Stellar's networks, given the value of its stellar.io/network label.
 func declines(label string) bool { return label == "false" || label == "none" }

@@ -99,7 +99,8 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 }
 
 func copyOf(c Container, saved record.File, placements []api.Placement) api.ServiceCopy {
-	// The container's mounts are not needed, because the agent has saved each stray container at its start.
+	// Verdict does not need the container's mounts here. If the container is stray, the agent recorded that when the
+	// container started.
 	switch saved.Verdict(workload.Container{ID: c.ID, Project: c.Project, Service: c.Service, Networks: c.Networks}, placements) {
 	case workload.Stray:
 		return api.CopyStray

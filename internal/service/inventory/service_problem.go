@@ -60,7 +60,8 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 // dataNodes returns the names of the nodes that hold a service's data, for example "home and server".
 // The text appears in the message about a container that was started on the wrong node.
 func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
-	// A stray container has no names, so its machine's placement may not show that the machine is a member.
+	// Add the container's networks to its node's placement. The placement may lack them, because a stray container has
+	// no DNS names. The node would then not count as a member of the project.
 	own := project.On(s.Node, s.Project, placements).Own
 	own.Networks = slices.Concat(own.Networks, s.Networks)
 	return cmp.Or(strings.Join(project.Of(own, placements).HomeOf(s.Service), " and "), "another machine")

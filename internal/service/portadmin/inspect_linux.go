@@ -108,7 +108,8 @@ func (in inspection) planned(context.Context) cause.Finding {
 	return in.route.Problem
 }
 
-// isInsideCluster reports whether a client is a container or a node. The listener replaces the addresses of such clients.
+// isInsideCluster reports whether a client is a container or a node. The listening node applies source NAT to such
+// clients.
 func (in inspection) isInsideCluster(client netip.Addr) bool {
 	kernel := in.Net.PortForwards()
 	isNode := slices.Contains(kernel.Spec.Members, client) || client == in.route.Machine.Link

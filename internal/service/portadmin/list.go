@@ -130,7 +130,7 @@ func Describe(stored ipam.PortForward) api.PortForward {
 	return describe(forwards.Route{PortForward: stored})
 }
 
-// Is reports whether both are the same forwarded port.
+// Is reports whether f and stored describe the same forwarded port.
 func Is(f api.PortForward, stored ipam.PortForward) bool {
 	return samePort(f, Describe(stored))
 }

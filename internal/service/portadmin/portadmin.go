@@ -34,7 +34,7 @@ const settleTime, settleInterval = 1500 * time.Millisecond, 100 * time.Milliseco
 // portForwardLevel is the ipam.Level that introduced forwarded ports.
 const portForwardLevel = 4
 
-// Backend implements server.Ports for the node with ID and Name.
+// Backend implements server.Ports. ID and Name identify the local node.
 type Backend struct {
 	ID    ipam.NodeID
 	Name  string
@@ -155,7 +155,7 @@ func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, n
 	return "", "", refuseUnknownTarget(s, hosts, typed)
 }
 
-// checkListener asks the listener whether it has the address, and whether the ports are free.
+// checkListener verifies that the listening node owns f's address and that f's ports are free there.
 func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) error {
 	if f.Node != b.Name {
 		var listener ipam.Node
