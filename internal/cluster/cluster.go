@@ -138,12 +138,13 @@ func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
 	recovery.CheckBackup(m.Member, add)
 }
 
-// Advice returns the missing precautions against losing the only voter; see recovery.Advice.
+// Advice tells the operator how to prepare a single-voter cluster for the loss of its voter; see recovery.Advice.
 func (m *Member) Advice(ctx context.Context, status api.StatusReport) []string {
 	return recovery.Advice(ctx, m.Member, status)
 }
 
-// RangesInUse maps each address range that is used by a member's host to the name of one such member.
+// RangesInUse returns the address ranges that the members' hosts use. Each range maps to the name of one member that
+// uses it.
 func (m *Member) RangesInUse(ctx context.Context) map[netip.Prefix]string {
 	return m.admitter.RangesInUse(ctx)
 }

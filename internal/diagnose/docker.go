@@ -96,8 +96,9 @@ func (b *Backend) dockerNetworks(ctx context.Context) []api.DockerNetwork {
 	return list
 }
 
-// needsConnecting reports whether `stellar docker connect` is the fix for a container that has no endpoint in the named
-// Docker network. It is not if the network is already connected or managed, or has its own docker-network finding.
+// needsConnecting reports whether to suggest `stellar docker connect` for a container that lacks an endpoint in the
+// given Docker network. It returns false if the network is already connected or managed. It also returns false if a
+// docker-network finding already reports a problem with the network.
 func needsConnecting(name string, all []api.DockerNetwork) bool {
 	i := slices.IndexFunc(all, func(n api.DockerNetwork) bool { return n.Name == name })
 	if i < 0 {

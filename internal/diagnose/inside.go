@@ -53,8 +53,8 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 	return out
 }
 
-// checksDefaultRoute reports whether the container's default route should be checked at endpoint e. That is true for at
-// most one endpoint of a container. A container that is only in internal networks needs no default route.
+// checksDefaultRoute reports whether e is the endpoint that should carry the container's default route. A container has
+// at most one such endpoint. A container that uses only internal networks needs no default route.
 func (t topology) checksDefaultRoute(e agent.Endpoint, all []agent.Endpoint) bool {
 	i := slices.IndexFunc(all, func(o agent.Endpoint) bool { return o.DefaultRoute })
 	if i < 0 {
@@ -63,8 +63,8 @@ func (t topology) checksDefaultRoute(e agent.Endpoint, all []agent.Endpoint) boo
 	return i >= 0 && all[i].Ifname == e.Ifname
 }
 
-// targets returns sample addresses that the container must reach through endpoint e. They are in e's own network, and
-// in the networks to which that network has a grant.
+// targets returns sample addresses that the container must be able to reach through endpoint e. The samples cover e's
+// network and every network that it has been granted access to.
 func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[string][]netip.Addr) (out []check.Target) {
 	for _, network := range append([]string{e.Network}, t.grants[e.Network]...) {
 		by := map[route][]string{}
@@ -86,8 +86,9 @@ func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[st
 	return out
 }
 
-// sampleAddresses returns addresses for route lookups, by network name. A named network gets one address per prefix.
-// The default network's prefix contains other networks, so its addresses are taken from the nodes' subnets instead.
+// sampleAddresses returns sample destinations for route lookups, keyed by network name. For a named network, it picks
+// one address from each prefix. For the default network, it picks addresses from the nodes' subnets, because the
+// default prefix also contains other networks.
 func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 	samples := map[string][]netip.Addr{}
 	c, _ := s.Cluster()

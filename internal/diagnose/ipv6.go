@@ -85,8 +85,10 @@ func endpointProblem(e agent.Endpoint) cause.Finding {
 	return check.LacksIPv6(check.NoIPv6{Who: e.Key.String(), Name: e.Name, Reason: cmp.Or(e.IPv6Reason, "the agent has not added it yet")})
 }
 
-// ipv6Peer returns a peer's IPv6 subnet, together with the problem if IPv6 cannot reach the peer. planned holds the
-// paths according to the cluster's state alone, without handshakes or MTU measurements. port is the tunnel's UDP port.
+// ipv6Peer describes a peer's IPv6 subnet. If the peer is unreachable over IPv6, the result includes the reason.
+//
+// The planned argument lists the paths that the cluster's state allows, regardless of handshakes and measured MTUs. The
+// port argument is the tunnel's UDP port.
 func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint16) check.IPv6Peer {
 	out := check.IPv6Peer{Name: r.Node, Subnet: prefix.Subnet(r.Subnet)}
 	if byTunnel(r.IPv6.Path) {

@@ -53,8 +53,10 @@ func (t topology) route(from, to string) route {
 	return isolated
 }
 
-// pair chooses the endpoints through which two containers communicate. It prefers the first network that they share,
-// then two networks with a grant between them, and finally the source's first network that is not internal.
+// pair chooses the endpoints through which two containers communicate. In order of preference, it uses:
+//   - The first network that both containers are in.
+//   - A source network that has been granted access to one of the destination's networks.
+//   - The source's first non-internal network.
 func (t topology) pair(from, to place) (src, dst place) {
 	best := isolated + 1
 	for _, f := range from.alternatives() {
@@ -75,8 +77,8 @@ func (p place) alternatives() []place {
 	return p.endpoints
 }
 
-// byContainer groups endpoints by container, and returns one place for each container. That place is the container's
-// first working endpoint, and its endpoints field lists the alternatives.
+// byContainer groups endpoints by container, and returns the first working endpoint of each container. The endpoints
+// field of each result lists the container's alternative endpoints.
 func byContainer(all []place) (out []place) {
 	type key struct {
 		node                 ipam.NodeID
@@ -114,8 +116,8 @@ func (p *parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
 
 func isUp(e agent.Endpoint) bool { return api.Endpoint{State: string(e.State)}.Up() }
 
-// sendsUnbound reports whether the container should route packets for the address through endpoint e, if the socket is
-// not bound to a source address.
+// sendsUnbound reports whether e is the expected outgoing endpoint for packets to the given address. It assumes that
+// the sending socket is not bound to a source address.
 func (p *parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
 	n, inside := p.networkOf(to)
 	if !inside {

@@ -95,8 +95,8 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 	return &problem
 }
 
-// mentionPort extends a trace in which --allow-from has refused an outside source. If the destination has a forwarded
-// port, it adds the command that traces that port.
+// mentionPort adds a hint to a trace that failed because --allow-from blocks the source. The hint shows how to trace
+// the destination's forwarded port instead. Nothing is added if the destination has no forwarded port.
 func (w *tracing) mentionPort(ctx context.Context, t *api.Trace) {
 	if t.Cause == nil || t.Cause.Code != cause.AllowFrom {
 		return

@@ -37,8 +37,9 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 	return &r, err
 }
 
-// queryDNS sends a DNS query from the local container, and records the result in f. It normally does so only for `trace
-// --probe`. In a Docker network the query stays inside the container's namespace, so it is always sent.
+// queryDNS sends a DNS query from the local container, and records the result in f. The query is normally sent only if
+// the user passed --probe. For a container in a Docker network it is always sent, because it never leaves the
+// container's network namespace.
 func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool) {
 	if f.Queried = (probe || f.UsesDNSRelay()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
 		return

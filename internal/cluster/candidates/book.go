@@ -32,7 +32,7 @@ const (
 // entry is what this node has learned about another one. Its slices are never changed in place.
 type entry struct {
 	Worked string `json:"worked,omitempty"` // where the node last answered
-	// Listed is the node's address in the replicated state at the time when Worked was recorded.
+	// Listed is the address that the node was publishing when the Worked field was last set.
 	Listed   string   `json:"listed,omitempty"`
 	Own      []string `json:"own,omitempty"`      // announced by the node
 	Observed string   `json:"observed,omitempty"` // the source address of the node's last connection
@@ -42,9 +42,10 @@ type entry struct {
 	resolved []netip.AddrPort // the result of the last DNS lookup for the node
 }
 
-// Book stores the candidate addresses that this node has learned for other nodes. It does not store the addresses from
-// the replicated state; callers pass those in the listed parameter, best first. All methods are safe for concurrent
-// use.
+// Book stores the candidate addresses that this node has learned for other nodes. It is safe for concurrent use.
+//
+// A Book does not store the addresses that nodes publish in the replicated state. Methods that need those addresses
+// take them in a parameter called listed, with the best address first.
 type Book struct {
 	path    string
 	changed chan struct{} // capacity 1
@@ -104,7 +105,7 @@ func (b *Book) TypedServers() map[ipam.NodeID]string {
 	return out
 }
 
-// Worked records that a node has shown its certificate at an address.
+// Worked records that a node was reached and authenticated at the given address.
 func (b *Book) Worked(id ipam.NodeID, at netip.AddrPort, listed []string) {
 	b.update(id, func(e *entry) { e.Worked, e.Listed = at.String(), cmp.Or(listed...) })
 }

@@ -57,10 +57,13 @@ func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
 	}
 }
 
-// FindJoiner returns the address at which a joining machine serves nonce, or "" if the machine is unreachable. It tries
-// the address that the machine claims, and from, the source of the join request (for IPv6, its /64).
+// FindJoiner dials a joining machine and returns the address at which the machine replies with nonce. It returns "" if
+// the machine is unreachable. Two addresses are tried:
+//   - address, which the machine claims as its own.
+//   - from, which is the source of the join request (for IPv6, the source's /64).
 //
-// A joining server without signs of a NAT gets a longer timeout, because a false negative would keep it out of Raft.
+// The timeout is longer if the machine joins as a server and does not appear to be behind a NAT. Such a server could
+// not join Raft if it were wrongly found unreachable.
 func FindJoiner(ctx context.Context, address string, from netip.Addr, nonce []byte, server bool) string {
 	timeout := ProbeTimeout
 	if own, err := netip.ParseAddrPort(address); err == nil && server && sameHost(own.Addr(), from) {

@@ -168,7 +168,8 @@ func (p *Prober) name() string {
 
 func (p *Prober) moved() bool { return p.status.Own != p.cfg.Own }
 
-// settled returns the status for the present address of the node.
+// settled returns the current status. If the node's listen address has changed since the last probe, only the Hidden
+// flag is carried over.
 func (p *Prober) settled() Status {
 	if p.moved() {
 		return Status{Own: p.cfg.Own, Hidden: p.status.Hidden}
@@ -194,8 +195,10 @@ func (p *Prober) pendingObserver() ipam.NodeID {
 	return p.observer
 }
 
-// adoptDialled publishes the public address at which a member has reached this node. A single server behind a 1:1 NAT
-// has no other way to learn that address. The result is the delay until the next call.
+// adoptDialled publishes the public address that another member used to reach this node. It returns how long to wait
+// before calling it again.
+//
+// If a cluster's only server is behind a 1:1 NAT, this is the only way for it to learn its public address.
 func (p *Prober) adoptDialled() time.Duration {
 	p.mu.Lock()
 	at, hold := p.dialled, time.Until(p.atUsed.Add(dialledHold))
@@ -264,8 +267,8 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	return backoff.Delay(p.rounds-1, probeMin, probeMax)
 }
 
-// ask requests a dial-back from one server. It starts with the observer, if there is one, and uses the next server
-// after each failed dial-back.
+// ask requests a dial-back from each server in turn, until one answers. It normally starts with observer, the server
+// that reported this node's address. Each consecutive failed dial-back moves the starting point to the next server.
 func (p *Prober) ask(ctx context.Context, observer ipam.NodeID, address netip.AddrPort) (at netip.AddrPort, answered bool) {
 	servers := p.cfg.Servers()
 	if slices.Contains(servers, observer) {

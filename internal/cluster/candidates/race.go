@@ -87,8 +87,8 @@ func Race(ctx context.Context, attempts []Attempt, final func(error) bool) (net.
 	return nil, cmp.Or(errs...)
 }
 
-// Connect opens a TCP connection within timeout. The kernel retransmits a lost SYN only after a second, so Connect
-// starts several attempts to keep packet loss from making an open port look closed.
+// Connect opens a TCP connection within timeout. It starts several staggered attempts, because the kernel waits a
+// second before it retransmits a SYN. With a single attempt, one lost packet could make an open port look closed.
 func Connect(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -56,11 +56,12 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 // addressInterval is the time between checks of the host's address.
 const addressInterval = time.Second
 
-// followAddress restarts the node when the host's address changes, or when the address moves to another interface,
-// which then needs forwarding enabled. Running containers are not affected.
+// followAddress restarts the node when the host's address changes. It also restarts the node when the address moves to
+// another interface, because forwarding must be enabled on that interface. Running containers are not affected.
 //
-// Because the default route may change temporarily, two consecutive checks must agree, and a new address counts only
-// once the old address is gone from every interface. An address set with --listen never changes.
+// The default route may change temporarily, so a change must be seen in two consecutive checks. In addition, a new
+// address is adopted only after the old one has disappeared from all interfaces. An address set with --listen is never
+// replaced.
 func (d *Discovery) followAddress(ctx context.Context) error {
 	type place struct {
 		at      netip.AddrPort
@@ -98,9 +99,11 @@ func (d *Discovery) followAddress(ctx context.Context) error {
 // duplicateTimeout bounds the call that RefuseDuplicate makes to this node's previous address.
 const duplicateTimeout = 2 * time.Second
 
-// RefuseDuplicate returns an error if another machine runs with a copy of this data directory. A clone differs only in
-// its address, so if the address has changed, RefuseDuplicate checks whether this node's identity still answers at the
-// old address. Call it after the store opens and before Raft runs, so that a clone never votes.
+// RefuseDuplicate returns an error if another machine runs with a copy of this data directory. Call it after the store
+// opens and before Raft runs, so that a cloned machine never votes.
+//
+// A clone looks like a node whose address has changed. After an address change, RefuseDuplicate therefore dials the old
+// address to see whether the original node is still running there.
 func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	before, known := d.member.Remembered()
 	now := d.member.Advertised()

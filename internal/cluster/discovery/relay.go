@@ -55,8 +55,9 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 	return nil
 }
 
-// relays returns the current relay, the nodes that are able to relay (this node first), and the nodes behind NATs. Both
-// lists are empty if fewer than two nodes need a relay.
+// relays returns the current relay and two lists of nodes. The able list holds the possible relays, starting with this
+// node if it qualifies. The hidden list holds the nodes behind NATs. Both lists are empty if fewer than two nodes need
+// a relay.
 func (d *Discovery) relays() (relay ipam.Node, able, hidden []ipam.Node) {
 	d.member.Store.View(func(s *ipam.State) {
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))

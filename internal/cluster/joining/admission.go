@@ -128,15 +128,16 @@ func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 	return api.Errorf(api.CodeNoLeader, "%s was the leader and has transferred leadership so that it can be replaced", j.gone.Name).WithHint("try again")
 }
 
-// askAnother returns the error for a join that would replace this node. Once replaced, this node could not deliver the
-// reply.
+// askAnother returns an error that tells the operator to join through another server. It is used when the join would
+// replace this node, which would then be unable to send the reply.
 func (a *Admitter) askAnother() error {
 	return api.Errorf(api.CodeConflict, "%s cannot handle its own replacement", a.id.Name).
 		WithHint("join through another server; `stellar node ls` lists the servers")
 }
 
-// toFollow reports whether a joining node should follow a server instead of joining Raft. A node follows if it asks to,
-// or if Raft already has maxNonvoters non-voters. In both cases a server token is an error.
+// toFollow reports whether a joining node should become a follower instead of a Raft member. A node becomes a follower
+// on request, or when Raft already has maxNonvoters non-voters. toFollow returns an error if such a node presents a
+// token with the server role.
 func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error) {
 	others, listed := 0, false
 	for _, m := range a.member.Store.Peers() {
@@ -158,7 +159,7 @@ func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error)
 	return true, nil
 }
 
-// provesKey reports whether the request is signed with the key of the member that it names.
+// provesKey reports whether the request is signed with the private key of the member r.Node.
 func (a *Admitter) provesKey(r peerapi.JoinRequest) bool {
 	id, err := a.member.TLS.VerifyProof(pki.Proof{Certificate: r.Certificate, Signature: r.Proof}, r.CSR)
 	return err == nil && id.Node == r.Node

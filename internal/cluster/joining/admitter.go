@@ -158,9 +158,11 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 	return answer, nil
 }
 
-// enrol validates the join again under the lock, signs the certificate, and proposes the join unless it is already
-// committed. It holds the lock until a replaced node has left Raft, so that concurrent replacements cannot break the
-// quorum.
+// enrol commits a join and returns the new node's certificate. It first validates the request again while holding
+// a.enrolling. A join that is already committed is not proposed again.
+//
+// If the join replaces a node, the lock is held until that node has left Raft. This prevents concurrent replacements
+// from breaking the quorum.
 func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinRequest, key [32]byte, ca *pki.CA, now time.Time) (der []byte, err error) {
 	a.enrolling.Lock()
 	defer a.enrolling.Unlock()

@@ -165,8 +165,8 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 	return answer, err
 }
 
-// releaseFromRaft turns a non-voter into a follower if its certificate request asks for that, and reports whether it
-// did. It is idempotent.
+// releaseFromRaft removes the caller from Raft if it is a non-voter and csr requests a follower certificate. It reports
+// whether the caller was turned into a follower. It is idempotent.
 func (a *Admitter) releaseFromRaft(ctx context.Context, c peerapi.Caller, csr []byte) (bool, error) {
 	request, err := pki.ParseRequest(csr)
 	if err != nil || !c.Raft || request.Identity.Raft || request.Identity.Role != pki.RoleNode || a.member.Votes(c.Node) {

@@ -16,8 +16,11 @@ import (
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
-// refuseCut rejects a network that contains addresses with which this host communicates, because they would become
-// unreachable. If the operator chose the network, only live connections count.
+// refuseCut returns an error if the host communicates with addresses inside the new cluster's network. Creating the
+// cluster would make those addresses unreachable.
+//
+// chosen is true if the operator specified the network. In that case only live connections cause an error, and recently
+// used addresses cause a warning.
 func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	uses := j.host.InUse(s.Network)
 	cut := inuse.Present(inuse.Cut(uses, s.Network))
@@ -92,8 +95,8 @@ func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
 	return out
 }
 
-// joinUses returns the addresses that this host talks to by its default route. The leader checks them,
-// because a joining node does not know the cluster's networks.
+// joinUses returns the remote addresses that this host is using through its default route. A joining node does not know
+// the cluster's networks yet, so it sends these addresses to the leader, which checks them for conflicts.
 func (j *Joiner) joinUses() []inuse.Use {
 	return slices.DeleteFunc(j.host.InUse(netip.Prefix{}), func(u inuse.Use) bool { return !u.Live || !u.Route.IsValid() || u.Route.Bits() > 0 })
 }
@@ -106,8 +109,10 @@ func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
 	return out
 }
 
-// refuseLeftovers returns an error if containers still run on interfaces that were created under another node ID. If
-// replace is true, this node's own former IDs are accepted, because the join takes over their subnet.
+// refuseLeftovers returns an error if containers still use interfaces that were created under another node ID.
+//
+// If replace is true, it ignores the interfaces that this node created under a former ID. Their addresses stay valid,
+// because the node takes over its former subnet.
 func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 	left, err := j.host.Leftovers(ctx)
 	if err != nil {
@@ -124,9 +129,11 @@ func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 	return left[0].Refusal()
 }
 
-// refuseClosed returns an error if this host's firewall blocks the node-to-node port, because Raft would gain an
-// unreachable member. Followers only dial out, so they skip the check. So does a machine with a private address that
-// joins a public server, since it will become a follower.
+// refuseClosed returns an error if this host's firewall blocks the node-to-node port. This prevents an unreachable node
+// from joining Raft.
+//
+// The check is skipped for a future follower, which needs only outgoing connections. A machine becomes a follower on
+// request, or if its own address is private and the server's address is public.
 func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.AddrPort) error {
 	server, err := netip.ParseAddrPort(s.Address)
 	behindNAT := candidates.Public(server.Addr()) && !candidates.Public(j.self.Advertised().Addr())

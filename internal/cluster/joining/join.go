@@ -145,7 +145,7 @@ func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec)
 	return j.joined(answer, s.Address), nil
 }
 
-// joined converts the server's answer for the operator.
+// joined converts the server's answer into the result that is shown to the operator.
 func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
 	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
 	own := j.self.Advertised()
@@ -227,8 +227,9 @@ func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (p
 	}
 }
 
-// sendJoin sends the join request together with the addresses that this host uses. After a conflict it retries without
-// the name servers that do not answer, because losing the route to those is harmless.
+// sendJoin sends the join request, including the remote addresses that this host uses. If the server reports a
+// conflict, sendJoin removes unresponsive DNS servers from that list and tries again. The host can safely lose its
+// route to a DNS server that does not answer.
 func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
 	uses := j.joinUses()
 	r.InUse = inUseRequest(uses)

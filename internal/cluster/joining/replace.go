@@ -10,9 +10,10 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// proposeJoin proposes a join and records the clients that lose access because of it. A machine that replaces a member
-// inherits that member's compose services. A machine that replaces its own former identity also keeps its leases and
-// clients.
+// proposeJoin proposes a join to Raft. It sets j.cutOff to the WireGuard clients that lose access as a result.
+//
+// If the new node replaces a member, it inherits that member's compose services. If the replaced member is the same
+// machine under a former ID, the new node also inherits the leases and clients.
 func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.NodeID) (err error) {
 	c := j.command
 	c.Resume = former != "" && former == j.gone.ID
@@ -45,7 +46,7 @@ func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.No
 	return err
 }
 
-// inheritedPlacements returns the commands that record the compose services of one node for its successor.
+// inheritedPlacements returns commands that assign a replaced node's compose services to its successor.
 func inheritedPlacements(s *ipam.State, replaced, successor ipam.NodeID) (commands []ipam.Command) {
 	for p := range s.Placements() {
 		if p.Node == replaced {
@@ -56,9 +57,11 @@ func inheritedPlacements(s *ipam.State, replaced, successor ipam.NodeID) (comman
 	return commands
 }
 
-// proposeWithPlacements commits a join and the placements in one entry, so that no crash and no
-// change of the leader loses them. Placements that exceed the size of an entry follow one by one,
-// and the join stands if those fail.
+// proposeWithPlacements commits a join together with the node's service placements. It uses a single Raft entry, so
+// that the placements cannot be lost in a crash or a leader change.
+//
+// Placements that do not fit in the entry are proposed separately afterwards. A failure at that stage does not undo the
+// join.
 func (a *Admitter) proposeWithPlacements(ctx context.Context, join ipam.JoinNode, placements []ipam.Command) (ipam.Result, error) {
 	commands := append([]ipam.Command{join}, placements...)
 	fit := len(commands)
@@ -111,8 +114,8 @@ func leasesOf(s *ipam.State, node ipam.NodeID) (held []heldLease) {
 // maxRebindBatch is the maximum number of commands that rebind puts in one Raft entry.
 const maxRebindBatch = 128
 
-// rebind restores a rejoined node's leases and clients when some members are too old for JoinNode.Resume. A failure is
-// logged and does not undo the join.
+// rebind restores the leases and clients of a node that has rejoined. It is the fallback for clusters in which some
+// members run a release without JoinNode.Resume. A failure is logged and does not undo the join.
 func (a *Admitter) rebind(ctx context.Context, node ipam.NodeID, held []heldLease) {
 	var commands []ipam.Command
 	a.member.Store.View(func(s *ipam.State) {

@@ -11,11 +11,12 @@ import (
 	"stellar.io/stellar/internal/linux/hostaddr"
 )
 
-// ListenAddress returns the address of the node-to-node port, or the zero value if the host has no usable address.
-//
-// A configured listen address always wins. Next come the advertised address and the address that the cluster last
-// confirmed, if the host still has them. The source address of the default route comes last, because a VPN may have
-// taken over that route.
+// ListenAddress returns the address of the node-to-node port, or the zero value if the host has no usable address. In
+// order of preference, it uses:
+//   - The configured listen address.
+//   - The advertised address, if it is assigned to this host.
+//   - The address that the cluster last confirmed, if it is still assigned to this host.
+//   - The source address of the default route. This comes last because a VPN may have taken over that route.
 func (n *Self) ListenAddress() netip.AddrPort {
 	if a := n.opts.Config.Listen; a.IsValid() {
 		return a
@@ -28,7 +29,7 @@ func (n *Self) ListenAddress() netip.AddrPort {
 	if confirmed.IsValid() && hostaddr.InterfaceOf(confirmed.Addr()) != "" {
 		return netip.AddrPortFrom(confirmed.Addr(), config.DefaultPort)
 	}
-	// The node published an address other than its own, so use the listen address of the last probe.
+	// If the node published an external address, reuse the local address on which it listened during the last probe.
 	if s := n.NATStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" {
 		return netip.AddrPortFrom(s.Own.Addr(), config.DefaultPort)
 	}

@@ -26,9 +26,11 @@ const (
 	recheckInterval = 2 * time.Second
 )
 
-// Record returns another node's record and membership status. An unknown node is treated as a member if this replica
-// may be incomplete. That is the case if the replica is not current, if Raft lists the node, or if a reclaim is in
-// progress.
+// Record returns another node's record and membership status. A node without a record is still reported as a member in
+// these cases, because the local replica may be incomplete:
+//   - The replica is not up to date.
+//   - The node is in Raft's configuration.
+//   - A reclaim is in progress.
 func (n *Member) Record(id ipam.NodeID) (m ipam.Node, status peerapi.Membership) {
 	known, reclaim := false, false
 	n.Store.View(func(s *ipam.State) {
@@ -88,9 +90,10 @@ func (n *Member) rights(other peer.Peer) peerapi.Caller {
 	return c
 }
 
-// Admit decides whether a connection with another node is allowed. It refuses removed nodes, whose certificates are
-// still valid, and nodes from before the last recovery. It also refuses Raft connections from non-voters, because Raft
-// trusts any caller.
+// Admit returns an error if a connection with another node is not allowed. It refuses:
+//   - Removed nodes, even though their certificates are still valid.
+//   - Nodes whose state predates the last recovery.
+//   - Raft connections from non-voters, because Raft itself trusts any caller.
 //
 // If the cluster was recovered without this node, Admit allows Raft connections only with the recovered cluster.
 // Otherwise the nodes that were left behind could form a second cluster.
@@ -140,9 +143,10 @@ func (n *Member) membersChanged(deltas []ipam.Delta) {
 	chans.Notify(n.recheck)
 }
 
-// enforceMembership closes the connections that Admit now refuses. The leader first takes removed
-// nodes out of Raft, so that they do not count for a quorum. It also runs periodically, because votes
-// change without an entry.
+// enforceMembership closes open connections that Admit no longer allows. It checks them after each membership change.
+// It also checks periodically, because a node can gain or lose its vote without a change to the replicated state.
+//
+// On the leader, each check first drops removed nodes from Raft, so that they do not count towards the quorum.
 func (n *Member) enforceMembership(ctx context.Context) error {
 	for {
 		changed := false
@@ -163,9 +167,9 @@ func (n *Member) enforceMembership(ctx context.Context) error {
 	}
 }
 
-// outdated reports whether a caller belongs to an earlier incarnation of the cluster. A node in Raft's configuration is
-// never outdated, even if it lags. A caller with generation 0 has no state yet; it may use the API, but may use Raft
-// only if it is in Raft's configuration.
+// outdated reports whether a caller's state predates the cluster's last restore or recovery. There are two exceptions:
+//   - A node in Raft's configuration is never outdated, even if it lags behind.
+//   - A new node without any state (generation 0) is outdated only for Raft connections. It may use the API.
 func (n *Member) outdated(other peer.Peer) bool {
 	if !other.Raft && other.Protocol != peer.Raft {
 		return false // A follower receives the newer state from its server.

@@ -27,8 +27,8 @@ func (n *Self) OpenTLS() (*pki.Store, error) {
 	return pki.Open(n.Path(TLSDir), pki.Options{Logger: n.log, ClockPoll: clockPoll})
 }
 
-// UseTLS opens a member's certificate store, which Certificates returns from then on. If the certificates are missing,
-// the error includes hint.
+// UseTLS opens the node's certificate store and makes it available through the Certificates method. If the certificates
+// are missing, it returns an error that includes hint.
 func (n *Self) UseTLS(hint string) (*pki.Store, error) {
 	tls, err := n.OpenTLS()
 	if err != nil {

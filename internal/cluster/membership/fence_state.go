@@ -67,9 +67,10 @@ func (n *Self) LeftBehind() (since Incarnation, left bool) {
 	return n.fence.since, errors.Is(n.fence.err, ErrLeftBehind)
 }
 
-// set records the reason for the fence, and reports whether the reason changed. ErrRemoved is never replaced. For
-// ErrLeftBehind, since is the incarnation that excludes this node. Write errors are ignored, because the other nodes
-// will report the same reason again.
+// set records why the node is fenced, and reports whether the reason changed. Once the reason is ErrRemoved, it never
+// changes. If err is ErrLeftBehind, the since argument identifies the recovery that left this node out.
+//
+// A failure to write the file is ignored, because the node will learn the reason from its peers again.
 func (f *fenceState) set(err error, since Incarnation) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

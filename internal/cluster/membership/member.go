@@ -107,8 +107,9 @@ func (n *Member) Propose(ctx context.Context, c ipam.Command, more ...ipam.Comma
 	return results[0].Err
 }
 
-// submit proposes commands until their outcome is known. Normally n.Holder adds request IDs, which make retries safe.
-// n.Holder is nil while the node cannot set up the host's network, and the commands must then be idempotent.
+// submit proposes commands, and retries until their outcome is known. Retries are normally safe because n.Holder adds
+// request IDs. However, n.Holder is nil as long as the node cannot set up the host's network. During that time, the
+// commands must be idempotent.
 func (n *Member) submit(ctx context.Context, commands []ipam.Command) (results []ipam.Result, err error) {
 	if n.Holder != nil {
 		return n.Holder.Submit(ctx, commands...)
@@ -140,8 +141,8 @@ func (n *Member) Announce(ctx context.Context, c peerapi.Caller, a peerapi.Annou
 	return n.Ensure(ctx, ipam.UpdateNode{Node: c.Node, Address: a.Address, Version: ipam.Version(a.Version)})
 }
 
-// WhoAmI implements peerapi.Members. A caller with a Raft certificate counts as a member only if it is also in Raft's
-// configuration. Otherwise it was left out of a recovery, or has not been added yet.
+// WhoAmI implements peerapi.Members. It does not report the caller as a member if the caller has a Raft certificate but
+// is missing from Raft's configuration. Such a node was left out of a recovery, or has not been added to Raft yet.
 func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standing, _ error) {
 	listed := !c.Raft || n.InRaft(c.Node) // Followers are never in Raft's configuration.
 	n.Store.View(func(s *ipam.State) {

@@ -36,8 +36,8 @@ func (n *Member) EachPeer(fn func(ipam.Node)) {
 	tasks.Wait()
 }
 
-// UnnamedVoters returns the other voters that are in Raft's configuration but not in this node's replica, with their
-// short IDs as names. This happens on a server that starts without a leader, because it has not applied its log yet.
+// UnnamedVoters returns the other Raft voters that have no record in this node's replica. It uses their short IDs as
+// names. Records can be missing when a server starts without a leader, because the server has not applied its log yet.
 func (n *Member) UnnamedVoters() (voters []ipam.Node) {
 	for _, other := range n.Store.Peers() {
 		if other.Voter && other.Node == "" && other.ID != n.id.ID {
@@ -92,8 +92,8 @@ func (n *Member) otherNodes() (out []ipam.Node) {
 	return out
 }
 
-// Others returns the other nodes' addresses, from the replica and from Raft's configuration, which is
-// known before any entry is applied.
+// Others returns the addresses of the other nodes, keyed by node ID. It reads both the replica and Raft's
+// configuration. The configuration is available even before any log entry has been applied.
 func (n *Member) Others() map[ipam.NodeID]string {
 	out := map[ipam.NodeID]string{}
 	for _, other := range n.Store.Peers() {

@@ -81,11 +81,13 @@ func (n *Member) UsableRelays(ctx context.Context, hidden []ipam.Node) func(ipam
 	})
 }
 
-// usableRelays returns a function that accepts the ready members that the peer monitor does not report as down.
+// usableRelays returns a function that reports whether a member is a usable relay. The member must be ready. Normally,
+// it also must not be down according to the peer monitor.
 //
-// The monitor's result is inverted if UDP seems to be blocked at this node's site, because the members that it cannot
-// reach are then at other sites. UDP seems blocked if no member behind a NAT answers through the tunnel, although at
-// least one of them is connected to a server.
+// The second condition is reversed if this node's site seems to block UDP. The relay must then be at another site, and
+// members at other sites appear to be down. UDP is assumed to be blocked if both of the following hold:
+//   - None of the members behind NATs answers through the tunnel.
+//   - At least one of those members is still connected to a server.
 func usableRelays(peers monitor.Snapshot, hidden []ipam.Node, ready func(ipam.Node) bool) func(ipam.Node) bool {
 	blocked := !slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).State == monitor.Alive }) &&
 		slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).Down() && ready(m) })
@@ -101,8 +103,10 @@ func (n *Member) Followers(context.Context) ([]raftstore.FollowerStat, error) {
 type Following struct {
 	raft  map[ipam.NodeID]bool // the Raft members; empty if unknown
 	Heard map[ipam.NodeID]bool // the followers that are connected to a server
-	// complete is true if at least one server listed its followers. One is enough, because followers leave a dead
-	// server. unanswered is true if all servers were asked and none replied.
+	// complete is true if at least one server returned its list of followers. Replies from dead servers are not needed,
+	// because their followers switch to another server.
+	//
+	// unanswered is true if all servers were asked and none replied.
 	complete, unanswered bool
 }
 
@@ -205,8 +209,8 @@ func (n *Member) Alive(ctx context.Context, m ipam.Node) (bool, error) {
 	}
 }
 
-// answered reports whether the called node exists, even if it refused the call or its certificate is
-// out of date.
+// answered reports whether a call reached the other node, given the call's error. A refusal or an out-of-date
+// certificate counts as an answer.
 func answered(err error) bool {
 	switch api.CodeOf(err) {
 	case api.CodeUnreachable, api.CodeUnknownOutcome, api.CodeTimeout:

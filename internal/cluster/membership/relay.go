@@ -96,8 +96,8 @@ func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error
 	return n.Port.Reaches(ctx, m.ID, address)
 }
 
-// AskLink asks m to take part in a check that both nodes share a link. The call may use any of m's addresses, so a
-// reply alone does not prove that m has the given address.
+// AskLink asks member m to help verify that it is on the same link as this node. The request may reach m through any of
+// its addresses, so a reply alone does not prove that m owns the given address.
 func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
 	address, err := n.addressOnLink(m, at)
 	if err != nil {

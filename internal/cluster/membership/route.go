@@ -109,8 +109,8 @@ func (n *Member) Endpoints(id ipam.NodeID) (ips []netip.Addr) {
 	return ips
 }
 
-// heardFrom locally records the address that a node has announced. The address cannot always be replicated first,
-// because the cluster may need that node for a quorum.
+// heardFrom adds a node's announced address to the local address book. It does not wait for the address to be
+// replicated, because the cluster may have no quorum until that node is reached.
 func (n *Member) heardFrom(id ipam.NodeID, address string) {
 	at, err := netip.ParseAddrPort(address)
 	if err == nil && !slices.Contains(n.Book.List(id, n.route(id).Listed), address) {

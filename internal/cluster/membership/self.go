@@ -222,8 +222,8 @@ const routerFile = "router.json"
 // RouterPath is the file in which a router keeps the subnets.
 func (n *Self) RouterPath() string { return n.Path(routerFile) }
 
-// loadRouter determines from the configuration and the data directory whether this machine is an infrastructure router,
-// and reports whether it has joined as one. member is true if the data directory contains a regular node's store.
+// loadRouter sets n.router if this machine is configured as an infrastructure router or has already joined as one. It
+// reports whether the router has joined. The caller sets member if the data directory contains a regular node's store.
 func (n *Self) loadRouter(member bool) (joined bool, err error) {
 	var known peerapi.Subnets
 	err = atomicfile.ReadJSON(n.RouterPath(), &known)

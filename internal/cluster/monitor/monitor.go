@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Each round of Run visits all peers, so rounds are limited to one per stepInterval. After an idle period, stepBurst
-// rounds may run without a pause, so that a single probe needs no extra timer.
+// stepInterval and stepBurst rate-limit the loop in Run, because each iteration visits all peers. The loop normally
+// runs at most once per stepInterval. After an idle period it may run stepBurst times without a pause, which saves a
+// timer when only one probe is due.
 const stepInterval, stepBurst = 20 * time.Millisecond, 3
 
 // Config configures a Monitor. It must not be changed after New.

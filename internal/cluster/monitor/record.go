@@ -39,7 +39,8 @@ type record struct {
 	firstMiss  time.Time // when the first unanswered probe was sent
 	dead       bool
 	deadSince  time.Time
-	// relayProof is the time after which the relay must answer to be ruled out as the cause of the missed probes.
+	// relayProof helps to tell a dead peer from a dead relay. If the relay answers after this time, it did not cause
+	// the peer's missed probes.
 	relayProof time.Time
 
 	reported verdict
@@ -143,8 +144,10 @@ func (r *record) noteResult(res result, now time.Time) {
 	}
 }
 
-// stalled reports whether an answer is overdue. A peer that has never answered may have a firewall that drops probes,
-// so it gets extra time for WireGuard's acknowledgement to arrive.
+// stalled reports whether the peer's answer to a probe is overdue.
+//
+// A peer that has never answered is stalled only after handshakeGrace. Its firewall may drop all probes, in which case
+// the only sign of life is WireGuard's delayed acknowledgement.
 func (r *record) stalled(now time.Time) bool {
 	return r.misses > 0 && (r.answered || r.restored || now.Sub(r.firstMiss) >= handshakeGrace)
 }

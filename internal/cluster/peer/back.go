@@ -108,9 +108,9 @@ func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 // Offer keeps idle connections open to another node, so that the other node can send requests to this node. It runs
 // until ctx ends or the port closes.
 //
-// When a server has rebooted or moved, the offered connections are dead, and detecting that takes seconds. After each
-// new follower stream, Offer therefore dials extra connections that last until the dead ones have been replaced. It
-// keeps the older connections, because they may be alive and about to be used.
+// If a server reboots or changes its address, the idle connections break, and this takes seconds to detect. To cover
+// that gap, Offer opens extra, short-lived connections whenever this node's follower stream reconnects. It does not
+// close the older connections, because they may still work and be about to carry a request.
 func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -151,8 +151,9 @@ func (p *Port) reconnectedTo(id ipam.NodeID) chan struct{} {
 	return p.reconnected[id]
 }
 
-// renewOffers is called at both ends of each new connection. After a new follower stream, a hidden
-// follower offers connections at once, and the server waits for them.
+// renewOffers triggers new connection offers when a follower behind a NAT reconnects. On the follower, it wakes Offer.
+// On the server, it makes callers wait for the offered connections. It is called for every new connection, but acts
+// only on follower streams.
 func (p *Port) renewOffers(fresh *conn) {
 	switch id := fresh.peer.Node; {
 	case fresh.peer.Protocol != Follow:
@@ -163,8 +164,8 @@ func (p *Port) renewOffers(fresh *conn) {
 	}
 }
 
-// offer opens one connection, and returns when the other node starts using it or the connection ends. The API server
-// receives the connection only after its first byte, because that server closes silent connections.
+// offer opens one idle connection, and blocks until the other node uses it or the connection ends. It waits for the
+// first byte before passing the connection to the API server, which would close an idle connection.
 func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string, handshakes *sync.WaitGroup) error {
 	made, err := p.dial(ctx, address, Back, id)
 	if err != nil {

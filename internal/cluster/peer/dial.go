@@ -19,16 +19,19 @@ import (
 // target describes the node and the protocol to dial.
 type target struct {
 	proto Protocol
-	// node is the node that must answer. If it is empty, any server is accepted, or for Raft any node with a Raft
-	// certificate.
+	// node is the ID of the node that must answer. If it is empty, a Raft connection accepts any node with a Raft
+	// certificate, and other connections accept any server.
 	node      ipam.NodeID
 	anyMember bool        // if node is empty, accept members that are not servers
 	onward    ipam.NodeID // the final destination of a Relay connection
 }
 
-// dial connects to the node expect. It tries the connections that the node has offered, the given address, the node's
-// other candidates, and relays through servers. If expect is empty or is this node's own ID, it tries only the given
-// address.
+// dial connects to the node whose ID is expect. It tries these paths:
+//   - An idle connection that the node has offered.
+//   - The given address and the node's other known addresses.
+//   - A relay through a server.
+//
+// If expect is empty or is this node's own ID, dial tries only the given address.
 func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect ipam.NodeID) (net.Conn, error) {
 	t := target{proto: proto, node: expect}
 	if expect == "" || p.isSelf(expect) {
@@ -90,8 +93,10 @@ func (p *Port) direct(t target, hint string, listed []string) (attempts []candid
 	return attempts
 }
 
-// attempt returns an Attempt that dials address, resolving a DNS name each time. The parameter all lists the node's
-// candidates. If it is not nil, the attempt records its result in the address book.
+// attempt returns an Attempt that dials address. A DNS name is resolved each time the Attempt runs.
+//
+// The `all` argument is the node's full list of candidate addresses. The result of the dial is recorded in the address
+// book unless that list is nil.
 func (p *Port) attempt(t target, address string, all, listed []string) candidates.Attempt {
 	record := p.cfg.Candidates != nil && all != nil
 	at := func(address string) candidates.Attempt {

@@ -9,9 +9,10 @@ import (
 	"stellar.io/stellar/internal/cluster/ssh"
 )
 
-// MissingPackages returns the distribution's packages that InstallPackages can add: containerd,
-// which the agent needs, and nftables, with which `stellar check` reads the firewall. It returns none
-// for a machine whose agent runs already.
+// MissingPackages returns the distribution packages that InstallPackages should install. It returns nil if the agent is
+// already running. Two packages are considered:
+//   - containerd, which the agent requires.
+//   - nftables, which `stellar check` uses to read the firewall.
 func (f Facts) MissingPackages() (names []string) {
 	if f.Running || !f.programs["apt-get"] && !f.programs["dnf"] {
 		return nil

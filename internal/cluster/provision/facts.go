@@ -153,8 +153,10 @@ func (f Facts) CheckCluster(cluster string) error {
 	return api.Errorf(api.CodeConflict, "%s is a member of another cluster, %s", f.Host, f.Cluster).WithHint(hint)
 }
 
-// CheckName returns an error if another member has the name, or if the name would rename an existing member. An empty
-// name keeps the machine's current name. replace names the member that the machine will replace, if any.
+// CheckName checks that the machine can join under the given name. An empty name means the machine's current name.
+//
+// It returns an error if the machine is already a member under a different name, or if another member uses the name.
+// The machine may reuse the name of the member that it replaces, which the caller passes in replace.
 func (f Facts) CheckName(name, replace, cluster string, nodes []api.Node) error {
 	name = cmp.Or(name, f.Name)
 	for _, n := range nodes {

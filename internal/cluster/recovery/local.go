@@ -66,8 +66,8 @@ func (l *Local) Node() *membership.Self { return l.self }
 // complete the reset before loading the node.
 const ResetFile = "reset"
 
-// Reset restarts a removed node and deletes all its cluster data. It returns false if the node was not removed. m is
-// nil if the node does not hold a subnet yet.
+// Reset deletes all cluster data and restarts this node, provided that the node was removed from its cluster. Otherwise
+// it returns false. The caller passes a nil m if the node does not hold a subnet yet.
 func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	if !errors.Is(l.self.Fenced(), membership.ErrRemoved) && (m == nil || m.Removed() == nil) {
 		return false, nil

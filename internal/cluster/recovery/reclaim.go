@@ -77,7 +77,8 @@ func (c *claims) note(at membership.Incarnation, id ipam.NodeID, n claimNote) {
 	c.of[id] = n
 }
 
-// heard returns the claims of an incarnation, without refusals older than claimMemory.
+// heard returns the claims received during the given incarnation. It omits refused claims that are older than
+// claimMemory.
 func (c *claims) heard(at membership.Incarnation) map[ipam.NodeID]claimNote {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,8 +156,9 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return rc.member.Ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
 }
 
-// removePredecessor removes a member that has the same name as the unknown caller, because that member must have been
-// replaced after the backup. If the member has sent a claim in this incarnation, it is alive and is not removed.
+// removePredecessor removes the member that the caller replaced after the backup was taken. The restored state does not
+// contain the caller, so the old member is identified by having the same name. A member that has sent a claim in this
+// incarnation is still alive, and is not removed.
 func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
 	var former ipam.Node
 	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })

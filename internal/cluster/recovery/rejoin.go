@@ -39,8 +39,10 @@ type rejoinMarker struct {
 	Ask map[ipam.NodeID]string `json:"ask"`
 }
 
-// rejoin sends this node's claim to a node of the recovered cluster. It does nothing if both have the same generation,
-// which means that two nodes were recovered separately. The operator must then choose one of them and recover it again.
+// rejoin starts rejoining a recovered cluster by sending this node's claim to c.
+//
+// It does nothing if this node already has the cluster's generation. That happens when two nodes were recovered
+// separately. The operator must then choose one of the two nodes and recover it again.
 func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membership.Incarnation) {
 	if w.lastIncarnation().Generation >= since.Generation {
 		return
@@ -80,7 +82,7 @@ func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string)
 	return aside, atomicfile.WriteJSON(w.member.Path(rejoinFile), rejoinMarker{Aside: aside, Ask: ask})
 }
 
-// claimFrom sends this node's claim to c, and then to the leader that c names.
+// claimFrom sends this node's claim to c. If the answer redirects to the leader, it resends the claim there.
 func (w *Watcher) claimFrom(ctx context.Context, c *peerapi.Client, empty bool) (peerapi.ClaimAnswer, error) {
 	claim := w.ownClaim(empty)
 	a, err := c.Claim(ctx, claim)

@@ -139,8 +139,9 @@ func (l *Local) stageServer(ctx context.Context, dir string, b *Backup, found su
 	return generation, atomicfile.WriteJSON(filepath.Join(dir, restoredFile), restoreRecord{Time: time.Now(), Reclaiming: true, Former: found.addresses})
 }
 
-// generationAbove returns a Merge that raises the state's generation above floor, and stores the new value in
-// *generation. It uses the live state if there is one, and the restored state otherwise.
+// generationAbove returns a Merge function that raises a state's generation until it exceeds floor. The function starts
+// from the live state, or from the restored state if there is no live one. It stores the resulting number in
+// *generation.
 func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 	return func(st, live *ipam.State) (_ *ipam.State, err error) {
 		if live != nil {

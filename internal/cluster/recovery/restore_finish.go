@@ -59,8 +59,10 @@ func (r *restoreState) get() (restoreRecord, uint64) {
 	return r.record, r.rival
 }
 
-// noteRival reports whether this server is still finishing a restore. If so, and the peer's incarnation comes from a
-// recovery after the backup, noteRival records it so that finishRestore moves to a higher generation.
+// noteRival records a peer's generation if it competes with this restored server's generation. That happens if the
+// cluster went through a recovery after the backup was taken. finishRestore then moves to a higher generation.
+//
+// noteRival reports whether a restore is in progress. It records nothing at other times.
 func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 	if record, _ := w.restored.get(); !record.Reclaiming {
 		return false
@@ -113,8 +115,8 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 	return nil
 }
 
-// advanceRestore raises the generation if a surviving node has a competing one. Otherwise it ends the reclaim, provided
-// that the reclaim is complete and mayEnd is true.
+// advanceRestore performs the next step of a restore. If noteRival has recorded a competing generation, it raises the
+// cluster's generation above that one. Otherwise, if mayEnd is true and the reclaim is complete, it ends the reclaim.
 func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
 	if !w.member.Leads() {
 		return nil

@@ -69,8 +69,8 @@ func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.Resto
 	return out, nil
 }
 
-// mergeAndReport returns a Merge that follows the options in out, and records the new generation and the differences in
-// out.
+// mergeAndReport returns a function that merges a restored state with the live state. The function reads its options
+// from the given report, and then fills in the report's generation and differences.
 func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
 	return func(restored, live *ipam.State) (*ipam.State, error) {
 		merge := restored.ForRestore

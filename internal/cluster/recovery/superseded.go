@@ -55,9 +55,11 @@ func (w *Watcher) Admit(other peer.Peer) error {
 	return err
 }
 
-// admitGeneration handles a server that was superseded by a restore on another machine. On that server, it refuses all
-// connections. On other members, it refuses that server's Raft connections, which would overwrite their logs. They
-// recognize it because a real leader never has an older incarnation than its followers.
+// admitGeneration isolates a superseded server, that is, a server whose backup was restored on another machine.
+//
+// If this node is the superseded server, all connections are refused. Otherwise, Raft connections from the superseded
+// server are refused, because it would overwrite this node's log. Such a server acts as the leader but has an older
+// incarnation than this node, which is never true of a real leader.
 func (w *Watcher) admitGeneration(other peer.Peer) error {
 	if other.Node == w.id.ID && other.Inbound && other.Protocol == peer.API {
 		if own := w.member.Incarnation(); own.Generation > 0 && membership.IncarnationOf(other.Generation).Generation > own.Generation {
@@ -80,8 +82,11 @@ func (w *Watcher) admitGeneration(other peer.Peer) error {
 	return nil
 }
 
-// supersededBy reports whether a member's answer shows that this server was restored on another machine. If this node
-// is the only voter and is still a member, only such a restore can have raised the generation.
+// supersededBy reports whether a peer's answer shows that this server's backup was restored on another machine. Only
+// such a restore explains an answer for which all of the following hold:
+//   - This node is the only voter.
+//   - The peer still considers this node a member.
+//   - The peer has a higher generation.
 func (w *Watcher) supersededBy(s peerapi.Standing) bool {
 	stats := w.member.Store.QuickStats()
 	own := w.lastIncarnation()

@@ -112,7 +112,7 @@ func (w *Watcher) review(ctx context.Context) {
 			delete(others, id)
 		}
 	}
-	// This never clears a fence, because the nodes that would object may be offline.
+	// Asking can fence this node, but never unfences it. The peers that would reject this node may just be offline.
 	w.ask(ctx, others)
 }
 

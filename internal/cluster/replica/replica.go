@@ -30,8 +30,11 @@ func (v View) Complete() bool {
 	return v.CaughtUp && !reclaim
 }
 
-// Overrules reports whether the state should replace data that was saved at the given position. It should if it has
-// caught up, belongs to another cluster, or is at least as new.
+// Overrules reports whether the replicated state takes precedence over data that was saved at the given position. It
+// returns true in any of these cases:
+//   - The replica has caught up.
+//   - The saved data belongs to another cluster.
+//   - The state is at least as new as the saved data.
 func (v View) Overrules(saved Position) bool {
 	now := PositionOf(v.State)
 	if saved.Life == 0 { // Some files do not record Life.

@@ -79,7 +79,8 @@ func (u invoker) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// suffix names the user in a message about ssh.
+// suffix returns text to append to a message about ssh, which identifies the user who ran sudo. It returns "" if ssh
+// runs as this process's own user.
 func (u invoker) suffix() string {
 	if u.credential == nil {
 		return ""

@@ -20,8 +20,8 @@ type Client struct {
 	Connected bool
 }
 
-// clients reports firewall rules that keep WireGuard clients from the tunnel's port, the DNS server or any node's
-// containers. It sends no probes, because a client may be switched off.
+// clients reports firewall rules that block WireGuard clients. It checks access to the tunnel's port, the DNS server
+// and the containers on all nodes. It sends no probes, because a client may be switched off.
 func (j *judgement) clients() {
 	f := j.f
 	if f.Tunnel == "" || !f.Subnet.IsValid() {

@@ -23,8 +23,10 @@ func (j *judgement) serviceCopies() {
 	}
 }
 
-// copiesOf warns if several nodes run a service with separate volumes, unless the user has started the service by name
-// on each node. It also warns if two agents have concurrently recorded the service as their own.
+// copiesOf warns about accidental copies of a compose service. It detects two cases:
+//   - Several nodes run the service, each with its own volume. This is accepted if the user explicitly started the
+//     service by name on every node.
+//   - Two agents have concurrently recorded that they own the service.
 func (j *judgement) copiesOf(own api.Placement, service string) {
 	copies := project.Of(own, j.f.Placements).CopiesOf(service)
 	var detail string

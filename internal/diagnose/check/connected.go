@@ -17,9 +17,11 @@ type ConnectedContainer struct {
 	// HadInterfaceAtStart is true if the Stellar interface is known to have existed when the container's program started.
 	HadInterfaceAtStart bool
 
-	// LacksTranslation means that the nftables table that translates between the two addresses is missing.
+	// LacksTranslation is true if the container's nftables table for address translation is missing. That table
+	// translates between the container's Stellar address and its Docker address.
 	LacksTranslation bool
-	// FirewallBlocks means that the container's own firewall passes Docker's subnet, and drops the Stellar network.
+	// FirewallBlocks is true if the container's own firewall allows packets to Docker's subnet but drops packets to the
+	// Stellar network.
 	FirewallBlocks bool
 }
 
@@ -46,8 +48,8 @@ func (j *judgement) connected(in Inside) (ownCause bool) {
 	return true
 }
 
-// routesPastInterface reports whether the container sends packets for its Stellar network to another interface,
-// although the route through the Stellar interface exists.
+// routesPastInterface reports whether the container bypasses its Stellar interface. This means that the route to the
+// Stellar network exists, but the kernel still chooses another interface.
 func (in Inside) routesPastInterface() bool {
 	hasRoute := slices.ContainsFunc(in.Tables, func(r nlx.TableRoute) bool {
 		toOwnNetwork := !r.Default() && r.Dst.Contains(in.Address)

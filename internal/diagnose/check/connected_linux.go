@@ -30,7 +30,8 @@ func (in *Inside) inspectConnected(ns netns.NsHandle) error {
 	}
 	c.LacksTranslation = !translates
 	return nsx.Do(ns, func() error {
-		// A firewall that also blocks Docker's subnet behaves the same on one host, and is the user's choice.
+		// Do not report a firewall that blocks Docker's subnet too. It would block the same traffic without Stellar, so
+		// it is assumed to be intentional.
 		c.FirewallBlocks = firewallDrops(neighbourOf(in.Address)) && !firewallDrops(neighbourOf(c.Address))
 		return nil
 	})

@@ -39,7 +39,8 @@ type DockerContainer struct {
 	Who, Name  string
 	Asks       bool   // true if a label or annotation requests a Stellar network
 	Unreadable string // the error from reading its labels; set only if the container has no endpoint
-	// Missing lists the container's Docker networks that have a Stellar network on this node, but are not connected to it.
+	// Missing lists the container's unconnected Docker networks. A Docker network is listed only if a matching Stellar
+	// network exists on this node.
 	Missing []string
 }
 

@@ -60,8 +60,8 @@ func (f Facts) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
 	return key, false
 }
 
-// mergeByCause replaces the findings that have one cause with the first of them, which then lists all affected
-// containers or routes. It preserves the order.
+// mergeByCause merges findings that have the same cause. It keeps the first finding of each group, and appends the
+// affected containers or routes to its message. The order of the findings is preserved.
 func (f Facts) mergeByCause(found []api.CheckFinding) (merged []api.CheckFinding) {
 	affected, reported := map[causeKey][]string{}, map[causeKey]bool{}
 	for _, finding := range found {

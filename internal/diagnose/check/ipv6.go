@@ -48,7 +48,7 @@ type IPv6Peer struct {
 	Name    string
 	Subnet  netip.Prefix
 	Problem cause.Finding // why IPv6 cannot reach the peer; zero if the tunnel works
-	// ClosedPort is the tunnel's UDP port if the problem is that the peer's handshakes do not arrive.
+	// ClosedPort is the tunnel's UDP port. It is set only if the peer's WireGuard handshakes do not arrive.
 	ClosedPort uint16
 }
 

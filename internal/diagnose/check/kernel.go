@@ -62,7 +62,8 @@ func (j *judgement) refusedSetup(status api.Check) {
 	}
 }
 
-// ptrace reports that the agent cannot hold programs until their networks are up.
+// ptrace warns if the agent cannot use ptrace. The agent needs it to pause a container's program until the container's
+// network is up.
 func (j *judgement) ptrace() {
 	m := j.f.Machine
 	if m.Ptrace == "" || m.HoldOff {

@@ -138,7 +138,8 @@ func (j *judgement) has(codes []string, peer string) bool {
 	})
 }
 
-// isCause reports whether a finding has one of the codes. The warning about an optional kernel feature explains no other failure.
+// isCause reports whether a finding has one of the given codes. It returns false for a warning about an optional kernel
+// feature, because a missing optional feature does not cause other failures.
 func isCause(f api.CheckFinding, codes []string) bool {
 	optionalFeature := f.Code == cause.Kernel && f.Severity == api.SeverityWarning
 	return slices.Contains(codes, f.Code) && !optionalFeature

@@ -36,7 +36,8 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 	return r
 }
 
-// withAffected returns the problem of an instance. If the finding also stands for other containers, it lists them all.
+// withAffected returns the finding for a service instance's problem. If the same problem affects several containers,
+// their names are appended to the message.
 func withAffected(s api.ServiceInstance, all []api.ServiceInstance) api.CheckFinding {
 	finding := *s.Problem
 	var names []string
@@ -63,8 +64,8 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:
-		// Do not advise connecting a stray container, which duplicates another node's service but has separate data.
-		// The finding stays if other containers need the advice.
+		// Drop the advice to connect a stray container, unless the advice also applies to other containers. A stray
+		// container duplicates another node's service but has separate data.
 		return s.Copy == api.CopyStray && isAbout(f, s) && len(affectedBy(f)) <= 1
 	}
 	return false

@@ -84,8 +84,9 @@ func (p Peer) movedMend() string {
 	return fmt.Sprintf("; if %s has a new address, here: stellar cluster join ADDRESS", p.Name)
 }
 
-// tunnelDown reports whether the peer is silent through WireGuard. A peer that has never answered a probe may merely
-// filter probes, so its tunnel counts as down only if its agent is silent too.
+// tunnelDown reports whether the WireGuard tunnel to the peer is down. If the peer has never answered a probe, its
+// firewall may just be dropping probes. In that case, missed probes count only if the peer's agent does not answer
+// either.
 func (f Facts) tunnelDown(p Peer) bool {
 	neverAnswered := p.Monitor.State == monitor.Unknown && p.Monitor.Unanswered > 0
 	whollySilent := neverAnswered && p.Silent != ""
@@ -99,8 +100,8 @@ func (f Facts) canAsk(p Peer) bool {
 	return !p.CannotDial || slices.ContainsFunc(f.Peers, func(q Peer) bool { return q.Server && q.Asked && q.Silent == "" })
 }
 
-// relayed returns a suffix for a message that lists the nodes that are unreachable because their relay is down. It
-// returns "" if there are none.
+// relayed lists the unreachable nodes that depend on the given relay, as text to append to a message. It returns "" if
+// there are none.
 func (f Facts) relayed(relay Peer) string {
 	var names []string
 	for _, p := range f.Peers {

@@ -46,8 +46,8 @@ func (f Facts) forwarders() []string {
 	return slices.Compact(names)
 }
 
-// sourceTable returns the routing table that a source rule selects for a host address. It considers only tables whose
-// default route uses the uplink on which that address receives connections.
+// sourceTable returns the routing table that a policy rule selects for packets from a.Addr. It considers only tables
+// that have a default route through a.Link, the uplink on which connections arrive.
 func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
 	for _, r := range f.Rules {
 		if r.Lookup && r.Src.Contains(a.Addr) && slices.ContainsFunc(f.Tables, func(t nlx.TableRoute) bool {

@@ -10,9 +10,11 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// UseIPv6 converts the IPv4 addresses in the facts to their IPv6 equivalents. Call it before Collect. It also adjusts
-// the expected path, because IPv6 is routed even between containers on one bridge, and reaches other nodes only through
-// the tunnel.
+// UseIPv6 converts the IPv4 addresses in the facts to their IPv6 equivalents. Call it before Collect.
+//
+// It also adjusts the expected path, which differs from IPv4 in two ways:
+//   - Packets are routed even between containers on the same bridge.
+//   - Packets to other nodes always use the tunnel.
 func (f *Facts) UseIPv6(prefix ula.Prefix, gateway netip.Addr) {
 	f.IPv6, f.Gateway = true, gateway
 	for _, end := range []*api.TraceEnd{&f.Local, &f.Remote} {
