@@ -29,7 +29,7 @@ func CtrCNI(key Key) bool {
 	slices.SortFunc(procs, func(a, b procfs.Proc) int { return age(a) - age(b) })
 	for _, p := range procs[:min(len(procs), newestProcesses)] {
 		args, err := p.CmdLine()
-		if err != nil || !runsWithCNI(args, key.ID) {
+		if err != nil || !runsWithCNI(args, key.ID) || inOtherNetworkNamespace(p.PID) {
 			continue
 		}
 		if st, err := os.Stat("/proc/" + strconv.Itoa(p.PID)); err == nil && st.Sys().(*syscall.Stat_t).Uid == 0 {
@@ -37,6 +37,14 @@ func CtrCNI(key Key) bool {
 		}
 	}
 	return false
+}
+
+// inOtherNetworkNamespace reports whether a process is known to run outside the caller's network namespace. A ctr
+// calls its CNI plugins in its own network namespace, so such a ctr belongs to a nested host.
+func inOtherNetworkNamespace(pid int) bool {
+	own, ownErr := os.Stat("/proc/thread-self/ns/net")
+	other, otherErr := os.Stat("/proc/" + strconv.Itoa(pid) + "/ns/net")
+	return ownErr == nil && otherErr == nil && !os.SameFile(own, other)
 }
 
 // maxPID is the kernel's limit for process numbers.
