@@ -128,7 +128,9 @@ func ReadJSON(path string, v any) error {
 func TempTarget(name string) (target string, ok bool) {
 	name, hidden := strings.CutPrefix(name, ".")
 	dot := strings.LastIndexByte(name, '.')
-	if !hidden || dot < 1 || dot == len(name)-1 || strings.Trim(name[dot+1:], "0123456789") != "" {
+	suffix := name[dot+1:]
+	hasNumericSuffix := suffix != "" && strings.Trim(suffix, "0123456789") == ""
+	if !hidden || dot < 1 || !hasNumericSuffix {
 		return "", false
 	}
 	return name[:dot], true

@@ -57,7 +57,7 @@ func raiseMemlock() bool {
 	return unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) == nil
 }
 
-// adoptMaps opens the maps of the attached programs and returns those that are compatible with spec.
+// adoptMaps opens and returns each map of the attached programs that is compatible with spec.
 func adoptMaps(spec *ebpf.CollectionSpec, attached map[int]ProgramID) map[string]*ebpf.Map {
 	found, seen := map[string]*ebpf.Map{}, map[ProgramID]bool{}
 	for _, id := range attached {
@@ -67,7 +67,8 @@ func adoptMaps(spec *ebpf.CollectionSpec, attached map[int]ProgramID) map[string
 		seen[id] = true
 		for _, m := range mapsOf(id) {
 			info, err := m.Info()
-			if err == nil && found[info.Name] == nil && spec.Maps[info.Name] != nil && spec.Maps[info.Name].Compatible(m) == nil {
+			needed := err == nil && found[info.Name] == nil && spec.Maps[info.Name] != nil
+			if needed && spec.Maps[info.Name].Compatible(m) == nil {
 				found[info.Name] = m
 			} else {
 				_ = m.Close() // only releases the descriptor
@@ -168,7 +169,9 @@ func (d *Datapath) Connects(local, remote netip.Addr, ipv6 bool) bool {
 	from, ok := d.endpoints.entries[word(local)]
 	if to, isLocal := d.endpoints.entries[word(remote)]; !ok || isLocal {
 		bothHaveIPv6 := from.Ipv6Prefix[0] != 0 && to.Ipv6Prefix[0] != 0
-		return ok && local != remote && from.Network == to.Network && (!ipv6 || bothHaveIPv6)
+		sameNetwork := ok && from.Network == to.Network
+		familySupported := !ipv6 || bothHaveIPv6
+		return local != remote && sameNetwork && familySupported
 	}
 	return !ipv6 && d.inPlainSubnet(remote, from.Network)
 }

@@ -20,7 +20,7 @@ const (
 	InBridgeMode
 	// Optional means that a node works without the feature, except for the function described in Feature.Purpose.
 	Optional
-	// OnDemand means that only some clusters need the feature, such as those with IPv6. In such a cluster, other checks
+	// OnDemand means that only some clusters need the feature, such as clusters with IPv6. In such a cluster, other checks
 	// report the failure.
 	OnDemand
 )

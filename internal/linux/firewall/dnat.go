@@ -138,7 +138,11 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 		if how == no || v.kind == "" {
 			continue
 		}
-		next := natPath{certain: path.certain && how == yes, port: path.port || port, own: path.own || w.own.namedIn(r.Text)}
+		next := natPath{
+			certain: path.certain && how == yes,
+			port:    path.port || port,
+			own:     path.own || w.own.namedIn(r.Text),
+		}
 		ends := true
 		switch v.kind {
 		case "return":
@@ -148,13 +152,15 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 			sure = false
 		case "jump", "goto":
 			target := w.rules.chain(c, v.target)
-			if ends = target != nil && w.visit(target, next); !ends && v.kind == "goto" && how == yes {
+			ends = target != nil && w.visit(target, next)
+			if !ends && v.kind == "goto" && how == yes {
 				return false
 			}
 		case "dnat", "redirect":
 			own := next.own || w.own.Addr.IsValid() && v.target == w.own.Addr.String()
 			forwardsEverything := next.certain && v.kind == "dnat"
-			if !own && (w.anyPort || next.port || forwardsEverything) {
+			coversPort := w.anyPort || next.port || forwardsEverything
+			if !own && coversPort {
 				w.dnats = append(w.dnats, DNAT{Where: c.where(), Rule: r.Text})
 			}
 		}
@@ -196,10 +202,11 @@ func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool
 
 // test evaluates one condition of a NAT rule. It adds special cases to walk.one.
 func (w *natWalk) test(c *Chain, m match) outcome {
+	isOtherProtocolPort := strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport"
 	switch {
 	case m.key == keyDestinationSet && !m.negate:
 		return no // The set's members are unknown, and are usually other hosts or services.
-	case !w.anyPort && strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport":
+	case !w.anyPort && isOtherProtocolPort:
 		return no
 	case m.parts != nil:
 		return m.concatenation(c, w.test)

@@ -82,7 +82,8 @@ func (m match) concatenation(c *Chain, test func(*Chain, match) outcome) outcome
 // is reports whether the packet belongs to the given protocol. An empty protocol matches all packets.
 func (p Packet) is(protocol string) bool {
 	own, _ := p.field("protocol")
-	return protocol == "" || protocol == own.word || protocol == "inet" && !p.ARP
+	matchesInet := protocol == "inet" && !p.ARP
+	return protocol == "" || protocol == own.word || matchesInet
 }
 
 // field returns the packet's value for a match key, and whether that value is known.

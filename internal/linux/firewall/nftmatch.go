@@ -186,10 +186,13 @@ func valuesOf(raw json.RawMessage) []value {
 		}
 	case len(e.Range) == 2:
 		lo, hi := valuesOf(e.Range[0]), valuesOf(e.Range[1])
-		if len(lo) == 1 && len(hi) == 1 && lo[0].lo.IsValid() && hi[0].lo.IsValid() {
+		if len(lo) != 1 || len(hi) != 1 {
+			return nil
+		}
+		if lo[0].lo.IsValid() && hi[0].lo.IsValid() {
 			return []value{{lo: lo[0].lo, hi: hi[0].hi}}
 		}
-		if len(lo) == 1 && len(hi) == 1 && !lo[0].lo.IsValid() && !hi[0].lo.IsValid() {
+		if !lo[0].lo.IsValid() && !hi[0].lo.IsValid() {
 			return []value{{word: lo[0].word + "-" + hi[0].word}}
 		}
 	}

@@ -124,7 +124,7 @@ func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
 	return replies[0], nil
 }
 
-// dump requests all objects of a type and returns those that parse accepts.
+// dump requests all objects of a type and returns the objects that parse accepts.
 func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.NetlinkRequestData) ([]T, error) {
 	return Dump(func() (all []T, err error) {
 		err = c.execute(c.request(typ, unix.NLM_F_DUMP, data...), func(b []byte) {

@@ -132,6 +132,8 @@ func parseRule(b []byte) (PolicyRule, bool) {
 		}
 	}
 	r.Extended = r.Extended || selective
-	r.Always = !selective && !r.Src.IsValid() && !r.Dst.IsValid() && r.In == "" && r.Mark == 0 && r.Mask == 0
+	anyAddress := !r.Src.IsValid() && !r.Dst.IsValid()
+	anyMark := r.Mark == 0 && r.Mask == 0
+	r.Always = !selective && anyAddress && anyMark && r.In == ""
 	return r, msg.Family == unix.AF_INET || r.IPv6
 }

@@ -35,7 +35,8 @@ func parse6(b []byte, from, target netip.Addr, id uint16, c cookie) (answer, boo
 	switch body := m.Body.(type) {
 	case *icmp.Echo:
 		a.seq = uint16(body.Seq)
-		return a, m.Type == ipv6.ICMPTypeEchoReply && body.ID == int(id) && from == target && c.starts(body.Data)
+		isReplyFromTarget := m.Type == ipv6.ICMPTypeEchoReply && from == target
+		return a, isReplyFromTarget && body.ID == int(id) && c.starts(body.Data)
 	case *icmp.DstUnreach:
 		if quoted, a.problem = body.Data, unreachable6[m.Code]; a.problem == "" {
 			a.problem = fmt.Sprintf("destination unreachable, code %d", m.Code)
@@ -65,7 +66,9 @@ func quotedEcho6(packet []byte, target netip.Addr) (*icmp.Echo, bool) {
 		return nil, false
 	}
 	next, payload := h.NextHeader, packet[ipv6.HeaderLen:]
-	if next == unix.IPPROTO_FRAGMENT && len(payload) >= fragmentHeaderLen && payload[2] == 0 && payload[3]>>3 == 0 { // offset 0
+	isFragment := next == unix.IPPROTO_FRAGMENT && len(payload) >= fragmentHeaderLen
+	isFirstFragment := isFragment && payload[2] == 0 && payload[3]>>3 == 0 // offset 0
+	if isFirstFragment {
 		next, payload = int(payload[0]), payload[fragmentHeaderLen:]
 	}
 	m, err := icmp.ParseMessage(next, payload)

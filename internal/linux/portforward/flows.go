@@ -23,7 +23,10 @@ func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool)
 	}
 	if !f.HasLabel(publish.ListenerLabel) && !f.HasLabel(publish.TargetLabel) { // A UDP flow may have begun before the port was added.
 		untranslatedUDP := f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst
-		return d.Addr.IsValid() && untranslatedUDP && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
+		if !d.Addr.IsValid() || !untranslatedUDP {
+			return false
+		}
+		return f.Dst.Addr() == transit || isOwn(f.Dst.Addr())
 	}
 	first := netip.AddrPortFrom(f.ReplySrc.Addr(), f.ReplySrc.Port()-(f.Dst.Port()-d.Ports.HostPort))
 	staysWithReplica := f.Protocol == unix.IPPROTO_TCP && slices.Contains(d.Others, first)

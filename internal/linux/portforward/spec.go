@@ -8,7 +8,7 @@
 // not know which container the other node has chosen.
 //
 // The container's node labels such connections, and routes their replies back to the listener by a packet mark. Clients
-// keep their addresses, except those that are inside the cluster: they get the listener's transit address, so that no
+// outside the cluster keep their addresses. Clients inside it get the listener's transit address, so that no
 // client can impersonate a container or a node.
 package portforward
 

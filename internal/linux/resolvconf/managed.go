@@ -48,12 +48,14 @@ func (c Container) updateConf(text []byte) []byte {
 		c.preferBareNames(lines, was.domain)
 		now.domain = ""
 	}
+	serverChanged := want.server != was.server && want.server != ""
+	domainChanged := want.domain != was.domain && want.domain != ""
 	for i, line := range lines {
 		switch f := strings.Fields(line); {
 		case len(f) < 2:
-		case f[0] == "nameserver" && f[1] == was.server && want.server != was.server && want.server != "":
+		case f[0] == "nameserver" && f[1] == was.server && serverChanged:
 			lines[i], now.server = strings.Replace(line, was.server, want.server, 1), want.server
-		case f[0] == "search" && slices.Contains(f[1:], was.domain) && want.domain != was.domain && want.domain != "":
+		case f[0] == "search" && slices.Contains(f[1:], was.domain) && domainChanged:
 			lines[i], now.domain = c.replaceDomain(f[1:], was.domain), want.domain
 		}
 	}

@@ -64,7 +64,8 @@ func words(list []string) (out []string) {
 }
 
 func isWord(s string) bool {
-	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '#' || r == ';' })
+	endsWord := func(r rune) bool { return r <= ' ' || r == '#' || r == ';' }
+	return s != "" && !strings.ContainsFunc(s, endsWord)
 }
 
 // mark is the comment at the end of the line that Stellar adds to a hosts file.

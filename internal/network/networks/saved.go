@@ -71,7 +71,8 @@ func (s saved) leavingBy(later Plan, first Network) []Network {
 		now := later.network(n.Name)
 		kept := now.ID == n.ID && now.Subnet.SubnetKey == n.Subnet.SubnetKey
 		overlaps := func(o Network) bool { return o.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }
-		if n.Subnet.Prefix.IsValid() && !kept && !overlaps(first) && !slices.ContainsFunc(leaving, overlaps) {
+		lostSubnet := n.Subnet.Prefix.IsValid() && !kept
+		if lostSubnet && !overlaps(first) && !slices.ContainsFunc(leaving, overlaps) {
 			leaving = append(leaving, n)
 		}
 	}

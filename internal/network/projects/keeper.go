@@ -24,7 +24,7 @@ type Cluster interface {
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 }
 
-// View is what the node knows of the cluster's projects. After a reboot without a leader, it comes from a saved copy.
+// View is this node's snapshot of the cluster's projects. After a reboot without a leader, it comes from a saved copy.
 type View struct {
 	Published  []project.Published // the records of all nodes
 	WithSubnet []string            // the projects in whose networks this node has a subnet

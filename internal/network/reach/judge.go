@@ -157,13 +157,14 @@ func (k known) tunnels() (out []cause.Finding) {
 		}
 		seen[p.Node] = true
 		_, overdue := k.overdue[p.Node]
+		awaitsTunnel := k.encrypt && p.Path == routes.NoPath && k.lack == nil
 		switch {
-		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && k.keyless:
+		case awaitsTunnel && k.keyless:
 			return []cause.Finding{{
 				Code: cause.TunnelKey, Subject: k.self, Message: "the other nodes do not have this node's tunnel key yet",
 				Mend: "stellar status; publishing the key needs a leader, and the key must not be a copy of another node's",
 			}}
-		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && !overdue: // The peer has just joined.
+		case awaitsTunnel && !overdue: // The peer has just joined.
 		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
 			out = append(out, cause.Finding{
 				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s accepts inbound connections, and no node can relay", p.Node),
@@ -182,7 +183,9 @@ func (k known) tunnels() (out []cause.Finding) {
 			}
 			beyond = append(beyond, p.Node)
 		case p.Path == routes.Relay:
-			if m := k.monitored[p.Node]; m.Path == string(p.Path) && m.State == monitor.Dead && !m.RelayDown && k.trouble == nil {
+			m := k.monitored[p.Node]
+			pathIsDead := m.Path == string(p.Path) && m.State == monitor.Dead
+			if pathIsDead && !m.RelayDown && k.trouble == nil {
 				out = append(out, cause.Finding{
 					Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer through the relay %s, although the relay answers", p.Node, m.Relay),
 					Mend: fmt.Sprintf("on node %s: stellar check; its network must allow outbound UDP to the tunnel port of %s", p.Node, m.Relay),
@@ -200,8 +203,13 @@ func (k known) tunnels() (out []cause.Finding) {
 			}
 		}
 	}
+	return append(out, k.localTunnelFindings(beyond)...)
+}
+
+// localTunnelFindings returns the problems with this node's WireGuard device and key. beyond names the affected peers.
+func (k known) localTunnelFindings(beyond []string) (out []cause.Finding) {
 	if len(beyond) == 0 {
-		return out
+		return nil
 	}
 	if err := cmp.Or(k.lack, k.trouble); err != nil {
 		f := cause.Finding{Code: cause.WireGuard, Subject: k.self, Message: fmt.Sprintf("no tunnel to %s: %v", strings.Join(beyond, ", "), err), Mend: wireGuardRemedy()}
@@ -235,7 +243,8 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 		m = monitor.Peer{} // The monitor's result is for the previous path.
 	}
 	_, overdue := k.overdue[p.Node]
-	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
+	timedOut := c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue
+	noHandshake := !c.Alive(k.now) && timedOut
 	// Require a measured round trip, because the Alive state may date from before the path changed.
 	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
 	// An idle peer is probed rarely, so failed handshakes may be newer than its last answer.

@@ -97,7 +97,7 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 // splitting reports whether node o seems to have moved to this link without leaving its old LAN yet. Joining that LAN
 // would replace working tunnels with broken direct routes.
 //
-// splitting probes the LAN's members, and returns true if at least half of those that respond are on another link.
+// splitting probes the LAN's members, and returns true if at least half of the responding members are on another link.
 func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool {
 	members := slices.DeleteFunc(slices.Clone(v.others), func(m neighbour) bool { return m.lan != o.lan || m.ID == o.ID || !m.tunnels })
 	var here, elsewhere atomic.Int32

@@ -66,7 +66,10 @@ func searchMTU(ctx context.Context, probes sizer, limit, current int) (int, erro
 	if s.best == current || s.best == limit {
 		return s.best, nil
 	}
-	for try := 0; try < maxSilentRounds && s.running(ctx) && (try == 0 || s.best == controlSize); try++ {
+	for try := 0; try < maxSilentRounds && s.running(ctx); try++ {
+		if try > 0 && s.best != controlSize {
+			break
+		}
 		s.round(append(slices.DeleteFunc(slices.Clone(s.sizes), func(size int) bool { return size <= s.best }), controlSize)...)
 	}
 	for passed := 0; s.best > controlSize && s.running(ctx); {

@@ -39,7 +39,9 @@ func (t *Traffic) Heard(targets []monitor.Target, readContacts func() ([]tunnel.
 	}
 	for _, target := range targets {
 		before, known := last.received[target.Name]
-		if grown := t.received[target.Name] - before; known && tunnelled(target) && grown > 0 && grown != initiationSize {
+		grown := t.received[target.Name] - before
+		receivedTraffic := known && grown > 0 && grown != initiationSize
+		if tunnelled(target) && receivedTraffic {
 			u.Heard, u.HeardWithin = append(u.Heard, target.ID), time.Since(last.at)
 		}
 	}

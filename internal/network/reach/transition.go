@@ -115,7 +115,8 @@ func (p *peerPath) pending() bool {
 	if plain(p.wanted) {
 		return p.Path != p.wanted && !p.confirmed
 	}
-	return p.wanted != "" && p.Plain.Path != "" && !p.confirmed && !p.offLink
+	leavingPlainPath := p.wanted != "" && p.Plain.Path != ""
+	return leavingPlainPath && !p.confirmed && !p.offLink
 }
 
 // deadlines returns the times at which p's timers expire, so that step must run again.

@@ -121,7 +121,7 @@ func (s *Server) names(ctx context.Context, query url.Values) (page[nameRow], er
 	return nameListing.of(rows, query)
 }
 
-// kindOrder puts the names that users chose before those that Stellar adds.
+// kindOrder puts the names that users chose before the names that Stellar adds.
 var kindOrder = map[string]int{"service": 0, "record": 1, "container": 2, "node": 3}
 
 var nameListing = listing[nameRow]{

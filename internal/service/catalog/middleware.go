@@ -32,7 +32,7 @@ type middlewareUse struct {
 	middleware middleware
 }
 
-// traefikConfig is what one container's labels say about middlewares.
+// traefikConfig is the middleware configuration from one container's labels.
 type traefikConfig struct {
 	hasLabels bool
 	isEnabled bool         // The container has the label traefik.enable=true.

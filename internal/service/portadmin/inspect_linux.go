@@ -129,11 +129,12 @@ func (in inspection) listenerAdmits(context.Context) cause.Finding {
 func (in inspection) targetAdmits(context.Context) cause.Finding {
 	r, kernel, client := in.route, in.Net.PortForwards(), in.query.Client
 	inside := in.isInsideCluster(client)
+	isExternalIPv4 := client.Is4() && !client.IsLoopback() && !inside
 	switch {
 	case !kernel.Host.Reaches(kernel.Spec, r.Target):
 		return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check",
 			"node %s has no route or no MAC address of node %s, or has the ports of %d other nodes", r.Machine.Name, r.Node, portforward.MaxListeners)
-	case client.Is4() && !client.IsLoopback() && !inside && !kernel.Host.Admits(kernel.Spec, r.Target, client):
+	case isExternalIPv4 && !kernel.Host.Admits(kernel.Spec, r.Target, client):
 		return finding(cause.AllowFrom, "connect from another address, or give one of the two networks another range",
 			"node %s refuses clients with the address %s, which belongs to its own LAN", r.Machine.Name, client)
 	}
@@ -194,7 +195,8 @@ func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 // firewall.
 func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	r := in.route
-	if r.Protocol != unix.IPPROTO_TCP || r.Private || r.Address.IsValid() || !in.listener.Public.Is4() {
+	isRestricted := r.Private || r.Address.IsValid()
+	if r.Protocol != unix.IPPROTO_TCP || isRestricted || !in.listener.Public.Is4() {
 		return cause.Finding{}
 	}
 	at := netip.AddrPortFrom(in.listener.Public, r.Port)

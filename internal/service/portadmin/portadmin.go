@@ -76,7 +76,8 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 				out.Problem.Mend = input.Suggest(f.Target, targetNames(feeder.HostsOf(s)), out.Problem.Mend)
 			})
 		}
-		if out.Problem == nil || out.Problem.Code != cause.PortSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
+		isSilent := out.Problem != nil && out.Problem.Code == cause.PortSilent
+		if !isSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
 			return out, nil
 		}
 	}

@@ -35,7 +35,9 @@ func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lea
 	var due []ipam.Command
 	a.cfg.View(func(s *ipam.State) {
 		for _, o := range a.latest.Load().offers {
-			if l, ok := s.Lease(o.Addr); ok && l.Owner == o.Owner && l.Node == a.cfg.Node && l.State != ipam.Cooling {
+			l, ok := s.Lease(o.Addr)
+			ownsLease := ok && l.Owner == o.Owner && l.Node == a.cfg.Node
+			if ownsLease && l.State != ipam.Cooling {
 				if c := plan(s, l, o); c != nil {
 					due = append(due, c)
 				}

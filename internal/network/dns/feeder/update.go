@@ -43,7 +43,9 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 		}
 		u := f.update(b, &c)
 		u.Records, u.ChangedRecords = f.recordChanges(b, &c, protocol)
-		if u.Current = &current; c.all || c.rest || len(c.subnets) > 0 || !same {
+		u.Current = &current
+		settingsChanged := c.all || c.rest || len(c.subnets) > 0
+		if settingsChanged || !same {
 			u.Settings = f.settings(v)
 		}
 		out = chunks(u)

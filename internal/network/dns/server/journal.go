@@ -69,7 +69,10 @@ func (j *journal) append(u zone.Update) (err error) {
 // snapshotInPlace reports whether the state file is still the journal's snapshot.
 func (j *journal) snapshotInPlace() bool {
 	now, err := os.Stat(j.stateFile)
-	return err == nil && j.snapshot != nil && os.SameFile(now, j.snapshot) && now.ModTime().Equal(j.snapshot.ModTime())
+	if err != nil || j.snapshot == nil {
+		return false
+	}
+	return os.SameFile(now, j.snapshot) && now.ModTime().Equal(j.snapshot.ModTime())
 }
 
 // replayJournal applies the journal of the given snapshot to z. It stops at the first entry that is damaged or out of order,

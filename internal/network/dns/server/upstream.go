@@ -99,7 +99,12 @@ func receive(c net.Conn, b []byte, network string) (int, error) {
 // answers reports whether got is a reply to the query sent. The IDs must match, and so must the question if the reply has one.
 func answers(got, sent []byte) bool {
 	const head = 12
-	if len(got) < head || got[0] != sent[0] || got[1] != sent[1] || got[2]&0x80 == 0 {
+	if len(got) < head {
+		return false
+	}
+	sameID := got[0] == sent[0] && got[1] == sent[1]
+	isResponse := got[2]&0x80 != 0
+	if !sameID || !isResponse {
 		return false
 	}
 	if binary.BigEndian.Uint16(got[4:]) == 0 {

@@ -42,7 +42,7 @@ func InventoryOf(s *ipam.State) Inventory {
 	return in
 }
 
-// Conflicts returns the names that unrelated containers share and those that shadow a record,
+// Conflicts returns the names that unrelated containers share and the names that shadow a record,
 // sorted by name.
 func (in Inventory) Conflicts() (out []Conflict) {
 	records := map[string][]Record{}

@@ -38,7 +38,7 @@ func (z *Zone) aaaaOf(h Host, client netip.Addr) netip.Addr {
 }
 
 // addrs6 returns the IPv6 addresses for a name, from both static records and containers. It selects the same containers as
-// an A query, and keeps those that have opted in to AAAA records. The caller has locked z.
+// an A query, and keeps the containers that have opted in to AAAA records. The caller has locked z.
 func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 	records := z.records[full]
 	for _, r := range records {
@@ -76,7 +76,8 @@ func (z *Zone) pointer6(q dns.Question, full string, client netip.Addr) (Answer,
 	var v4 [4]byte
 	for i, label := range slices.Backward(labels) {
 		nibble, position := strings.Index("0123456789abcdef", label), len(labels)-1-i
-		if !z.ipv6.On || len(label) != 1 || nibble < 0 || position >= nibbles {
+		isHexDigit := len(label) == 1 && nibble >= 0
+		if !z.ipv6.On || !isHexDigit || position >= nibbles {
 			return missing, true
 		}
 		v4[position/2] |= byte(nibble) << (4 * (1 - position%2))

@@ -90,8 +90,10 @@ func (x nameIndex) set(full string, n name) {
 		delete(x.single, x.hash(key))
 	}
 	onlyHosts := len(n.ready)+len(n.machines) == 0 && n.below == 0
+	isEmpty := onlyHosts && len(n.hosts) == 0
+	isSingleHost := onlyHosts && len(n.hosts) == 1
 	switch {
-	case onlyHosts && len(n.hosts) == 0, onlyHosts && len(n.hosts) == 1 && x.addSingle(key, n.hosts[0].As4()):
+	case isEmpty, isSingleHost && x.addSingle(key, n.hosts[0].As4()):
 		delete(x.other, key)
 	case x.other[key] != nil:
 		*x.other[key] = n

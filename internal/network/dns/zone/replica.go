@@ -22,7 +22,7 @@ const (
 	RankDead
 )
 
-// MachineState is what this node knows about the machine of a replica.
+// MachineState is the state of a replica's machine, as seen from this node.
 type MachineState struct {
 	Draining bool
 	// Unreachable means that the machine does not answer, although the fault may be in this node's own connectivity.
