@@ -31,8 +31,10 @@ const (
 func dialAddress(s *ipam.State, self ipam.NodeID, m ipam.Node) netip.AddrPort {
 	at, _ := netip.ParseAddrPort(m.Address)
 	own, _ := s.Facts(self)
-	switch f, _ := s.Facts(m.ID); {
-	case f.LAN == own.LAN && at.Addr().Is4() && f.Link.Is4() && !f.Link.IsUnspecified():
+	f, _ := s.Facts(m.ID)
+	hasLinkAddress := f.Link.Is4() && !f.Link.IsUnspecified()
+	switch {
+	case f.LAN == own.LAN && at.Addr().Is4() && hasLinkAddress:
 		return netip.AddrPortFrom(f.Link, at.Port())
 	case f.LAN != own.LAN && f.Hidden:
 		return netip.AddrPort{}

@@ -57,7 +57,7 @@ func (p *parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 // traceIPv6 converts facts that were prepared for IPv4 addresses into the facts of an IPv6 trace.
 func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f *trace.Facts) {
 	if f.PeerSubnet.IsValid() {
-		f.Tunnel, _ = p.wayTo(ctx, f.Remote.Node, b.id.Name)
+		f.Tunnel, _ = p.pathTo(ctx, f.Remote.Node, b.id.Name)
 		if f.Tunnel.Device == "" { // IPv6 always uses the tunnel, so ignore problems of a direct IPv4 path.
 			f.Tunnel = trace.Tunnel{Device: p.Routes.Wants().Tunnel.Device}
 		}

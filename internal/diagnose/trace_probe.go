@@ -31,7 +31,8 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 		mtu = min(mtu, routes.ClientMTU)
 	}
 	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, pathMTU(p.Routes.Wants(), f.Remote.Address, mtu), f.Tunnel.RTT)
-	if err != nil && r.Received == 0 && ctx.Err() == nil && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
+	failed := err != nil && r.Received == 0 && ctx.Err() == nil
+	if failed && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
 		return &r, nil // The container has lost its address, which another hop reports.
 	}
 	return &r, err
@@ -41,7 +42,9 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 // the user passed --probe. For a container in a Docker network it is always sent, because it never leaves the
 // container's network namespace.
 func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool) {
-	if f.Queried = (probe || f.UsesDNSRelay()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
+	wanted := probe || f.UsesDNSRelay()
+	f.Queried = wanted && f.AsksDNS() && place.NS >= 0
+	if !f.Queried {
 		return
 	}
 	f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {

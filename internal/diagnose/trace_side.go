@@ -36,7 +36,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	f := b.sideFacts(p, s)
 	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
-		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
+		f.Tunnel, f.Router = p.pathTo(ctx, s.Remote.Node, b.id.Name)
 		if f.Router.IsValid() {
 			f.NextHop = f.Router
 		}
@@ -115,9 +115,9 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	return f
 }
 
-// wayTo returns the tunnel or router that leads to the given peer. t.Wrong holds the first known problem on that path.
+// pathTo returns the tunnel or router that leads to the given peer. t.Wrong holds the first known problem on that path.
 // Both results are zero for an unknown peer, and for a direct connection within the LAN.
-func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
+func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
 	w := p.Routes.Wants()
 	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
 	peer := probed.ByName(node)

@@ -93,8 +93,11 @@ func (e *Env) MakeRoom(ctx context.Context, network string, addrs ...netip.Addr)
 	defer cancel()
 	status, statusErr := cl.Status(ctx)
 	n, networkErr := cl.Network(ctx, network)
+	if statusErr != nil || networkErr != nil {
+		return nil
+	}
 	self := slices.IndexFunc(n.Members, func(m api.NetworkNode) bool { return m.Node == status.Node })
-	if statusErr != nil || networkErr != nil || n.Project != "" || self < 0 {
+	if n.Project != "" || self < 0 {
 		return nil
 	}
 	own, whole := n.Members[self].Subnet, netip.PrefixFrom(n.Subnet.Addr(), max(maxNodeSubnet, n.Subnet.Bits()))

@@ -29,7 +29,7 @@ const (
 	saveInterval = time.Second
 )
 
-// entry is what this node has learned about another one. Its slices are never changed in place.
+// entry holds the known addresses of one peer. Its slices are never changed in place.
 type entry struct {
 	Worked string `json:"worked,omitempty"` // where the node last answered
 	// Listed is the address that the node was publishing when the Worked field was last set.

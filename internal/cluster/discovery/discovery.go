@@ -108,7 +108,8 @@ func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	before, known := d.member.Remembered()
 	now := d.member.Advertised()
 	sameAddress := before.Address == now.String() || before.Address == d.listens.String()
-	if !known || d.member.Port == nil || before.Address == "" || sameAddress {
+	hadAddress := known && before.Address != ""
+	if !hadAddress || sameAddress || d.member.Port == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)

@@ -196,7 +196,9 @@ func (d *Discovery) askers() map[ipam.NodeID]bool {
 		servers := maps.Clone(out)
 		for m := range s.Nodes() {
 			f, _ := s.Facts(m.ID)
-			if m.Removed || m.ID == d.id.ID || f.Hidden || m.Role == ipam.RoleRouter {
+			isPeer := !m.Removed && m.ID != d.id.ID
+			dialable := !f.Hidden && m.Role != ipam.RoleRouter
+			if !isPeer || !dialable {
 				continue
 			}
 			out[m.ID] = true

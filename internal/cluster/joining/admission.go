@@ -79,7 +79,9 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	if err := j.result.Err; err != nil {
 		return j, err
 	}
-	if known.ID != "" && !j.done && !joinedBy && !j.token.Names(known.ID) && !a.provesKey(r) {
+	rejoins := known.ID != "" && !j.done
+	needsProof := rejoins && !joinedBy && !j.token.Names(known.ID)
+	if needsProof && !a.provesKey(r) {
 		return j, api.Errorf(api.CodeDenied, "%s is already a member, and the joining machine does not have that member's key", known.Name).
 			WithHint("if it is the same machine, join with a token from a server: `stellar cluster token create --replace " + known.Name + "`")
 	}

@@ -169,8 +169,12 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 // whether the caller was turned into a follower. It is idempotent.
 func (a *Admitter) releaseFromRaft(ctx context.Context, c peerapi.Caller, csr []byte) (bool, error) {
 	request, err := pki.ParseRequest(csr)
-	if err != nil || !c.Raft || request.Identity.Raft || request.Identity.Role != pki.RoleNode || a.member.Votes(c.Node) {
+	if err != nil {
 		return false, nil // Sign refuses a bad request
+	}
+	asksToFollow := !request.Identity.Raft && request.Identity.Role == pki.RoleNode
+	if !c.Raft || !asksToFollow || a.member.Votes(c.Node) {
+		return false, nil
 	}
 	if err := a.member.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeRemove, Node: c.Node}); err != nil {
 		return false, membership.Outcome(err)

@@ -109,14 +109,15 @@ func (n *Member) Admit(other peer.Peer) error {
 	}
 	m, status := n.Record(other.Node)
 	unconfirmed := m.ID == "" && status == peerapi.Member
+	isRouter := other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter
 	switch {
 	case status == peerapi.Removed:
 		return fmt.Errorf("%s: %w", m.Name, ipam.ErrNodeRemoved)
 	case n.outdated(other):
 		return fmt.Errorf("generation %s, the cluster is at %s: %w", IncarnationOf(other.Generation), n.Incarnation(), peer.ErrGeneration)
-	case other.Protocol == peer.Follow && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter):
+	case other.Protocol == peer.Follow && isRouter:
 		return fmt.Errorf("%s is a router: %w", other.Name, peer.ErrNoRaft)
-	case other.Protocol == peer.Relay && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter || status == peerapi.Unknown):
+	case other.Protocol == peer.Relay && (isRouter || status == peerapi.Unknown):
 		return fmt.Errorf("%s may not use a relay: %w", other.Name, peer.ErrNotServed)
 	case !other.Inbound || unconfirmed:
 		return nil

@@ -101,7 +101,8 @@ func (n *Member) NoteLeaderContact() (led, leads bool) {
 	leads = s.State == "leader"
 	follows := s.State == "follower" || s.State == "following"
 	recentContact := s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack
-	led = leads || follows && s.Leader != "" && recentContact
+	hearsLeader := follows && s.Leader != "" && recentContact
+	led = leads || hearsLeader
 	if led {
 		n.contact.heard(max(0, s.LastContact))
 		n.rememberPeers()

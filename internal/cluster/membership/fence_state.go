@@ -74,7 +74,9 @@ func (n *Self) LeftBehind() (since Incarnation, left bool) {
 func (f *fenceState) set(err error, since Incarnation) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	fresh := !errors.Is(f.err, ErrRemoved) && !errors.Is(f.err, err) && (f.err != nil || err != nil)
+	removed := errors.Is(f.err, ErrRemoved)
+	sameReason := errors.Is(f.err, err) // also true if both are nil
+	fresh := !removed && !sameReason
 	later := errors.Is(f.err, ErrLeftBehind) && errors.Is(err, ErrLeftBehind) && since.Compare(f.since) > 0
 	if !fresh && !later {
 		return false

@@ -18,7 +18,8 @@ const askedAtOnce = 32
 // Moved reports whether Raft lists this node at an address that it no longer has.
 func (n *Member) Moved() bool {
 	listed := n.RaftPeer(n.id.ID)
-	return n.Port != nil && n.Advertised().IsValid() && listed.ID != "" && listed.Address != n.RaftAddress()
+	hasAddress := n.Port != nil && n.Advertised().IsValid()
+	return hasAddress && listed.ID != "" && listed.Address != n.RaftAddress()
 }
 
 // EachPeer calls fn concurrently for all other nodes, and waits for the calls to return. It skips routers, because they

@@ -112,13 +112,18 @@ type Following struct {
 
 // Is reports whether a node is a follower.
 func (f Following) Is(m ipam.Node) bool {
-	return len(f.raft) > 0 && !f.raft[m.ID] && m.Role == ipam.RoleNode && !m.Removed
+	return f.outsideRaft(m.ID) && m.Role == ipam.RoleNode && !m.Removed
+}
+
+// outsideRaft reports whether Raft's configuration is known and does not list the node.
+func (f Following) outsideRaft(id ipam.NodeID) bool {
+	return len(f.raft) > 0 && !f.raft[id]
 }
 
 // expects reports whether m must be connected to a server to count as up. This applies to routers, followers, and
 // servers outside Raft's configuration, such as those left out of a recovery.
 func (f Following) expects(m ipam.Node) bool {
-	return !m.Removed && (m.Role == ipam.RoleRouter || len(f.raft) > 0 && !f.raft[m.ID])
+	return !m.Removed && (m.Role == ipam.RoleRouter || f.outsideRaft(m.ID))
 }
 
 // AskFollowers asks all members of Raft for their followers, within leaderTimeout. It asks nobody if

@@ -58,7 +58,9 @@ func unreachable(name string, err error) error {
 // fails, if this node is the leader, or if the request was already forwarded.
 func AskLeader[T any](ctx context.Context, n *Member, ask func(*client.Client, context.Context) (T, error)) (answer T, ok bool) {
 	s := n.Store.QuickStats()
-	if _, forwarded := server.Forwarded(ctx); forwarded || n.Port == nil || s.Leader == "" || s.State == "leader" {
+	_, forwarded := server.Forwarded(ctx)
+	hasRemoteLeader := s.Leader != "" && s.State != "leader"
+	if forwarded || n.Port == nil || !hasRemoteLeader {
 		return answer, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)

@@ -30,7 +30,8 @@ func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 		r.Listed = listedAddresses(m, theirs, own)
 		r.Hidden = theirs.Hidden && theirs.LAN != own.LAN
 		// A node with a private address on another LAN probably needs a relay, even if its neighbours can dial it.
-		outside := theirs.LAN != own.LAN && !HasPublic(m) && (own.Hidden || HasPublic(self))
+		onOtherPrivateLAN := theirs.LAN != own.LAN && !HasPublic(m)
+		outside := onOtherPrivateLAN && (own.Hidden || HasPublic(self))
 		relayed = theirs.Hidden || outside
 	})
 	if relayed {
@@ -50,7 +51,9 @@ func (n *Member) Servers() (ids []ipam.NodeID) {
 	n.Store.View(func(s *ipam.State) {
 		for _, other := range peers {
 			m, _ := s.Node(other.ID)
-			if f, _ := s.Facts(other.ID); other.ID != n.id.ID && !m.Removed && m.Role != ipam.RoleNode && !f.Hidden {
+			f, _ := s.Facts(other.ID)
+			isServer := !m.Removed && m.Role != ipam.RoleNode
+			if other.ID != n.id.ID && isServer && !f.Hidden {
 				ids = append(ids, other.ID)
 			}
 		}

@@ -174,10 +174,11 @@ func (m *Monitor) describe(r *record, now time.Time) Peer {
 	if relay := m.peers[r.Relay]; relay != nil {
 		p.Relay = relay.Name
 	}
+	recentAnswer := p.Silence >= 0 && p.Silence < refreshInterval
 	switch {
 	case r.dead:
 		p.State = Dead
-	case r.answered, p.Silence >= 0 && p.Silence < refreshInterval && !p.Stalled && !p.Missing:
+	case r.answered, recentAnswer && !p.Stalled && !p.Missing:
 		p.State = Alive
 	}
 	return p
@@ -192,7 +193,8 @@ func (m *Monitor) interval(r *record, now time.Time) time.Duration {
 func (m *Monitor) behindSilentRelay(r *record) bool {
 	relay := m.peers[r.Relay]
 	peerSilent := r.misses > 0 || r.dead
-	return relay != nil && relay.answered && peerSilent && relay.lastAnswer.Before(r.relayProof)
+	relaySilent := relay != nil && relay.answered && relay.lastAnswer.Before(r.relayProof)
+	return peerSilent && relaySilent
 }
 
 // update applies change to a peer's record. If the peer is a relay and has just died, the peers behind it are probed

@@ -19,7 +19,7 @@ const (
 	Dead State = "dead"
 )
 
-// Peer is what the monitor knows about one node.
+// Peer holds the liveness state and probe results of one node.
 type Peer struct {
 	Name string `json:"name"`
 	// Path is the routes.Path that the probes take, and Addr their destination.

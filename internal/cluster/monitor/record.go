@@ -149,7 +149,12 @@ func (r *record) noteResult(res result, now time.Time) {
 // A peer that has never answered is stalled only after handshakeGrace. Its firewall may drop all probes, in which case
 // the only sign of life is WireGuard's delayed acknowledgement.
 func (r *record) stalled(now time.Time) bool {
-	return r.misses > 0 && (r.answered || r.restored || now.Sub(r.firstMiss) >= handshakeGrace)
+	everAnswered := r.answered || r.restored
+	graceExpired := now.Sub(r.firstMiss) >= handshakeGrace
+	return r.misses > 0 && (everAnswered || graceExpired)
 }
 
-func (r *record) missing() bool { return r.restored && !r.answered && !r.dead && r.misses >= deadAfter }
+func (r *record) missing() bool {
+	silentSinceRestart := r.restored && !r.answered
+	return silentSinceRestart && !r.dead && r.misses >= deadAfter
+}

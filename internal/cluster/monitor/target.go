@@ -41,7 +41,7 @@ type Target struct {
 	Interval time.Duration `json:"interval,omitempty"`
 }
 
-// Update is what the agent tells the monitor.
+// Update is a message from the agent to the monitor.
 type Update struct {
 	// Targets lists all peers, or is nil if they are unchanged. If Partial is true, the list may be outdated and is
 	// used only to add peers.

@@ -222,12 +222,13 @@ func (p *Port) cancelWhenDone(cancel func()) (stop func()) {
 
 // fits returns an error if the node that answered is not the expected node, or may not serve the protocol.
 func fits(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
+	needsServer := expect == "" && (proto == API || proto == Follow)
 	switch {
 	case expect != "" && id.Node != expect:
 		return fmt.Errorf("%w: %s, not %s", ErrWrongNode, id, expect.Short())
 	case proto == Raft && !id.Raft:
 		return fmt.Errorf("%s: %w", id, ErrNoRaft)
-	case expect == "" && (proto == API || proto == Follow) && id.Role != pki.RoleServer:
+	case needsServer && id.Role != pki.RoleServer:
 		return fmt.Errorf("%w: %s", ErrNotServer, id)
 	}
 	return nil

@@ -17,7 +17,8 @@ import (
 func (f Facts) NeedsInstall(local Installation) (bool, error) {
 	if f.Version != "" {
 		upToDate := f.Newer || f.Release == local.Release && f.Running
-		return f.Archive && !upToDate && f.Cluster == "" && local.Arch == f.Arch, nil
+		replaceable := f.Archive && f.Cluster == "" && local.Arch == f.Arch
+		return replaceable && !upToDate, nil
 	}
 	if local.Root == "" {
 		return false, api.Errorf(api.CodeConflict, "Stellar is not installed on %s, and this program is not part of an installation that could be copied", f.Host).

@@ -70,7 +70,8 @@ const backupRecordFile = "last-backup.json"
 
 // CheckBackup adds api.CheckBackup to `stellar status`.
 func CheckBackup(n *membership.Member, add membership.AddCheck) {
-	if s := n.Store.Stats(); s.Voters != 1 || !n.Votes(n.Identity().ID) || n.Alone() || n.CutOff() != nil {
+	onlyVoter := n.Store.Stats().Voters == 1 && n.Votes(n.Identity().ID)
+	if !onlyVoter || n.Alone() || n.CutOff() != nil {
 		return
 	}
 	if _, err := os.Stat(n.Path(backupRecordFile)); errors.Is(err, fs.ErrNotExist) {

@@ -86,7 +86,8 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 // ForceReset is like Reset, but also works if the node was not removed or still runs containers. It refuses only a
 // member of a working cluster, which should leave normally.
 func (l *Local) ForceReset(m *membership.Member) error {
-	if m != nil && m.CutOff() == nil && m.Store.Stats().Leader != "" && !m.Alone() {
+	hasLeader := m != nil && m.CutOff() == nil && m.Store.Stats().Leader != ""
+	if hasLeader && !m.Alone() {
 		return api.Errorf(api.CodeConflict, "this node is a member of a working cluster").WithHint("leave it first: `stellar cluster leave`")
 	}
 	if err := atomicfile.Write(l.self.Path(ResetFile), nil, 0o600); err != nil {

@@ -130,7 +130,8 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 		reclaim = cl.Reclaim
 		_, known = s.Node(c.Node)
 		sub, ok := s.Subnet(key)
-		held = ok && sub.State == ipam.Held && sub.Node == c.Node && sub.Epoch == claim.Epoch
+		matchesClaim := ok && sub.Node == c.Node && sub.Epoch == claim.Epoch
+		held = matchesClaim && sub.State == ipam.Held
 	})
 	if !known && !reclaim {
 		return api.Errorf(api.CodeConflict, "node %s is unknown, and the reclaim phase has ended", c.Name).
@@ -162,7 +163,9 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
 	var former ipam.Node
 	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
-	if _, alive := rc.claims.heard(rc.member.Incarnation())[former.ID]; alive || former.ID == "" || former.ID == c.Node || rc.member.InRaft(former.ID) {
+	_, alive := rc.claims.heard(rc.member.Incarnation())[former.ID]
+	hasPredecessor := former.ID != "" && former.ID != c.Node
+	if !hasPredecessor || alive || rc.member.InRaft(former.ID) {
 		return nil
 	}
 	rc.log.Warn("a node has replaced a member from the backup; removing the old member", "node", c.Name, "id", c.Node.Short(), "former", former.ID.Short())

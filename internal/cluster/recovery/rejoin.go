@@ -86,7 +86,8 @@ func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string)
 func (w *Watcher) claimFrom(ctx context.Context, c *peerapi.Client, empty bool) (peerapi.ClaimAnswer, error) {
 	claim := w.ownClaim(empty)
 	a, err := c.Claim(ctx, claim)
-	if err != nil || a.Accepted || a.Leader == "" || a.LeaderAddress == "" {
+	redirected := !a.Accepted && a.Leader != "" && a.LeaderAddress != ""
+	if err != nil || !redirected {
 		return a, err
 	}
 	return w.member.Client(a.Leader, a.LeaderAddress).Claim(ctx, claim)

@@ -116,7 +116,8 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 }
 
 // advanceRestore performs the next step of a restore. If noteRival has recorded a competing generation, it raises the
-// cluster's generation above that one. Otherwise, if mayEnd is true and the reclaim is complete, it ends the reclaim.
+// cluster's generation above the rival's. Otherwise, if mayEnd is true and the reclaim is complete, it ends the
+// reclaim.
 func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
 	if !w.member.Leads() {
 		return nil
@@ -161,7 +162,9 @@ func (w *Watcher) unclaimed() map[ipam.NodeID]string {
 	w.member.Store.View(func(s *ipam.State) {
 		for _, name := range waiting {
 			m, ok := s.NodeByName(name)
-			if f, _ := s.Facts(m.ID); ok && m.ID != w.id.ID && m.Address != "" && !f.Hidden {
+			f, _ := s.Facts(m.ID)
+			dialable := m.Address != "" && !f.Hidden
+			if ok && m.ID != w.id.ID && dialable {
 				out[m.ID] = m.Address
 			}
 		}

@@ -45,7 +45,10 @@ func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (s
 	defer cancel()
 	s.askOriginal(asking, b.Server.Address)
 	for m := range b.state.Nodes() {
-		if f, _ := b.state.Facts(m.ID); !m.Removed && !f.Hidden && m.ID != b.Node && m.Role != ipam.RoleRouter {
+		f, _ := b.state.Facts(m.ID)
+		isPeer := !m.Removed && m.ID != b.Node
+		dialable := !f.Hidden && m.Role != ipam.RoleRouter
+		if isPeer && dialable {
 			s.tasks.Go(func() { s.askMember(asking, m) })
 		}
 	}

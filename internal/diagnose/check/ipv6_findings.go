@@ -168,7 +168,9 @@ func (j *judgement) filters6() {
 	guests, uplink := f.guests6(), f.uplink6()
 	for i, g := range guests {
 		for k, p := range f.IPv6.Peers {
-			if p.Problem.Code == "" && f.Tunnel != "" && (i == 0 || k == 0) {
+			tunnelled := p.Problem.Code == "" && f.Tunnel != ""
+			sampled := i == 0 || k == 0
+			if tunnelled && sampled {
 				j.meets(routed, f.packet(g.device, f.Tunnel, g.addr, p.sample()))
 				j.meets(routed, f.packet(f.Tunnel, g.device, p.sample(), g.addr))
 			}

@@ -89,11 +89,11 @@ func (c *collector) kernel6() (err error) {
 		targets = append(targets, p.sample())
 	}
 	for _, a := range targets {
-		way, err := c.conn.LookupRoute(nlx.Query{Dst: a})
+		route, err := c.conn.LookupRoute(nlx.Query{Dst: a})
 		if err != nil {
 			return err
 		}
-		v.Routes[a] = v.LinkName(way.Index)
+		v.Routes[a] = v.LinkName(route.Index)
 	}
 	return c.insides6()
 }

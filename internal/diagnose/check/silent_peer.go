@@ -26,10 +26,12 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	tunnelDown := j.f.tunnelDown(p)
 	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
 	restart := cause.FixPeerAgent(p.Name)
+	serverDown := p.BehindNAT && !j.f.canAsk(p) && !tunnelDown
+	relayDown := p.Monitor.RelayDown && !p.Address.IsValid()
 	switch d, blocked := j.f.blocksCall(p); {
 	case blocked:
 		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
-	case p.BehindNAT && !j.f.canAsk(p) && !tunnelDown, p.Monitor.RelayDown && !p.Address.IsValid():
+	case serverDown, relayDown:
 		// The server or relay that leads to this peer is down, and has its own finding.
 	case p.Closed && alive:
 		how, report := "by the tunnel", j.warn
@@ -97,7 +99,8 @@ func (f Facts) tunnelDown(p Peer) bool {
 // canAsk reports whether this node has a way to call a peer behind a NAT. If both nodes are behind NATs, the call needs
 // a working server.
 func (f Facts) canAsk(p Peer) bool {
-	return !p.CannotDial || slices.ContainsFunc(f.Peers, func(q Peer) bool { return q.Server && q.Asked && q.Silent == "" })
+	isWorkingServer := func(q Peer) bool { return q.Server && q.Asked && q.Silent == "" }
+	return !p.CannotDial || slices.ContainsFunc(f.Peers, isWorkingServer)
 }
 
 // relayed lists the unreachable nodes that depend on the given relay, as text to append to a message. It returns "" if

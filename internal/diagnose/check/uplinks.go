@@ -66,7 +66,8 @@ func (j *judgement) sourceRouting() {
 		uplink, _ := f.Link(s.Uplink)
 		// If the host has its own fwmark rule for the table, that rule may already route the replies correctly.
 		ownMarks := slices.ContainsFunc(f.Rules, func(r nlx.PolicyRule) bool {
-			return r.Protocol != uplinks.Protocol && r.Table == s.Table && r.Mask != 0 && !r.Src.IsValid()
+			selectsByMark := r.Mask != 0 && !r.Src.IsValid()
+			return r.Protocol != uplinks.Protocol && r.Table == s.Table && selectsByMark
 		})
 		port := fmt.Sprintf("the published port %s of container %s", s.Port.Range, s.Port.Who)
 		switch {

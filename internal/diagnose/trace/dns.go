@@ -12,7 +12,8 @@ import (
 // AsksDNS reports whether the trace should check DNS, which it does if the source is a local container. An IPv6 trace
 // skips the check, because containers query the DNS server over IPv4.
 func (f *Facts) AsksDNS() bool {
-	return f.DNS.IsValid() && f.Local.Kind == api.TraceContainer && !f.Answering && !f.IPv6 && f.Host.HostEnd.Exists
+	fromLocalContainer := f.Local.Kind == api.TraceContainer && !f.Answering && f.Host.HostEnd.Exists
+	return f.DNS.IsValid() && fromLocalContainer && !f.IPv6
 }
 
 // UsesDNSRelay reports whether Local sends its queries to Docker's DNS address, where Stellar's server intercepts them.

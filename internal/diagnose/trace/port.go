@@ -24,7 +24,8 @@ func Port(client netip.Addr, f api.PortForward) api.Trace {
 	}
 	add(api.TraceThere, f.Node, WhatPort, f.Listen(), "%s", describeForward(f))
 	p := f.Problem
-	if f.Path != "" && (p == nil || p.Node != f.Node || p.Code == cause.PortSilent) {
+	passesEntryNode := p == nil || p.Node != f.Node || p.Code == cause.PortSilent
+	if f.Path != "" && passesEntryNode {
 		add(api.TraceThere, f.Node, WhatPath, f.TargetNode, "%s, to node %s and back", f.Path, f.TargetNode)
 	}
 	if p == nil || p.Node != f.Node && p.Code != cause.PortSilent {

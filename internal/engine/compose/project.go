@@ -67,7 +67,7 @@ type ServiceConfig struct {
 	} `yaml:"deploy"`
 
 	// Only the Docker engine sets the remaining fields.
-	Keys       map[string]any    `yaml:"-"` // all keys of the service, including those that have no field above
+	Keys       map[string]any    `yaml:"-"` // all keys of the service, including keys without a field above
 	KeptLabels map[string]string `yaml:"-"` // labels that an earlier release generated, and that the override file must keep
 }
 

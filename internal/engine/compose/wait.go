@@ -57,7 +57,7 @@ func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.Servi
 // waiter holds the state of a command that waits for dependencies on other machines.
 type waiter struct {
 	env        *engine.Env
-	share      *LocalServices
+	local      *LocalServices
 	startFirst func([]string) error
 	list       func(context.Context) ([]api.ServiceInstance, error)
 
@@ -67,16 +67,16 @@ type waiter struct {
 	lastPending map[string]time.Time // when each dependency was last reported as not ready yet, keyed by service
 }
 
-func newWaiter(env *engine.Env, share *LocalServices, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
+func newWaiter(env *engine.Env, local *LocalServices, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
 	return &waiter{
-		env: env, share: share, startFirst: startFirst, list: list, began: time.Now(),
+		env: env, local: local, startFirst: startFirst, list: list, began: time.Now(),
 		firstSeen: map[string]time.Time{}, lastPending: map[string]time.Time{},
 	}
 }
 
 func (w *waiter) await(ctx context.Context, services []string) error {
 	defer w.env.Progress.Clear()
-	for open := w.share.remoteDependencies(services); len(open) > 0; {
+	for open := w.local.remoteDependencies(services); len(open) > 0; {
 		instances, _ := w.list(ctx) // After an error the list is empty, so every dependency's state is unknown.
 		if ctx.Err() != nil {
 			return engine.ErrInterrupted
@@ -93,7 +93,7 @@ func (w *waiter) await(ctx context.Context, services []string) error {
 		}
 		var remaining []remoteDependency
 		for _, dep := range open {
-			settled, err := w.settle(dep, w.share.assess(dep.Dependency, instances))
+			settled, err := w.settle(dep, w.local.assess(dep.Dependency, instances))
 			if err != nil {
 				return err
 			}
@@ -113,8 +113,8 @@ func (w *waiter) await(ctx context.Context, services []string) error {
 func (w *waiter) prerequisites(open []remoteDependency, services []string, instances []api.ServiceInstance) []string {
 	var needed []string
 	for _, dep := range open {
-		if a := w.share.assess(dep.Dependency, instances); a.outcome >= pending || a.grace > 0 {
-			needed = union(needed, w.share.whole.Services([]string{dep.Service}, true))
+		if a := w.local.assess(dep.Dependency, instances); a.outcome >= pending || a.grace > 0 {
+			needed = union(needed, w.local.whole.Services([]string{dep.Service}, true))
 		}
 	}
 	return filter(without(services, w.started), func(name string) bool { return slices.Contains(needed, name) })
@@ -124,7 +124,7 @@ func (w *waiter) prerequisites(open []remoteDependency, services []string, insta
 // required dependency has failed or timed out.
 func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err error) {
 	// A parse error is ignored here, because the container engine reports an invalid --wait-timeout.
-	seconds, _ := strconv.Atoi(w.share.line.Value("wait-timeout"))
+	seconds, _ := strconv.Atoi(w.local.line.Value("wait-timeout"))
 	timedOut := seconds > 0 && time.Since(w.began).Seconds() >= float64(seconds)
 	switch result := w.withGrace(dep, a); {
 	case result == met:

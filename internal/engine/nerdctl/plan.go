@@ -162,7 +162,9 @@ func (s *service) addOptions(n *compose.Network, o compose.ServiceNetwork) {
 	s.AddAliases(n, o)
 	if o.IPv4Address != "" {
 		s.Labels[labels.IP+"."+n.Name] = o.IPv4Address
-		if addr, err := netip.ParseAddr(o.IPv4Address); err == nil && !n.External && !n.Failed() && !n.Subnet.Contains(addr) {
+		addr, err := netip.ParseAddr(o.IPv4Address)
+		checkable := err == nil && !n.External && !n.Failed()
+		if checkable && !n.Subnet.Contains(addr) {
 			s.Fail("ipv4_address %s is outside the ipam subnets of network %s", addr, n.Key)
 		}
 	}

@@ -118,7 +118,9 @@ func mergeRanges(ports []portRange) (merged []portRange) {
 			bothDynamic := p.Published == "" && last.Published == ""
 			isNextHostPort := last.hostPort() != 0 && p.hostPort() == last.hostPort()+last.count
 			follows := bothDynamic || isNextHostPort
-			if follows && p.Protocol == last.Protocol && p.HostIP == last.HostIP && p.Target == last.Target+last.count {
+			sameBinding := p.Protocol == last.Protocol && p.HostIP == last.HostIP
+			isNextTarget := p.Target == last.Target+last.count
+			if follows && sameBinding && isNextTarget {
 				last.count++
 				continue
 			}

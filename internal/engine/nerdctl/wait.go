@@ -67,7 +67,8 @@ func (d *deployment) ready(ctx context.Context, service string, pending []string
 	}
 	ready := true
 	for _, dep := range dependencies {
-		if d.createOnly || d.ignoreConditions || dep.Condition == compose.Started || slices.Contains(d.followers, service) {
+		skipConditions := d.createOnly || d.ignoreConditions || slices.Contains(d.followers, service)
+		if skipConditions || dep.Condition == compose.Started {
 			continue
 		}
 		met, err := d.meets(ctx, dep.Service, dep.Condition)

@@ -41,7 +41,7 @@ func PlainNamespace(namespace string) string {
 // EmbeddedResolver is Docker's DNS server inside a container on a user-defined network.
 var EmbeddedResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// Container is what Docker knows about a container. It is immutable.
+// Container is a snapshot of Docker's state for one container. It is immutable.
 type Container struct {
 	ID string
 	// Dir is Docker's state directory for the container. It exists until `docker rm`, whereas containerd's record of
