@@ -101,9 +101,13 @@ func (a *Agent) networkOfRecord(r *record) string {
 // recordIn returns the container's record in a network, or nil. It prefers the current record. Among former records, it
 // prefers a record that still has an endpoint.
 func (s *assigner) recordIn(network string) (found *record) {
+	if network == "" {
+		return nil
+	}
 	for i, r := range s.c.shared.records {
+		inNetwork := !r.misplaced && s.c.isOwn(r) && s.agent.networkOfRecord(r) == network
 		switch {
-		case network == "" || r.misplaced || !s.c.isOwn(r) || s.agent.networkOfRecord(r) != network:
+		case !inNetwork:
 		case i <= s.c.shared.more:
 			return r
 		case found == nil || found.endpoint == nil && r.endpoint != nil:

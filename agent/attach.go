@@ -96,7 +96,10 @@ func (p *pass) updateRoutes(ctx context.Context) (err error) {
 	for _, rec := range p.c.order {
 		wanted := rec.config != nil && rec.refused == nil && !rec.down()
 		settled := wanted && rec.endpoint != nil && rec.routesFor == rec.role
-		if !settled || !rec.alive() || p.agent.networkGone(rec) || !p.inspector.routesStale(rec) {
+		if !settled || !rec.alive() {
+			continue
+		}
+		if p.agent.networkGone(rec) || !p.inspector.routesStale(rec) {
 			continue
 		}
 		p.task.pid = rec.proc.PID()
@@ -193,9 +196,10 @@ func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, ado
 	first := rec.grade == ""                                      // This is the first attach since the agent started or since the last detach.
 	again := rec.proc != nil && rec.proc.PID() != p.task.ns.PID() // The container has a new task.
 	client, waits := p.agent.waiting(p.c.subject)
+	clientWaitsForTask := waits && client.pid == p.task.ns.PID()
 	switch {
 	case adopted && !first && !again: // The endpoint keeps its readiness grade.
-	case waits && client.pid == p.task.ns.PID() && (parked || p.c.isAttachment()):
+	case clientWaitsForTask && (parked || p.c.isAttachment()):
 		rec.grade = GradeSync
 	case p.c.shared.more == 0 && p.hold.releaseOpened():
 		rec.grade = GradeHeld
@@ -270,7 +274,8 @@ func (p *pass) watchGuest(ctx context.Context, rec *record) {
 	switch {
 	case rec.shared.shown.State != StateShared:
 		rec.closeGuest()
-	case p.task.ns != nil && (rec.guest == nil || rec.guest.Exited() || rec.guest.PID() != p.task.ns.PID()):
+	case p.task.ns == nil: // There is no task to watch.
+	case rec.guest == nil || rec.guest.Exited() || rec.guest.PID() != p.task.ns.PID():
 		rec.closeGuest()
 		rec.guest, p.task.ns = p.task.ns, nil
 		_ = rec.guest.CloseNS() // an open descriptor would keep the namespace alive

@@ -92,7 +92,9 @@ func (p *pass) identityOf(rec *record) identity {
 
 // recordAddress saves the record's address in the address history.
 func (p *pass) recordAddress(rec *record) {
-	if lease, ok := p.agent.cfg.Leases.Lookup(rec.owner); ok && p.c.identity != "" && !lease.Static && !p.agent.moved(rec) {
+	lease, ok := p.agent.cfg.Leases.Lookup(rec.owner)
+	hasDynamicLease := ok && !lease.Static
+	if hasDynamicLease && p.c.identity != "" && !p.agent.moved(rec) {
 		p.agent.history.record(lastAddress{p.identityOf(rec), lease.Addr, rec.owner, rec.shared.finished})
 	}
 }

@@ -33,7 +33,8 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	if useDockerLinks(list, in.c.dockerLinks, c); len(list) == 0 {
 		config = nil
 	}
-	if first && config != nil && !c.CNI && in.agent.cfg.ClientCNI != nil {
+	cniUnknown := first && config != nil && !c.CNI
+	if cniUnknown && in.agent.cfg.ClientCNI != nil {
 		in.c.initial.cni = in.agent.cfg.ClientCNI(in.c.Key)
 	}
 	c.CNI = c.CNI || in.c.initial.cni

@@ -82,7 +82,11 @@ func (in *inspector) queryContainerd(ctx context.Context, rec *record) (events.C
 	briefly := func() bool {
 		// If the task is known to be running under another PID, the client cannot be in the middle of creating it.
 		w, waits := in.agent.waiting(in.c.subject)
-		return waits && (w.pid == 0 || !rec.alive() || rec.proc.PID() == w.pid)
+		if !waits {
+			return false
+		}
+		runsUnderOtherPID := w.pid != 0 && rec.alive() && rec.proc.PID() != w.pid
+		return !runsUnderOtherPID
 	}
 	if !briefly() {
 		c, err := in.agent.cfg.Containers.Look(full, in.c.Key)

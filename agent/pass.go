@@ -96,7 +96,8 @@ func (p *pass) converge(ctx context.Context) error {
 	// until the choice is stable. This must happen before the container's program starts.
 	for round := range maxRounds {
 		complete, err := p.convergeRound(ctx, first, round == 0, formerErr)
-		if !complete || p.c.shared.more == 0 || first.containerd != answerPresent || ctx.Err() != nil {
+		primaryMayChange := complete && p.c.shared.more != 0 && first.containerd == answerPresent
+		if !primaryMayChange || ctx.Err() != nil {
 			return err
 		}
 		if !p.inspector.assigner.assignRoles() {

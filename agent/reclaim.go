@@ -98,7 +98,10 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 		if r.Want.IsValid() {
 			suits = l.Addr == r.Want
 		}
-		if !suits || except[l.Owner] || a.reclaiming[l.Owner] || subjectOf(l.Owner) == subjectOf(r.Owner) {
+		if !suits {
+			continue
+		}
+		if except[l.Owner] || a.reclaiming[l.Owner] || subjectOf(l.Owner) == subjectOf(r.Owner) {
 			continue
 		}
 		if finished, can := a.reclaimable(l, r.Want, now); can && (!ok || finished.Before(earliest)) {

@@ -60,7 +60,12 @@ func (s *assigner) choosePrimary(records []*record) int {
 		staysInNetwork := r.refused == nil || r.endpoint != nil && !s.agent.networkGone(r)
 		return staysInNetwork && (!r.unavailable || r.alive())
 	}
-	linked := func(r *record) bool { return allowed(r) && r.endpoint != nil && (r.proc == nil || r.alive()) }
+	linked := func(r *record) bool {
+		if !allowed(r) || r.endpoint == nil {
+			return false
+		}
+		return r.proc == nil || r.alive()
+	}
 	anyLinked := slices.ContainsFunc(records, linked)
 	var networks []string
 	for _, r := range records {
@@ -68,7 +73,10 @@ func (s *assigner) choosePrimary(records []*record) int {
 	}
 	return s.agent.primaryOf(networks, func(i int) bool {
 		r := records[i]
-		return linked(r) || allowed(r) && (r.role.primary || !anyLinked)
+		if linked(r) {
+			return true
+		}
+		return allowed(r) && (r.role.primary || !anyLinked)
 	})
 }
 

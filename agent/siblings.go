@@ -72,7 +72,8 @@ func (a *Agent) updateSiblings(ctx context.Context, r Request) {
 
 // handOver queues the siblings of an attachment that has given up the default route in this pass.
 func (p *pass) handOver(rec *record, before Endpoint) {
-	if p.c.isAttachment() && rec.shared.request != nil && before.DefaultRoute && !rec.shared.shown.DefaultRoute {
+	lostDefaultRoute := before.DefaultRoute && !rec.shared.shown.DefaultRoute
+	if p.c.isAttachment() && rec.shared.request != nil && lostDefaultRoute {
 		for _, s := range p.agent.otherSiblings(*rec.shared.request) {
 			p.agent.queue.add(s)
 		}

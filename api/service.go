@@ -74,9 +74,9 @@ type ServiceInstance struct {
 	// and the listening node and port are set.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
-	// Problem is what `stellar check` reports about the instance. It is set if the container is crashed, restarting or
-	// unhealthy, or if Copy is CopyStray. It is also set if a project spans several nodes and this container runs
-	// outside Stellar's networks (PlainEngine).
+	// Problem is the finding that `stellar check` reports for the instance. It is set if the container is crashed,
+	// restarting or unhealthy, or if Copy is CopyStray. It is also set if a project spans several nodes and this
+	// container runs outside Stellar's networks (PlainEngine).
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 

@@ -60,7 +60,8 @@ func (s *State) Lost(n Network, created Revision) bool {
 			continue
 		}
 		superseded := order < 0 || order == 0 && n.ID <= o.ID
-		if o.Conflicts(n) && (o.Same(n) || o.First() || superseded) {
+		existingWins := o.Same(n) || o.First() || superseded
+		if o.Conflicts(n) && existingWins {
 			return false
 		}
 	}

@@ -50,7 +50,8 @@ func (c SetIPv6) validate() error {
 }
 
 func checkIPv6Prefix(p netip.Prefix) error {
-	if p.Bits() != 96 || p != p.Masked() || !p.Addr().IsPrivate() || p.Addr().Is4In6() {
+	uniqueLocal := p.Addr().IsPrivate() && !p.Addr().Is4In6()
+	if p.Bits() != 96 || p != p.Masked() || !uniqueLocal {
 		return fmt.Errorf("the IPv6 prefix %s is no unique local /96", p)
 	}
 	return nil

@@ -183,7 +183,9 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 		return step, refusal(ErrNetworkInUse, "the subnet of network %s cannot change while containers are in it", d.Name)
 	case changed:
 		return step, nil
-	case d.Internal != was.Internal && others != "" && (was.Internal || !hasSubnet):
+	}
+	differsFromOtherNodes := d.Internal != was.Internal && others != ""
+	if differsFromOtherNodes && (was.Internal || !hasSubnet) {
 		// An outdated compose file on one node must not open an internal network.
 		return step, refusal(ErrNetworkInUse, "network %s has internal: %t on %s", d.Name, was.Internal, others)
 	}

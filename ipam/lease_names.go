@@ -123,7 +123,9 @@ func (d *decoder) leaseNames() (leaseKey, LeaseNames) {
 // checkLeaseNames verifies that all stored names are valid and belong to an active lease.
 func (t *tables) checkLeaseNames() error {
 	for k, n := range t.leaseNames.all() {
-		if r, _ := t.leases.get(k); !r.State.active() || n == (LeaseNames{}) || n.validate() != nil || t.cluster.Level < leaseNamesLevel {
+		r, _ := t.leases.get(k)
+		valid := n != (LeaseNames{}) && n.validate() == nil
+		if !r.State.active() || !valid || t.cluster.Level < leaseNamesLevel {
 			return fmt.Errorf("names of the lease of %s at level %d", uintToAddr(k.Addr), t.cluster.Level)
 		}
 	}

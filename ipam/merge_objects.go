@@ -122,7 +122,8 @@ func (m *merger) clients() error {
 	for _, s := range [...]*State{m.live, m.backup} {
 		for c, l := range s.Clients() {
 			_, named := m.out.clients.get(c.Name)
-			if named || keys[c.Key] || m.revoked(s, c, l) || !m.freeClientAddress(s, l, lengths) {
+			duplicate := named || keys[c.Key]
+			if duplicate || m.revoked(s, c, l) || !m.freeClientAddress(s, l, lengths) {
 				continue
 			}
 			owner := ownerKey(l.Owner)
@@ -163,7 +164,8 @@ func (m *merger) revoked(s *State, c Client, l Lease) bool {
 func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCounts) bool {
 	was, _ := s.subnets.get(l.Subnet)
 	sub, _ := m.out.subnets.get(l.Subnet)
-	if !m.has(s, sub.Network) || sub.State != Held || sub.Epoch != was.Epoch || sub.Mode != was.Mode {
+	stillHeld := sub.State == Held && sub.Epoch == was.Epoch && sub.Mode == was.Mode
+	if !m.has(s, sub.Network) || !stillHeld {
 		return false
 	}
 	if now, _ := m.live.Lease(l.Addr); now.State.active() && now.Owner != l.Owner && m.out.clientOrContainer(now) {

@@ -10,12 +10,17 @@ const maxNetworkName = 32
 
 // validNetworkName reports whether s matches [a-z][a-z0-9-]{0,31}.
 func validNetworkName(s string) bool {
-	if len(s) == 0 || len(s) > maxNetworkName || s[0] < 'a' || s[0] > 'z' {
+	if len(s) == 0 || len(s) > maxNetworkName {
+		return false
+	}
+	if s[0] < 'a' || s[0] > 'z' {
 		return false
 	}
 	for i := range len(s) {
 		c := s[i]
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+		isLetter := 'a' <= c && c <= 'z'
+		isDigit := '0' <= c && c <= '9'
+		if !isLetter && !isDigit && c != '-' {
 			return false
 		}
 	}

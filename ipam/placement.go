@@ -135,7 +135,10 @@ func (d *decoder) placement() (placementKey, Placement) {
 // checkPlacements verifies that each placement is valid and belongs to a current member.
 func (t *tables) checkPlacements() error {
 	for _, p := range t.placements.all() {
-		if n, ok := t.nodes.get(p.Node); !ok || n.Removed || p.empty() || p.validate() != nil || t.cluster.Level < placementLevel {
+		n, ok := t.nodes.get(p.Node)
+		isMember := ok && !n.Removed
+		valid := !p.empty() && p.validate() == nil
+		if !isMember || !valid || t.cluster.Level < placementLevel {
 			return fmt.Errorf("services of project %.64q on node %.40q at level %d", p.Project, p.Node, t.cluster.Level)
 		}
 	}

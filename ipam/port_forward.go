@@ -54,7 +54,9 @@ func rangesOverlap(a, aCount, b, bCount uint16) bool {
 }
 
 func validRange(first, count uint16) bool {
-	return first != 0 && count != 0 && count <= maxForwardedRange && int(first)+int(count)-1 <= math.MaxUint16
+	validCount := count != 0 && count <= maxForwardedRange
+	last := int(first) + int(count) - 1
+	return validCount && first != 0 && last <= math.MaxUint16
 }
 
 func (l ListenPort) validate() error {
@@ -63,7 +65,8 @@ func (l ListenPort) validate() error {
 		return fmt.Errorf("node name %.64q", l.Node)
 	case l.Protocol != ProtocolTCP && l.Protocol != ProtocolUDP || !validRange(l.Port, l.Count):
 		return fmt.Errorf("%d ports from %d of protocol %d", l.Count, l.Port, l.Protocol)
-	case a.IsValid() && (!a.Is4() || a.IsUnspecified() || l.Private):
+	case !a.IsValid(): // The address is optional.
+	case !a.Is4() || a.IsUnspecified() || l.Private:
 		return fmt.Errorf("address %s of a forwarded port", a)
 	}
 	return nil
@@ -109,7 +112,10 @@ func parseListenPort(key string) (l ListenPort, ok bool) {
 func parsePortForward(key, value string) (f PortForward, ok bool) {
 	f.ListenPort, ok = parseListenPort(key)
 	_, err := fmt.Sscanf(value, portValueFormat, &f.Network, &f.Target, &f.TargetPort, &f.TransitPort)
-	return f, ok && err == nil && f.validate() == nil && validRange(f.TransitPort, f.Count) && f.value() == value
+	if !ok || err != nil {
+		return f, false
+	}
+	return f, f.validate() == nil && validRange(f.TransitPort, f.Count) && f.value() == value
 }
 
 // PortForwards returns the forwarded ports of all nodes, the oldest first.

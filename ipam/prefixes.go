@@ -20,7 +20,7 @@ const maxPrefixListText = MaxPrefixes * len("255.255.255.255/32 ")
 // PrefixList is a space-separated list of IPv4 prefixes. It is a string so that Network stays comparable.
 type PrefixList string
 
-// Prefixes returns all prefixes of the network: Prefix, then those that were added, in order.
+// Prefixes returns all prefixes of the network: Prefix, then the added prefixes in order.
 func (n Network) Prefixes() []netip.Prefix { return slices.Collect(n.prefixes()) }
 
 func (n Network) prefixes() iter.Seq[netip.Prefix] {
@@ -69,8 +69,9 @@ func (n Network) overlap(p netip.Prefix) (netip.Prefix, bool) {
 func (n Network) overlaps(o Network) bool {
 	for p := range n.prefixes() {
 		for q := range o.prefixes() {
-			ceded := n.First() && q.Bits() > p.Bits() || o.First() && p.Bits() > q.Bits()
-			if p.Overlaps(q) && !ceded {
+			carvedFromN := n.First() && q.Bits() > p.Bits()
+			carvedFromO := o.First() && p.Bits() > q.Bits()
+			if p.Overlaps(q) && !carvedFromN && !carvedFromO {
 				return true
 			}
 		}

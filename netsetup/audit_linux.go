@@ -15,7 +15,8 @@ const maxQuickAudits = 5
 // periodicAudit runs a quick audit if no relevant notification has arrived and no retry is pending. Otherwise it runs a
 // full audit, which also lists links, addresses, routes, rules and neighbours.
 func (w *watcher) periodicAudit(ctx context.Context) error {
-	if w.needsAudit.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit() || !w.n.links.quickAudit() {
+	fullAuditDue := w.needsAudit.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit()
+	if fullAuditDue || !w.n.links.quickAudit() {
 		return w.audit(ctx)
 	}
 	w.quickAudits++
@@ -53,8 +54,9 @@ func (n *Network) needsFullAudit() bool {
 	n.syncMu.Lock()
 	defer n.syncMu.Unlock()
 	f := &n.forwarding.state
-	return f.warned != "" || f.warned6 != "" || len(f.sourceRoutes) > 0 ||
-		slices.ContainsFunc(n.iptables.backends, func(b *backend) bool { return b.failure != "" })
+	policyRoutingFailed := f.warned != "" || f.warned6 != ""
+	iptablesFailed := slices.ContainsFunc(n.iptables.backends, func(b *backend) bool { return b.failure != "" })
+	return policyRoutingFailed || iptablesFailed || len(f.sourceRoutes) > 0
 }
 
 // quickAudit reports whether the containers' IPv6 addresses are still correct. They must be polled, because the kernel
@@ -69,7 +71,8 @@ func (ls *endpointLinks) quickAudit() bool {
 	defer ls.release(c)
 	prefix := ls.v6.endpointPrefix()
 	for _, ep := range ls.table.all() {
-		if ep.leaving || ls.table.locked(ep.Owner) || ls.hasIPv6 && !ep.hardened {
+		needsHardening := ls.hasIPv6 && !ep.hardened
+		if ep.leaving || ls.table.locked(ep.Owner) || needsHardening {
 			return false
 		}
 		if !prefix.IsValid() && ep.ipv6 == (endpointIPv6{}) {

@@ -44,7 +44,8 @@ func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip
 	have := pub.publisher().Ports(addr)
 	added := slices.DeleteFunc(slices.Clone(list), func(p publish.Port) bool {
 		return !p.ServesIPv4() || slices.ContainsFunc(have, func(q publish.Port) bool {
-			return q.ServesIPv4() && q.Overlaps(p) && (!q.Host.IsValid() || q.Host == p.Host)
+			coversHost := !q.Host.IsValid() || q.Host == p.Host
+			return q.ServesIPv4() && q.Overlaps(p) && coversHost
 		})
 	})
 	if len(added) == 0 {
@@ -121,7 +122,8 @@ func (pub *publishing) foreignNAT(ctx context.Context, x xtables) (firewall.Rule
 	add := func(r firewall.Ruleset, err error) {
 		c.rules.Append(r)
 		errs = append(errs, err)
-		c.valid = c.valid && (err == nil || errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist))
+		notInstalled := errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist)
+		c.valid = c.valid && (err == nil || notInstalled)
 	}
 	for _, t := range tables {
 		if !layout.IsOwn(t.Name) {

@@ -181,8 +181,9 @@ func syncLeaseRoutes(c *nlx.Conn, s *dockerState) error {
 	}
 	var requests []nlx.Request
 	for _, r := range routes {
+		oursOnLoopback := r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST
 		switch {
-		case r.Protocol != protocol || r.Index != loIndex || r.Type != unix.RTN_UNICAST || !r.Dst.IsSingleIP():
+		case !oursOnLoopback || !r.Dst.IsSingleIP():
 		case r == wanted[r.Dst]:
 			delete(wanted, r.Dst)
 		default:

@@ -38,7 +38,9 @@ func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpo
 		return Endpoint{}, err
 	}
 	b, ok := n.docker.state.Load().bridge(spec.Owner.Interface)
-	if !ok || spec.NS == nil || spec.NS.file == nil || b.network.Subnet != network.Subnet {
+	bridgeInNetwork := ok && b.network.Subnet == network.Subnet
+	hasNamespace := spec.NS != nil && spec.NS.file != nil
+	if !bridgeInNetwork || !hasNamespace {
 		return Endpoint{}, fmt.Errorf("%w: the bridge %s is no part of the network of %s", ErrNoDockerInterface, spec.Owner.Interface, spec.Addr)
 	}
 	if leases, _ := dockerstate.Halves(network.Subnet); !leases.Contains(spec.Addr) {

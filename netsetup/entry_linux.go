@@ -140,7 +140,11 @@ func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bo
 		}
 	}
 	for k, r := range routes {
-		if i, ok := byAddr[r.Dst.Addr()]; ok && r.Dst.Bits() == 32 && (have[i].route == nil || r.Metric < have[i].route.Metric) {
+		i, ok := byAddr[r.Dst.Addr()]
+		if !ok || r.Dst.Bits() != 32 {
+			continue
+		}
+		if have[i].route == nil || r.Metric < have[i].route.Metric {
 			have[i].route = &routes[k]
 		}
 	}

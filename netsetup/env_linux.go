@@ -19,7 +19,7 @@ import (
 // idleConns is how many sockets are kept for concurrent attaches.
 const idleConns = 8
 
-// env is what all parts of a Network share: the configuration, and access to the host namespace.
+// env gives all components of a Network the configuration and access to the host namespace.
 type env struct {
 	cfg     Config
 	log     *slog.Logger

@@ -87,7 +87,8 @@ func (n *Network) FastPath() FastPathStatus {
 func (n *Network) OnFastPath(local, remote netip.Addr, ipv6 bool) bool {
 	n.fast.mu.Lock()
 	defer n.fast.mu.Unlock()
-	return n.fast.path != nil && local.Is4() && remote.Is4() && n.fast.path.Connects(local, remote, ipv6)
+	bothIPv4 := local.Is4() && remote.Is4()
+	return n.fast.path != nil && bothIPv4 && n.fast.path.Connects(local, remote, ipv6)
 }
 
 // block removes subnets that require the tunnel from the BPF maps. list points to a field of f.blocked.

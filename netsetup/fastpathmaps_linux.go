@@ -108,7 +108,8 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 		// A subnet of the default network may contain a named network.
 		whole := network.named && network.Prefix.Bits() <= s.Prefix.Bits() ||
 			!slices.ContainsFunc(wanted.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(s.Prefix) })
-		if !ok || !whole || uplink.Index == 0 || slices.ContainsFunc(blocked, s.Prefix.Overlaps) {
+		eligible := ok && whole && uplink.Index != 0
+		if !eligible || slices.ContainsFunc(blocked, s.Prefix.Overlaps) {
 			continue
 		}
 		usedByOthers := f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()) != ""

@@ -107,7 +107,8 @@ func delLastResorts(c *nlx.Conn, keep []netip.Prefix) error {
 	}
 	var requests []nlx.Request
 	for _, r := range routes {
-		if r.Type == unix.RTN_UNREACHABLE && r.Protocol == protocol && r.Metric == lastResortMetric && !slices.Contains(keep, r.Dst) {
+		isLastResort := r.Type == unix.RTN_UNREACHABLE && r.Protocol == protocol && r.Metric == lastResortMetric
+		if isLastResort && !slices.Contains(keep, r.Dst) {
 			requests = append(requests, deleteRoute(c, r.Netlink()))
 		}
 	}

@@ -76,8 +76,7 @@ func (a *attachment) addGuestAddr(want guestState) nlx.Request {
 	return request
 }
 
-// replaceSingleAddr changes the prefix length of a running container's address to that of the network. Earlier releases
-// assigned a /32.
+// replaceSingleAddr gives a running container's address the network's prefix length. Earlier releases assigned a /32.
 //
 // Call it after syncRoutes. The kernel adds a connected route for the new prefix, and that route would otherwise
 // briefly capture the traffic.

@@ -97,7 +97,9 @@ func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 	if p.Prefix() != prefix {
 		return fmt.Errorf("%w: IPv6 prefix %s is no unique local /%d", ErrInvalid, prefix, ula.Bits)
 	}
-	if old := n.v6.wanted.Swap(&p); old != nil && *old == p && n.v6.current().Prefix == prefix && n.v6.current().Reason == "" {
+	old := n.v6.wanted.Swap(&p)
+	unchanged := old != nil && *old == p
+	if unchanged && n.v6.current().Prefix == prefix && n.v6.current().Reason == "" {
 		return nil
 	}
 	defer n.fast.refill()

@@ -119,7 +119,7 @@ func guestObstacle(l nlx.Link) string {
 
 // explain returns the reason for a failure of add.
 func (e *endpoint6) explain(err error) string {
-	if l, lookErr := e.guest.LinkByIndex(e.link.ParentIndex); lookErr == nil && guestObstacle(l) != "" {
+	if l, lookupErr := e.guest.LinkByIndex(e.link.ParentIndex); lookupErr == nil && guestObstacle(l) != "" {
 		return guestObstacle(l)
 	}
 	return err.Error()
@@ -151,7 +151,7 @@ func (e *endpoint6) add(want familyState) error {
 	return waitLocal(e.guest, addr)
 }
 
-// prune deletes Stellar's IPv6 addresses and routes from the container's interface, except those in want. If want has
+// prune deletes Stellar's IPv6 addresses and routes from the container's interface, unless want lists them. If want has
 // no address, prune also deletes the gateway's neighbour entry and the source routing rule.
 func (e *endpoint6) prune(want guestState) error {
 	peer := e.link.ParentIndex

@@ -60,7 +60,9 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 	t.all = sysctl == allForwarding
 	for _, l := range h.Links {
 		needed := before.forced(l.Index) || !l.IPv6.ForceForwarding && hasLink(h.uplinks, l.Index)
-		if t.all && l.Index != loIndex || sysctl == forceForwarding && needed {
+		enabledGlobally := t.all && l.Index != loIndex
+		forced := sysctl == forceForwarding && needed
+		if enabledGlobally || forced {
 			t.opened = append(t.opened, l)
 		}
 	}
@@ -83,7 +85,8 @@ func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 		listed := slices.Contains(have.Opened.IPv6, l.Name)
 		lost := on && all == "0" && len(have.Opened.IPv6) == 0
 		forced := l.IPv6.ForceForwarding && (listed || lost)
-		if l.Group != linkGroup && l.Index != loIndex && (t.all || forced) {
+		isForeign := l.Group != linkGroup && l.Index != loIndex
+		if isForeign && (t.all || forced) {
 			t.opened = append(t.opened, l)
 		}
 	}

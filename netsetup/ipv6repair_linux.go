@@ -97,7 +97,8 @@ func (e *endpoint6) hostEntriesRight() (bool, error) {
 		return true, nil // Wait until the guard has learned the MAC address and nodeLinks has created the bridge.
 	}
 	have, err := lookupEntries(e.host, want)
-	return have.route != nil && want.isRoute(*have.route) && want.isNeighbour(have.neighbour) && len(e.hostSysctls()) == 0, err
+	hasRoute := have.route != nil && want.isRoute(*have.route)
+	return hasRoute && want.isNeighbour(have.neighbour) && len(e.hostSysctls()) == 0, err
 }
 
 // repair locks out Attach, repeats the comparison, and corrects the differences.

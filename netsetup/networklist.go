@@ -120,13 +120,19 @@ func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid m
 			invalid[w.Name] = fmt.Errorf("%w: network %s or %s contains %s, its containers' gateway", ErrInvalid, w.Name, c.Network, RoutedGateway)
 		case last >= 0 && p.Overlaps(valid[last].Prefix):
 			invalid[w.Name] = fmt.Errorf("%w: networks %s and %s overlap", ErrInvalid, valid[last].Name, w.Name)
-		case w.Subnet.IsValid() && (w.Subnet != w.Subnet.Masked() || w.Subnet.Bits() > 30 || w.Subnet.Bits() < p.Bits() || !p.Contains(w.Subnet.Addr())):
+		case w.Subnet.IsValid() && !usableSubnet(w.Subnet, p):
 			invalid[w.Name] = fmt.Errorf("%w: subnet %s of network %s", ErrInvalid, w.Subnet, w.Name)
 		default:
 			valid = append(valid, localNetwork{NetworkSpec: w, named: true, routed: true, gateway: RoutedGateway})
 		}
 	}
 	return valid, invalid
+}
+
+// usableSubnet reports whether subnet lies within network, has no host bits set, and is a /30 or larger.
+func usableSubnet(subnet, network netip.Prefix) bool {
+	withinNetwork := subnet.Bits() >= network.Bits() && network.Contains(subnet.Addr())
+	return withinNetwork && subnet == subnet.Masked() && subnet.Bits() <= 30
 }
 
 // with returns a copy of r with different named networks and grants. The networks must be valid and sorted.

@@ -52,7 +52,8 @@ func (nd *nodeLinks) sync(ctx context.Context) error {
 
 // ready reports, without a system call, whether nodeLinks.sync has set up all that endpoints need.
 func (nd *nodeLinks) ready() bool {
-	return (nd.cfg.routed() || nd.bridge.ifindex() != 0) && (nd.gateway.known.Load() || !nd.gateway.needed())
+	bridgeReady := nd.cfg.routed() || nd.bridge.ifindex() != 0
+	return bridgeReady && (nd.gateway.known.Load() || !nd.gateway.needed())
 }
 
 // version returns a number that changes when the bridge or the gateway is recreated. All host-side interfaces then need a repair.

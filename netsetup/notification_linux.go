@@ -63,9 +63,12 @@ func (w *watcher) classify(typ uint16, body []byte) {
 
 // suspectFastPath schedules a sync of the fast path if it uses a link whose qdiscs or filters have changed.
 func (w *watcher) suspectFastPath(index int) {
+	if !w.n.cfg.FastPath {
+		return
+	}
 	ep, ok := w.n.table.at(index)
 	own := ok && !ep.leaving || index == w.n.node.bridge.ifindex()
-	if w.n.cfg.FastPath && (own || w.n.fast.concerns(index) || w.n.docker.state.Load().hasLink(index)) {
+	if own || w.n.fast.concerns(index) || w.n.docker.state.Load().hasLink(index) {
 		w.record(func(s *changes) { s.fast = true })
 	}
 }
@@ -119,7 +122,8 @@ func (w *watcher) link(typ uint16, body []byte) {
 	case w.joinedBridge(l):
 		w.record(func(s *changes) { s.uplinks = true })
 	case ok:
-		if !ep.hardened || l.Running() && l.CarrierDowns != ep.downs || len(planLink(nil, l, w.n.links.want(ep).link)) > 0 {
+		carrierFlapped := l.Running() && l.CarrierDowns != ep.downs
+		if !ep.hardened || carrierFlapped || len(planLink(nil, l, w.n.links.want(ep).link)) > 0 {
 			w.suspect(ep)
 		}
 	}
@@ -133,10 +137,13 @@ func (w *watcher) route(deleted bool, body []byte) {
 	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a subnet's unreachable route
 		w.suspectNode()
 	}
-	if deleted && r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST { // see syncLeaseRoutes
+	oursOnLoopback := r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST
+	if deleted && oursOnLoopback { // see syncLeaseRoutes
 		w.record(func(s *changes) { s.docker = true })
 	}
-	if ep, want, ok := w.entriesFor(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (deleted || !want.isRoute(r)) {
+	ep, want, ok := w.entriesFor(r.Dst.Addr())
+	isEndpointRoute := ok && r.Dst.IsSingleIP()
+	if isEndpointRoute && (deleted || !want.isRoute(r)) {
 		w.suspect(ep)
 	}
 }
@@ -168,7 +175,9 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 	if w.n.forwarding.ports.learns(e) {
 		w.record(func(s *changes) { s.uplinks = true })
 	}
-	if ep, want, ok := w.entriesFor(nlx.IP(e.IP)); ok && e.LinkIndex == want.link && (deleted || !want.isNeighbour(e)) {
+	ep, want, ok := w.entriesFor(nlx.IP(e.IP))
+	isEndpointEntry := ok && e.LinkIndex == want.link
+	if isEndpointEntry && (deleted || !want.isNeighbour(e)) {
 		w.suspect(ep)
 	}
 }
@@ -206,11 +215,14 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 		if msg := nl.DeserializeRtMsg(body); !ok && msg.Protocol == protocol && msg.Dst_len == 0 {
 			return typ == unix.RTM_DELROUTE // a reply route of forwarded ports
 		}
-		if ok && r.Protocol != protocol && len(w.n.PortForwards().Spec.Targets) > 0 {
+		if !ok {
+			return false
+		}
+		if r.Protocol != protocol && len(w.n.PortForwards().Spec.Targets) > 0 {
 			return true // the LAN may have changed
 		}
 		newOnLinkRoute := typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK
-		return ok && (r.Default() || newOnLinkRoute && !isUplink(r.Index))
+		return r.Default() || newOnLinkRoute && !isUplink(r.Index)
 	}
 	return false
 }
@@ -235,7 +247,8 @@ func (w *watcher) mayBeUplink(l nlx.Link, msg *nl.IfInfomsg) bool {
 // joinedBridge reports whether a link has joined a bridge that may thereby become an uplink.
 func (w *watcher) joinedBridge(l nlx.Link) bool {
 	h := w.n.forwarding.observed.Load()
-	return l.MasterIndex != 0 && !uplinks.GuestKind(l) && h != nil && !hasLink(h.uplinks, l.MasterIndex)
+	isNonGuestPort := l.MasterIndex != 0 && !uplinks.GuestKind(l)
+	return isNonGuestPort && h != nil && !hasLink(h.uplinks, l.MasterIndex)
 }
 
 // classifyIPv6 is classify for a notification about IPv6.

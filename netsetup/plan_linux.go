@@ -91,7 +91,8 @@ func inMain(r nlx.Route) nlx.TableRoute { return nlx.TableRoute{Route: r, Table:
 
 // isNeighbour reports whether e, which may be nil, is the wanted neighbour entry.
 func (w hostEntries) isNeighbour(e *netlink.Neigh) bool {
-	return e != nil && e.State == unix.NUD_PERMANENT && (w.mac == nil || bytes.Equal(e.HardwareAddr, w.mac))
+	permanent := e != nil && e.State == unix.NUD_PERMANENT
+	return permanent && (w.mac == nil || bytes.Equal(e.HardwareAddr, w.mac))
 }
 
 // isFDB reports whether e is the wanted FDB entry.

@@ -88,7 +88,8 @@ func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
 func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute {
 	before := pf.applied.Load()
 	now := &PortForwardState{Spec: loadOrZero(&pf.wanted)}
-	if now.Spec.Empty() && before != nil && before.Spec.Empty() && before.Err == nil {
+	alreadyCleared := before != nil && before.Spec.Empty() && before.Err == nil
+	if now.Spec.Empty() && alreadyCleared {
 		return nil
 	}
 	var replies []portforward.ReplyRoute
@@ -156,7 +157,8 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 		out.LAN = append(out.LAN, a.Prefix.Masked())
 	}
 	for _, r := range routes {
-		if r.Type == unix.RTN_UNICAST && r.Protocol != protocol && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(noderules.LastAddr(r.Dst)) {
+		foreignUnicast := r.Type == unix.RTN_UNICAST && r.Protocol != protocol
+		if foreignUnicast && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(noderules.LastAddr(r.Dst)) {
 			out.LAN = append(out.LAN, r.Dst)
 		}
 	}
@@ -186,7 +188,8 @@ func viasOf(s portforward.Spec) (all []netip.Addr) {
 func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop portforward.NextHop, ok bool) {
 	route, err := c.LookupRoute(nlx.Query{Dst: via})
 	i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Index == route.Index })
-	if err != nil || route.Err != nil || route.Routed || i < 0 {
+	onLink := err == nil && route.Err == nil && !route.Routed
+	if !onLink || i < 0 {
 		return hop, false
 	}
 	link := h.Links[i]
@@ -203,7 +206,8 @@ func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop 
 // learns reports whether a neighbour entry has a new MAC address for a next hop of the forwarded ports. It makes no system call.
 func (pf *portForwards) learns(e *netlink.Neigh) bool {
 	hop, known := loadOrZero(&pf.applied).Host.NextHops[nlx.IP(e.IP)]
-	return known && hop.Index == e.LinkIndex && len(e.HardwareAddr) > 0 && !bytes.Equal(hop.MAC, e.HardwareAddr)
+	isNextHop := known && hop.Index == e.LinkIndex
+	return isNextHop && len(e.HardwareAddr) > 0 && !bytes.Equal(hop.MAC, e.HardwareAddr)
 }
 
 // syncReplyRoutes adds the missing reply routes and deletes the unwanted ones. It continues after an error. The returned

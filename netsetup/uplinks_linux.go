@@ -70,7 +70,7 @@ func newForwarding(fs *filters) *forwarding {
 // uplinkNames returns the names of the IPv4 uplinks that the last sync has found.
 func (fw *forwarding) uplinkNames() []string { return uplinks.Names(loadOrZero(&fw.observed).uplinks) }
 
-// forwardingState is what forwarding has changed on the uplinks.
+// forwardingState records the changes made to the uplinks to enable forwarding.
 type forwardingState struct {
 	opened  []nlx.Link // the interfaces on which Stellar has enabled forwarding
 	adopted bool       // adoptOpened has succeeded

@@ -102,7 +102,8 @@ func (s *Store) fetchFromAny(ctx context.Context, leader ipam.NodeID) {
 	var servers []ipam.NodeID
 	s.View(func(st *ipam.State) {
 		for m := range st.Nodes() {
-			if m.Role == ipam.RoleServer && !m.Removed && m.ID != s.cfg.NodeID && s.cfg.FetchState != nil {
+			isOtherServer := m.Role == ipam.RoleServer && !m.Removed && m.ID != s.cfg.NodeID
+			if isOtherServer && s.cfg.FetchState != nil {
 				servers = append(servers, m.ID)
 			}
 		}

@@ -64,10 +64,9 @@ func (w *Wish) Set(key, value string) *RejectError {
 		ok, want = ValidName(value), "a host name (RFC 1123)"
 	case Ifname:
 		w.Ifname = value
-		ok, want = ifaceName.MatchString(value) && value != "lo" && value != "all" && value != "default", "an interface name of at most 15 characters"
+		ok, want = validIfname(value), "an interface name of at most 15 characters"
 	case MTU:
-		w.MTU, err = strconv.Atoi(value)
-		ok = err == nil && w.MTU >= MinMTU && w.MTU <= MaxMTU && strconv.Itoa(w.MTU) == value
+		w.MTU, ok = parseMTU(value)
 		want = fmt.Sprintf("a number from %d to %d", MinMTU, MaxMTU)
 	case Strict:
 		w.Strict = value == "true"
@@ -122,3 +121,14 @@ func parseMAC(s string) (net.HardwareAddr, error) {
 
 // ValidHostname reports whether s is a host name (RFC 1123).
 func ValidHostname(s string) bool { return ident.Hostname(s) }
+
+func validIfname(name string) bool {
+	reserved := name == "lo" || name == "all" || name == "default"
+	return ifaceName.MatchString(name) && !reserved
+}
+
+func parseMTU(value string) (mtu int, ok bool) {
+	mtu, err := strconv.Atoi(value)
+	canonical := err == nil && strconv.Itoa(mtu) == value
+	return mtu, canonical && mtu >= MinMTU && mtu <= MaxMTU
+}

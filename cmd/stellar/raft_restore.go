@@ -123,7 +123,8 @@ func warnOfWiderAccess(stderr io.Writer, r api.RestoreReport) {
 		case d.Kind != "network":
 		case attribute == "--internal" && d.Before == "true" && d.After == "false":
 			effect = "lets the internal network " + network + " reach the outside"
-		case attribute == "--allow-from" && d.Before != "" && d.After != "" && ipam.AllowFrom(d.After).WiderThan(ipam.AllowFrom(d.Before)):
+		case d.Before == "" || d.After == "": // The comparison below needs both values.
+		case attribute == "--allow-from" && ipam.AllowFrom(d.After).WiderThan(ipam.AllowFrom(d.Before)):
 			effect = fmt.Sprintf("widens --allow-from of network %s from %s to %s", network, d.Before, d.After)
 		}
 		if effect != "" {

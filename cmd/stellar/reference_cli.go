@@ -189,7 +189,7 @@ func (w *cliWriter) flagTable(rows []flagRow) {
 	w.WriteString("\n")
 }
 
-// flagRows returns the visible flags of cmd, without those that it inherits.
+// flagRows returns the visible flags of cmd, excluding inherited flags.
 func flagRows(cmd *cobra.Command) (rows []flagRow) {
 	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {

@@ -15,7 +15,7 @@ const TableName = layout.PortsTable
 
 var privateNets = publish.PrivateRanges(publish.Both)
 
-// Config is what a Publisher needs. It is not changed after New.
+// Config configures a Publisher. It is not changed after New.
 type Config struct {
 	Keeper *rules.Keeper
 	// Gateway is a host address to which every container can send replies.

@@ -93,7 +93,8 @@ func yields(self Key, p Peer) bool {
 // tunnel at the same time, and simultaneous handshakes can leave WireGuard with an unconfirmed keypair. The next
 // handshake would then discard the active keypair and lose the packets in flight.
 func (a *attempt) delayFirstDial(self Key, p Peer, h has, now time.Time) bool {
-	if !p.Used || h.keepalive > 0 || h.Alive(now) || !yields(self, p) {
+	dialingOrUp := h.keepalive > 0 || h.Alive(now)
+	if !p.Used || dialingOrUp || !yields(self, p) {
 		return false
 	}
 	if !a.delayed {
@@ -105,6 +106,8 @@ func (a *attempt) delayFirstDial(self Key, p Peer, h has, now time.Time) bool {
 // due reports whether the peer has to be dialled now.
 func (a *attempt) due(self Key, p Peer, h has, now time.Time) bool {
 	inbound := len(p.At) == 0
+	peerRedials := inbound && p.Redials
+	awaitsFirstPacket := inbound && h.Received == 0
 	switch {
 	case !p.Used:
 		return false
@@ -112,11 +115,11 @@ func (a *attempt) due(self Key, p Peer, h has, now time.Time) bool {
 		return now.Sub(a.suspect) >= suspectTimeout
 	case a.next.IsValid():
 		return true
-	case p.Redials && inbound && !h.stamp.IsZero() && h.silence(now) >= maxSilence:
+	case peerRedials && !h.stamp.IsZero() && h.silence(now) >= maxSilence:
 		return true
 	case !h.expired(now):
 		return false
-	case inbound && h.Received == 0 && (!h.Endpoint.IsValid() || a.tries >= quickTries):
+	case awaitsFirstPacket && (!h.Endpoint.IsValid() || a.tries >= quickTries):
 		return false // The device has no stale session to reset, so wait for the peer to dial.
 	}
 	var delay time.Duration
