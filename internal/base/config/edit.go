@@ -43,12 +43,12 @@ func Set(text, key, value string) (string, error) {
 	return text, cfg.Validate()
 }
 
-// withSetting replaces the line that sets key, or adds a new line to the key's table.
+// withSetting replaces the lines that set key, or adds a new line to the key's table.
 func withSetting(lines []string, present []setting, key, literal string) []string {
 	if i := slices.IndexFunc(present, func(s setting) bool { return strings.EqualFold(s.path, key) }); i >= 0 {
-		written, _, _ := strings.Cut(lines[present[i].line-1], "=")
-		lines[present[i].line-1] = strings.TrimRight(written, " \t") + " = " + literal
-		return lines
+		first := present[i].line - 1
+		written, _, _ := strings.Cut(lines[first], "=")
+		return slices.Replace(lines, first, first+linesOfSetting(lines[first:]), strings.TrimRight(written, " \t")+" = "+literal)
 	}
 	table, name, inTable := strings.Cut(key, ".")
 	if !inTable {
@@ -59,6 +59,16 @@ func withSetting(lines []string, present []setting, key, literal string) []strin
 		return slices.Insert(lines, i+1, name+" = "+literal)
 	}
 	return append(lines, "", "["+table+"]", name+" = "+literal)
+}
+
+// linesOfSetting returns the number of lines in the setting that lines begins with. A list or a string may span several lines.
+func linesOfSetting(lines []string) int {
+	for count := 1; count <= len(lines); count++ {
+		if parsed := settings([]byte(strings.Join(lines[:count], "\n") + "\n")); len(parsed) > 0 {
+			return count
+		}
+	}
+	return 1
 }
 
 // literalOf formats value as a TOML literal of the key's type.

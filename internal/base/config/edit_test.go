@@ -14,6 +14,11 @@ func TestSet(t *testing.T) {
 		{"new table", "mtu = 0", "hold.enabled", "OFF", "mtu = 0\n\n[hold]\nenabled = false\n", ""},
 		{"dotted key", "log.level = \"info\"\n", " Log.Level", "debug ", "log.level = \"debug\"\n", ""},
 		{"list", "[containerd]\n", "containerd.ignore-namespaces", "a, b", "[containerd]\nignore-namespaces = [\"a\", \"b\"]\n", ""},
+		{
+			"list on several lines", "[containerd]\nignore-namespaces = [\n  \"x\", # [old]\n]\n# stays\n", "containerd.ignore-namespaces", "a",
+			"[containerd]\nignore-namespaces = [\"a\"]\n# stays\n", "",
+		},
+		{"string on several lines", "bridge = '''\nb'''\nmtu = 0\n", "bridge", "c", "bridge = \"c\"\nmtu = 0\n", ""},
 		{"saved on Windows", "\ufeffmtu = 0\r\nbridge = \"b\"\r\n", "mtu", "1400", "mtu = 1400\nbridge = \"b\"\n", ""},
 		{"text stays text", "mtu = 0\n", "data-dir", "/a\"\nmtu = 1", "data-dir = \"/a\\\"\\nmtu = 1\"\nmtu = 0\n", ""},
 		{"port", "[tunnel]\n", "tunnel.port", "51820", "[tunnel]\nport = 51820\n", ""},
