@@ -87,7 +87,7 @@ func parseSource(word string) (netip.Prefix, error) {
 	case err != nil:
 		return p, fmt.Errorf("%w: source %.50q: use none, private, any or IPv4 prefixes such as 192.0.2.0/24", ErrInvalid, word)
 	case !p.Addr().Is4():
-		return p, fmt.Errorf("%w: source %s is IPv6: containers have IPv4 addresses only", ErrInvalid, p)
+		return p, fmt.Errorf("%w: source %s is IPv6: outside hosts reach containers over IPv4 only, so give an IPv4 prefix", ErrInvalid, p)
 	case p != p.Masked():
 		return p, fmt.Errorf("%w: source %s has host bits set: use %s for the network or %s for the host", ErrInvalid, p, p.Masked(), p.Addr())
 	case p.Addr().IsUnspecified() && p.IsSingleIP():
