@@ -208,9 +208,10 @@ mkdir /run/programs
 ln -s /usr/bin/stellar "$STELLAR_TEST_PROGRAMS"/arm64/{job,netsetup.test,probe} /run/programs
 STELLAR_TEST_PROGRAMS=/run/programs
 '${job[main]}
-# The golden rulesets, and their updates in place.
-job[rules]='cd internal/linux/noderules
-exec "$STELLAR_TEST_PROGRAMS/noderules.test" -test.v -test.parallel 2 -test.timeout 10m'
+# The golden rulesets, and their updates in place. The tests send packets through TAP devices.
+job[rules]='modprobe tun
+cd internal/linux/noderules
+exec "$STELLAR_TEST_PROGRAMS/noderules.test" -test.v -test.parallel 2 -test.timeout 20m'
 job[ipv6]='set -e
 modprobe br_netfilter
 cd integration
