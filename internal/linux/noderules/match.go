@@ -72,7 +72,7 @@ func toPort(protocol byte, port uint16) rules.Expr {
 	return slices.Concat(rules.Protocol.Is(protocol), rules.DestPort.Is(bigEndian(port)...))
 }
 
-// request matches the packets of the side that has opened the connection, and reply matches those of the other side.
+// request matches the packets of the side that has opened the connection, and reply matches the other side's packets.
 func request() rules.Expr { return rules.ConnDirection.Is(0) }
 func reply() rules.Expr   { return rules.ConnDirection.Is(1) }
 

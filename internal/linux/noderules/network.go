@@ -47,7 +47,7 @@ type Network struct {
 	Internal bool           // The network's containers cannot connect to anything outside the cluster.
 }
 
-// Grant lets the containers in one prefix connect to those in another. Host.Range stands for the default network.
+// Grant lets the containers in one prefix connect to the containers in another. Host.Range stands for the default network.
 // No grant may cover another one, because the kernel refuses ranges that overlap.
 type Grant struct {
 	From, To netip.Prefix

@@ -84,7 +84,7 @@ func (w *Writer) Stop() {
 	w.node = nil
 }
 
-// Remove stops the Writer and deletes its tables, including those of earlier releases.
+// Remove stops the Writer and deletes its tables, including the tables of earlier releases.
 func (w *Writer) Remove() error {
 	w.Stop()
 	return errors.Join(w.section.Remove(), w.blocked.Remove())

@@ -248,10 +248,11 @@ func mapFields(types []Type, data string, prefix ula.Prefix) string {
 		size := min(len(data), (int(t.Bytes)+3)&^3)
 		field := []byte(data[:size])
 		data = data[size:]
+		isProtocol := t == Protocols && size > 0
 		switch {
 		case t == IPv4Addr && size == 4:
 			field = prefix.Addr(netip.AddrFrom4([4]byte(field))).AsSlice()
-		case t == Protocols && size > 0 && (field[0] == unix.IPPROTO_ICMP || field[0] == unix.IPPROTO_ICMPV6):
+		case isProtocol && (field[0] == unix.IPPROTO_ICMP || field[0] == unix.IPPROTO_ICMPV6):
 			field[0] ^= unix.IPPROTO_ICMP ^ unix.IPPROTO_ICMPV6 // swapped, so that no two elements collide
 		}
 		out = append(out, field...)

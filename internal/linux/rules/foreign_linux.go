@@ -18,8 +18,10 @@ func (k *Keeper) DNATTables(f Family) (tables []TableName, err error) {
 		chains, err := c.ListChains()
 		for _, ch := range chains {
 			t := TableName{familyNames[ch.Table.Family], ch.Table.Name}
-			dnat := ch.Type == NAT && ch.Hooknum != nil && (*ch.Hooknum == Prerouting || *ch.Hooknum == Output)
-			if dnat && (ch.Table.Family == f || ch.Table.Family == INet) && !slices.Contains(tables, t) {
+			beforeRouting := ch.Hooknum != nil && (*ch.Hooknum == Prerouting || *ch.Hooknum == Output)
+			dnat := ch.Type == NAT && beforeRouting
+			coversFamily := ch.Table.Family == f || ch.Table.Family == INet
+			if dnat && coversFamily && !slices.Contains(tables, t) {
 				tables = append(tables, t)
 			}
 		}

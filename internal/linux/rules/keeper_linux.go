@@ -7,7 +7,7 @@ import (
 )
 
 // Keeper writes and watches the sections of one network namespace. Its methods and
-// those of its sections may be called concurrently.
+// its sections' methods may be called concurrently.
 type Keeper struct {
 	nsfd int
 

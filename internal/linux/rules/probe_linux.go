@@ -21,7 +21,7 @@ func IsRefusal(err error) bool {
 	return missing || errors.Is(err, ErrRefused)
 }
 
-// Probe tries the wanted features of nftables, and returns those that the kernel lacks or refuses. It leaves out
+// Probe tries the wanted features of nftables, and returns each feature that the kernel lacks or refuses. It leaves out
 // a feature that fails because another one is missing. The kernel loads modules, but the ruleset does not change.
 func (k *Keeper) Probe(wanted func(feature.Feature) bool) ([]feature.Missing, error) {
 	k.mu.Lock()

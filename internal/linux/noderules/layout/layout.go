@@ -1,5 +1,5 @@
 // Package layout names the nftables tables and chains that package noderules writes. The agent and the CLI use it to
-// recognise Stellar's rules among those of other programs. It is separate from noderules, and imports nothing of
+// recognise Stellar's rules among other programs' rules. It is separate from noderules, and imports nothing of
 // Stellar, because noderules depends on packages that read the host's firewall. This is its only file.
 package layout
 
