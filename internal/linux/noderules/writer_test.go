@@ -87,11 +87,29 @@ func TestRefusedChangeFailsAlone(t *testing.T) {
 	expectSameRules(t, want, ns)
 }
 
+// TestRefusedChangeLeavesNoSets covers a change whose new interval sets the kernel accepts, but whose rules it refuses.
+func TestRefusedChangeLeavesNoSets(t *testing.T) {
+	t.Parallel()
+	ns, want := testx.NewNetNS(t), testx.NewNetNS(t)
+	w := startWriter(t, ns, member())
+	startWriter(t, want, member())
+	if err := w.Update(func(n *Node) { *n = refusedDockerHost() }); !rules.IsRefusal(err) {
+		t.Fatalf("the kernel has not refused the rules: %v", err)
+	}
+	expectSameRules(t, want, ns)
+}
+
+// refusedDockerHost returns a node with a rule that exceeds the kernel's limit of 128 instructions.
+func refusedDockerHost() Node {
+	n := dockerHost()
+	n.Docker.Bridges[0].Prefixes = slices.Repeat(n.Docker.Bridges[0].Prefixes, 100)
+	return n
+}
+
 // TestStartWithoutRefusedFeature: if the kernel refuses the rules for managed bridges, the node starts without those bridges.
 func TestStartWithoutRefusedFeature(t *testing.T) {
 	t.Parallel()
-	refused, reduced := dockerHost(), dockerHost()
-	refused.Docker.Bridges[0].Prefixes = slices.Repeat(refused.Docker.Bridges[0].Prefixes, 100) // A rule has at most 128 instructions.
+	refused, reduced := refusedDockerHost(), dockerHost()
 	reduced.Docker.Bridges = nil
 	got, want := testx.NewNetNS(t), testx.NewNetNS(t)
 	startWriter(t, got, refused)
@@ -109,6 +127,8 @@ func TestRepair(t *testing.T) {
 		"chain ip stellar forward { policy drop; }",
 		"insert rule ip stellar forward ip saddr { 192.0.2.7, 192.0.2.9 } accept",
 		"add element ip stellar members { 203.0.113.0/24 }",
+		// An interrupted update leaves a rule that uses a set's temporary copy.
+		"add set ip stellar members-next { type ipv4_addr; flags interval; }; add rule ip stellar allow-from ip saddr @members-next return; flush set ip stellar members",
 		"add chain ip stellar extra { type filter hook input priority 0; }",
 		"add table ip stellar-networks; add table inet stellar",
 	} {

@@ -17,10 +17,9 @@ type TableID struct {
 }
 
 // UpdateInPlace configures the section to rewrite only the sets and chains that have changed, instead of whole tables.
-// It must be called before any other method.
+// It must be called before any other method, and for at most one section of a Keeper.
 //
-// In-place updates are faster for large sets. They also avoid packet loss, because a recreated interval set is briefly
-// empty after the transaction commits.
+// In-place updates are faster for large sets. They also avoid the packet loss that staging_linux.go describes.
 //
 // former lists obsolete tables from earlier releases. They are deleted in the transaction that writes or removes the
 // section.
@@ -99,30 +98,7 @@ func (k *Keeper) baselineFor(d draft, others uint32) (*baseline, error) {
 		return &baseline{s.left, s.tables}, nil
 	}
 	have, err := s.read()
-	if err != nil || len(have.former) == 0 {
-		return &baseline{state: have}, err
-	}
-	// During an upgrade most sets are new. They are filled first, while no rule uses them. If the kernel refuses
-	// a set, it also refuses the transaction that follows, which reports the error.
-	_ = k.exchange(func(c *lastingConn) error {
-		return k.transact(c, []draft{d}, func(recorder *nftables.Conn) error { return have.queueNewSets(recorder, d) })
-	})
-	have, err = s.read()
 	return &baseline{state: have}, err
-}
-
-// queueNewSets queues the draft's sets whose names the kernel does not have yet.
-func (st *state) queueNewSets(c *nftables.Conn, d draft) error {
-	for _, table := range d.tables {
-		absent := slices.DeleteFunc(slices.Clone(table.Sets), func(s Set) bool { return st.sets[setID{table.Family, s.Name}] != "" })
-		if len(absent) == 0 {
-			continue
-		}
-		if err := addSets(c, c.AddTable(&nftables.Table{Name: d.section.name, Family: table.Family}), absent, d.elements); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // hasActiveTable reports whether the table exists and is not dormant.
@@ -165,7 +141,7 @@ func (b *baseline) queueUpdate(c *nftables.Conn, t *nftables.Table, want Table, 
 	return nil
 }
 
-// planSets sorts a table's sets into those to keep, to create and to delete. A set of ranges is recreated when its
+// planSets returns the sets to keep, to create and to delete. An interval set is recreated when its
 // elements change; see Section.sameRanges.
 func (b *baseline) planSets(want Table, elements Elements) (kept []string, added []Set, stale []string) {
 	for _, set := range want.Sets {

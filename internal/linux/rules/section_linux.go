@@ -286,7 +286,7 @@ func (k *Keeper) write(ipv6 ipv6State, drafts ...draft) error {
 				return err
 			}
 		}
-		if err := k.replace(drafts...); err != nil {
+		if err := k.replaceStaged(drafts); err != nil {
 			return err
 		}
 		k.ipv6 = ipv6
