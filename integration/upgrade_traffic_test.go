@@ -43,6 +43,11 @@ func TestUpgradeUnderTraffic(t *testing.T) {
 	machines := []*machine{a, b.machine}
 	before := map[*machine][]string{}
 	for _, m := range machines {
+		// The rules that require the tunnel appear a few seconds after the tunnel carries its first packets.
+		m.eventually(m.name+" requires the tunnel", func() error {
+			_, err := m.host.Output("nft", "list", "table", "ip", layout.FormerSources)
+			return err
+		})
 		m.eventually("the rules can be read", func() (err error) {
 			before[m], err = m.describeRules()
 			return err
