@@ -61,7 +61,7 @@ func withSetting(lines []string, present []setting, key, literal string) []strin
 	return append(lines, "", "["+table+"]", name+" = "+literal)
 }
 
-// linesOfSetting returns the number of lines in the setting that lines begins with. A list or a string may span several lines.
+// linesOfSetting returns how many lines the first setting spans. A list or a string may span several lines.
 func linesOfSetting(lines []string) int {
 	for count := 1; count <= len(lines); count++ {
 		if parsed := settings([]byte(strings.Join(lines[:count], "\n") + "\n")); len(parsed) > 0 {

@@ -17,9 +17,10 @@ type TableID struct {
 }
 
 // UpdateInPlace configures the section to rewrite only the sets and chains that have changed, instead of whole tables.
-// It must be called before any other method, and for at most one section of a Keeper.
+// It must be called before any other method.
 //
 // In-place updates are faster for large sets. They also avoid the packet loss that staging_linux.go describes.
+// That file handles one section per transaction, so only one in-place section of a Keeper may have interval sets.
 //
 // former lists obsolete tables from earlier releases. They are deleted in the transaction that writes or removes the
 // section.

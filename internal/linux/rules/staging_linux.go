@@ -9,15 +9,17 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Some kernels, such as Linux 5.10, activate a transaction's rules before the elements of its interval sets. A rule that
-// uses a set from its own transaction then briefly finds that set empty, and gives packets the wrong verdict. An update
-// in place that creates or recreates interval sets therefore takes three transactions:
+// Some kernels, such as Linux 5.10, activate a transaction's rules before the elements of its interval sets. If one
+// transaction creates both a set and a rule that uses it, the rule briefly sees an empty set and gives packets the wrong
+// verdict. An update in place that creates or recreates interval sets therefore takes three transactions:
 //
 //  1. Create temporary copies of the new sets. No rule uses the copies yet.
-//  2. Apply the whole update, but with rules that use the copies.
+//  2. Apply the whole update, which also creates the real sets. The rules use the copies.
 //  3. Point the rules at the real sets, and delete the copies.
 //
-// Only step 2 changes a verdict. If the process dies between two steps, the next write deletes the copies.
+// Only step 2 changes a verdict. If the process dies between two steps, the next process deletes the copies.
+//
+// A table that is missing, or too damaged to update in place, is written in one transaction.
 
 // copySuffix ends the name of a set's temporary copy.
 const copySuffix = "-next"
@@ -35,20 +37,14 @@ func (k *Keeper) replaceStaged(drafts []draft) error {
 	if i < 0 {
 		return k.replace(drafts...)
 	}
-	d, staged := drafts[i], slices.Clone(drafts)
-	copies := d.planCopies()
-	staged[i] = d.usingCopies(copies)
-	err := k.createCopies(staged[i], copies)
+	err := k.applyWithCopies(drafts, i)
 	if errors.Is(err, ErrRefused) {
-		return k.replace(drafts...) // The kernel refuses the real set too, and replace explains why.
+		return k.replace(drafts...) // replace also tries to recreate the tables, and explains a refusal.
 	}
 	if err != nil {
 		return err
 	}
-	if err := k.replace(staged...); err != nil {
-		_ = k.deleteCopies(d, copies) // If this fails too, the next write deletes the copies.
-		return err
-	}
+	d := drafts[i]
 	have, err := d.section.read()
 	if err != nil {
 		return err
@@ -57,7 +53,22 @@ func (k *Keeper) replaceStaged(drafts []draft) error {
 	return k.replace(d)
 }
 
-// planCopies returns a copy for each non-empty interval set that the draft adds to a table that is in use.
+// applyWithCopies performs steps 1 and 2. It copies the sets of drafts[i], and writes the other drafts as they are.
+func (k *Keeper) applyWithCopies(drafts []draft, i int) error {
+	copies, staged := drafts[i].planCopies(), slices.Clone(drafts)
+	staged[i] = drafts[i].usingCopies(copies)
+	if err := k.createCopies(staged[i], copies); err != nil {
+		return err
+	}
+	err := k.exchange(func(c *lastingConn) error { return k.replaceOn(c, staged) })
+	if err != nil {
+		_ = k.deleteCopies(drafts[i], copies) // If this fails too, the next change of a rule deletes the copies.
+	}
+	return err
+}
+
+// planCopies returns a copy for each non-empty interval set that the draft creates or recreates. It skips the tables
+// that are missing or dormant.
 func (d draft) planCopies() (copies []setCopy) {
 	for _, want := range d.tables {
 		table := &nftables.Table{Name: d.section.name, Family: want.Family}
