@@ -9,12 +9,14 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// GrowNetwork adds Prefix to a network, and then assigns a subnet to every member that lacks one. That assignment is
-// skipped for the network of a compose project. The command is idempotent. Like CreateNetwork, it can fail with
-// ErrPrefixInUse or ErrReclaiming.
+// GrowNetwork extends the address space of a network. The command is idempotent, and has two forms.
 //
-// If Prefix is zero, the command claims a subnet for Node, like ClaimSubnet. The difference is that its log entry is
-// marked with growthLevel. A full network can therefore grow even if the cluster has not used that level before.
+// If Prefix is set, it is added to the network. Every member that lacks a subnet then gets one, unless the network
+// belongs to a compose project. Like CreateNetwork, this can fail with ErrPrefixInUse or ErrReclaiming.
+//
+// If Prefix is zero, the command claims a subnet for Node, and adds a prefix automatically if the network is full.
+// ClaimSubnet does the same, but adds a prefix only once the cluster has reached feature level 3 (see Level).
+// GrowNetwork has no such restriction, because its own log entry raises the cluster to that level.
 type GrowNetwork struct {
 	Node    NodeID
 	Network string

@@ -23,7 +23,8 @@ type HeldNetwork struct {
 	Project    Project      `json:"project,omitzero"`
 }
 
-// Held converts the network to the form in which a node reports it after a recovery.
+// Held bundles n with its access settings, its revision and its subnet holders into a HeldNetwork. A node saves this
+// value so that it can restore the network if a recovery loses it.
 func (n Network) Held(a Access, created Revision, holders ...Fence) HeldNetwork {
 	return HeldNetwork{
 		Name: n.Name, ID: n.ID, Prefix: n.Prefix, SubnetBits: n.SubnetBits, Added: n.Added, Project: n.Project,
@@ -79,11 +80,11 @@ func (n Network) extendedBy(o Network) Network {
 }
 
 // ReclaimNetwork restores a network that was lost in a recovery (see State.Lost), together with the subnets of all
-// known members. The restored network has no grants, has AllowNone, and is marked as State.Reclaimed.
+// known members. The restored network has no grants, has AllowNone, and is marked as State.Reclaimed. If only prefixes
+// were lost, the command restores them and leaves the access settings alone. If nothing was lost, it has no effect.
 //
-// Older networks with the same name or addresses are removed, because they must have been removed before this network
-// was created. If only prefixes were lost, the command restores them and leaves the access settings alone. If nothing
-// was lost, the command has no effect.
+// The recovered state may contain an older network with the same name or addresses. The two cannot have existed at
+// once, so the older one had been deleted, and the recovery brought it back. The command deletes it again.
 //
 // It fails with ErrStaleGeneration outside the reclaim phase of a recovery. It fails with ErrPrefixInUse if the
 // addresses overlap a reservation or a subnet of the default network.
@@ -149,8 +150,11 @@ func (c ReclaimNetwork) apply(t *tx) Result {
 	return Result{}
 }
 
-// reporter looks up a member and checks that it may report state from before a recovery. The cluster must be in the
-// reclaim phase, and the reported revision, seen, must be from an earlier generation.
+// reporter returns the member with this ID, after checking that it may report a change that a recovery has lost. The
+// second argument is the revision of that change.
+//
+// Each recovery increases the cluster's generation and starts the reclaim phase, in which nodes report what they
+// remember. A report is valid only during that phase, and only for a change from an earlier generation.
 func (t *tx) reporter(id NodeID, seen Revision) (Node, error) {
 	n, err := t.member(id)
 	switch {

@@ -41,19 +41,24 @@ func (r Revocation) validate() error {
 	return fmt.Errorf("%w: a revocation names one client, grant, port, token or member, and a revision", ErrInvalid)
 }
 
-// ReportRevoked reapplies a revocation that was lost in a recovery. It never grants access. The subnets of a removed
-// member are quarantined.
+// ReportRevoked repeats a removal that a recovery has undone. Recovering from an old state can bring back a client,
+// grant, port, join token or member. A node that remembers the removal reports it with this command, which never grants
+// access.
 //
-// The command has no effect on a client, grant or port that is newer than the revocation. A node cannot report its own
-// removal, and only a server can report the removal of a server. The command fails with ErrStaleGeneration outside the
-// reclaim phase.
+// A client, grant or port is kept if it is newer than the reported removal.
+//
+// If the command removes a member, that member's subnets are quarantined. A node cannot report its own removal, and
+// only a server can report the removal of a server.
+//
+// Reports are accepted only in the phase that follows a recovery (see Cluster.Reclaim). At other times the command
+// fails with ErrStaleGeneration.
 type ReportRevoked struct {
 	Node NodeID
 	Revocation
 }
 
-// missing reports whether applying the report would change the state.
-func (c ReportRevoked) missing(s *State) bool {
+// changesState reports whether applying c would have any effect on s.
+func (c ReportRevoked) changesState(s *State) bool {
 	switch {
 	case c.Token != "":
 		k, known := s.tokens.get(c.Token)
@@ -76,7 +81,7 @@ func (c ReportRevoked) apply(t *tx) Result {
 	if err := c.validate(); err != nil {
 		return Result{Err: err}
 	}
-	if _, err := t.reporter(c.Node, c.At); err != nil || !c.missing(t.State) {
+	if _, err := t.reporter(c.Node, c.At); err != nil || !c.changesState(t.State) {
 		return Result{Err: err}
 	}
 	switch {

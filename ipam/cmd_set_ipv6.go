@@ -10,8 +10,8 @@ import (
 // IPv6Level is the Level that introduced IPv6.
 const IPv6Level = 3
 
-// These settings configure IPv6. Only SetIPv6 changes them, because the generic Set command is also applied by releases
-// without IPv6.
+// These settings configure IPv6. Only SetIPv6 changes them. If the generic Set command accepted these keys, the
+// replicas would diverge, because older versions of Stellar would reject the same log entry.
 const (
 	settingIPv6       = "ipv6" // ipv6On, or absent
 	settingIPv6Prefix = "ipv6-prefix"
@@ -37,8 +37,11 @@ func (s *State) IPv6Prefix() netip.Prefix {
 // /96, or if IPv6 would be enabled without a prefix.
 type SetIPv6 struct {
 	On *bool // nil leaves the setting unchanged
-	// Prefix replaces the cluster's prefix if On is nil. If On is set, Prefix is used only if the cluster has no prefix
-	// yet, so that a node with stale state cannot renumber the containers.
+	// Prefix is the cluster's new IPv6 prefix. It replaces an existing prefix only if On is nil.
+	//
+	// If On is non-nil, Prefix is just a default for a cluster that has none yet. A node can thus always send a random
+	// prefix when it enables IPv6. Even if its view of the cluster is stale, it cannot renumber the containers by
+	// accident.
 	Prefix netip.Prefix
 }
 

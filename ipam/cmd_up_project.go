@@ -106,7 +106,8 @@ func (c UpProject) apply(t *tx) Result {
 	return Result{}
 }
 
-// claimFormer gives the subnet k to a node, if k is free and the node has no subnet in that network.
+// claimFormer tries to give a node its previous subnet k again. It does nothing if k is no longer available, or if the
+// node already has a subnet in k.Network.
 func (t *tx) claimFormer(k SubnetKey, node Node) {
 	n, _ := t.networks.get(k.Network)
 	isSubnetOfNetwork := k.Prefix.Bits() == n.SubnetBits && k.Prefix == k.Prefix.Masked() && n.covers(k.Prefix)
@@ -146,7 +147,7 @@ func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 		}
 	}
 	for i, s := range steps {
-		if steps[i].Network, err = c.place(t, s, taken, replaced); err != nil {
+		if steps[i].Network, err = c.ensureRoom(t, s, taken, replaced); err != nil {
 			return nil, err
 		}
 		taken = append(taken, steps[i].Prefixes()...)
@@ -193,9 +194,9 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 	return projectStep{Network: n, internal: d.Internal}, nil
 }
 
-// place returns the step's network, after ensuring that it has room for the node's subnet. It picks a new prefix if
-// necessary.
-func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
+// ensureRoom checks that the planned network s.Network has room for a subnet for c.Node. It returns that network, with
+// a newly chosen prefix if one is needed. It does not change the state.
+func (c UpProject) ensureRoom(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
 	n = s.Network
 	switch _, hasSubnet := t.SubnetIn(n.Name, c.Node); {
 	case !s.create && hasSubnet:

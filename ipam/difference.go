@@ -18,8 +18,11 @@ type Difference struct {
 	Snapshot, Before, After string
 }
 
-// Differences compares the operator-managed objects in a snapshot with the states before and after its restore. The
-// result is sorted by kind and name. It includes a join token only if the token is unused in the snapshot.
+// Differences shows what restoring a snapshot has changed, and where the outcome differs from the snapshot. Its
+// arguments are the snapshot, the state before the restore, and the state after it.
+//
+// It lists the operator-managed objects that are not the same in all three, sorted by kind and name. A join token is
+// included only if it is unused in the snapshot.
 func Differences(snapshot, before, after *State) (out []Difference) {
 	s, b, a := snapshot.describe(), before.describe(), after.describe()
 	all := maps.Clone(s)
@@ -55,7 +58,8 @@ type label struct{ kind, name string }
 
 const tokenUnused = "unused"
 
-// describe returns the value of each object that operators manage.
+// describe renders each operator-managed object as human-readable text, so that Differences can compare states. The map
+// is keyed by kind and name. For example, {"grant", "web -> db"} maps to "allowed".
 func (s *State) describe() map[label]string {
 	out := map[label]string{}
 	for name, n := range s.networks.all() {

@@ -10,8 +10,8 @@ type Holdings struct {
 	At       Revision      `json:"at"`       // the revision of the replaced state
 	Networks []HeldNetwork `json:"networks"` // the networks in which the node holds a subnet
 	Revoked  []Revocation  `json:"revoked"`
-	// Members, Clients and Grants existed in the replaced state. They are used only for comparison, and are never added
-	// to the recovered state.
+	// Members, Clients and Grants list what the node knew before the recovery. Comparing them with the recovered state
+	// shows what the recovery has lost or brought back. They are never added to the recovered state.
 	Members map[NodeID]string   `json:"members"` // node names, excluding routers
 	Clients map[string][32]byte `json:"clients"` // public keys by client name
 	Grants  []Grant             `json:"grants"`
@@ -64,11 +64,12 @@ func (s *State) Holdings(node NodeID) Holdings {
 	return h
 }
 
-// Reclaim returns the commands that add the missing parts of h to a recovered state. The caller must propose them in
-// order, so that revocations come first. The result is empty if nothing is missing.
+// Reclaim returns the commands that bring the recovered state s up to date with h. The first commands repeat
+// revocations that the recovery has undone. The rest restore the node's networks and subnets. The caller must propose
+// them in this order. The result is empty if s is already up to date.
 func (h Holdings) Reclaim(s *State) (commands []Command) {
-	for _, r := range slices.Concat(h.Revoked, h.unrecorded(s)) {
-		if c := (ReportRevoked{h.Node, r}); c.missing(s) {
+	for _, r := range slices.Concat(h.Revoked, h.inferRevocations(s)) {
+		if c := (ReportRevoked{h.Node, r}); c.changesState(s) {
 			commands = append(commands, c)
 		}
 	}
@@ -89,9 +90,9 @@ func (h Holdings) Reclaim(s *State) (commands []Command) {
 	return commands
 }
 
-// Claimable reports whether the node f.Node should claim the subnet f.Subnet again. It should if f's epoch is newer
-// than the stored epoch. If the epochs are equal, it should only if the subnet is quarantined and still recorded as
-// that node's.
+// Claimable reports whether f.Node should claim f.Subnet again after a recovery. That is true in two cases:
+//   - The epoch in f is newer than the subnet's epoch in s.
+//   - The epochs are equal, and the subnet is quarantined but still recorded as belonging to f.Node.
 func (s *State) Claimable(f Fence) bool {
 	sub, _ := s.subnets.get(f.Subnet)
 	order := f.Epoch.Compare(sub.Epoch)
@@ -99,10 +100,12 @@ func (s *State) Claimable(f Fence) bool {
 	return order > 0 || ownIsQuarantined
 }
 
-// unrecorded returns revocations for the clients and grants that were removed without a tombstone. Clusters below
-// revisionLevel wrote no tombstones, so these removals must be inferred. An object in s counts as removed if it was
-// created before h was saved, yet h does not contain it.
-func (h Holdings) unrecorded(s *State) (revoked []Revocation) {
+// inferRevocations finds clients and grants that a recovery has brought back, but whose removal left no tombstone. A
+// cluster writes tombstones only once it has reached feature level 3 (revisionLevel).
+//
+// The node saved h before the recovery, and s is the recovered state. If an object in s is older than h, the node must
+// once have known it. So if h lacks the object, it had been removed.
+func (h Holdings) inferRevocations(s *State) (revoked []Revocation) {
 	for c, l := range s.Clients() {
 		if s.revision(clientObject(c.Key)) == (Revision{}) && l.Since < h.At.Index && h.Clients[c.Name] != c.Key {
 			revoked = append(revoked, Revocation{At: h.At, Client: c.Key})
@@ -128,7 +131,8 @@ func (h Holdings) UnknownMembers(s *State) (names []string) {
 	return names
 }
 
-// MissingClients returns the sorted names of the clients in h that are missing from s without having been removed.
+// MissingClients returns the sorted names of the clients that a recovery has lost. These are in h, but not in the
+// recovered state s. A client does not count if s records that it was removed on purpose.
 func (h Holdings) MissingClients(s *State) (names []string) {
 	for name, key := range h.Clients {
 		if c, _ := s.clients.get(name); c.Key != key && s.tombstone(clientObject(key)) == (Revision{}) {

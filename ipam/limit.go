@@ -62,7 +62,8 @@ type grower interface {
 	growth(s *State) []growth
 }
 
-// Grows reports whether the envelope may add to a table with a limit.
+// Grows reports whether any command in e can add rows to a size-limited table. If so, the commands must be checked with
+// State.Admit before they are proposed.
 func (e Envelope) Grows() bool {
 	for _, c := range e.Commands {
 		if _, ok := c.(grower); ok {
@@ -192,7 +193,8 @@ func (c ReserveAddress) growth(s *State) []growth {
 	return []growth{{reservationLimit, 1}}
 }
 
-// growth implements grower, also for JoinRouter, which embeds RegisterNode.
+// growth counts a new node against MaxNodes and MaxNodeIncarnations. JoinRouter embeds RegisterNode, so routers are
+// counted here too.
 func (c RegisterNode) growth(s *State) []growth {
 	if _, known := s.nodes.get(c.Node); known {
 		return nil
@@ -213,7 +215,7 @@ func (c JoinNode) growth(s *State) []growth {
 	return append(c.RegisterNode.growth(s), growth{subnetLimit, s.countOperatorNetworks()}, growth{reservationLimit, len(p.blocks)})
 }
 
-// growth implements grower. Subnets of the default network are exempt from the limit, because a member needs such a
+// growth counts a new subnet against MaxSubnets. A claim in the default network is exempt, because a member needs that
 // subnet to start.
 func (c ClaimSubnet) growth(s *State) []growth {
 	n, exists := s.networks.get(c.Network)

@@ -49,7 +49,8 @@ func (m *merger) pick(o object, v versions) *State {
 	return from
 }
 
-// now returns the revision of the restore, or zero if the cluster is below revisionLevel.
+// now returns the current logical time: the revision to record for changes that the restore itself makes. It is zero if
+// the cluster does not record revisions yet; see revisionLevel.
 func (m *merger) now() Revision { return (&tx{State: m.out}).now() }
 
 // tombstones merges the tombstones of the backup and the live state. Later steps delete the tombstone of each object
@@ -68,9 +69,10 @@ func (m *merger) tombstones() error {
 	return nil
 }
 
-// settings keeps the newer version of each DNS record and setting. It also restores entries that were deleted after the
-// backup, unless that would open ports. It prefers the live state's relay, because the leader chooses the relay
-// automatically.
+// settings merges the DNS records and settings of the backup and the live state. Unless the restore is exact, the most
+// recent change to an entry wins, with two exceptions:
+//   - An entry that was deleted after the backup is restored, unless that would open ports.
+//   - The live state's relay is always preferred, because the leader chooses the relay automatically.
 func (m *merger) settings() error {
 	for i, s := range m.both() {
 		for key := range s.settings.all() {
@@ -105,9 +107,11 @@ func (m *merger) settings() error {
 // must not bring it back.
 func opensPorts(key string) bool { return key == settingIPv6 || strings.HasPrefix(key, settingPort) }
 
-// clients merges the WireGuard clients and their leases from the backup and the live state. A client is dropped if
-// either state records a later removal of it. This also applies to an exact restore, because a restore must never
-// revive or revoke a credential.
+// clients merges the WireGuard clients and their leases from the backup and the live state. A client from one state is
+// dropped if the other state shows that it has since been removed.
+//
+// This holds even for State.ForExactRestore, which otherwise prefers the backup. Going back to a backup must neither
+// revive a revoked client nor lock out a client that was added later.
 func (m *merger) clients() error {
 	leases, lengths := map[string]leaseKey{}, m.out.reservationLengths()
 	for k, r := range m.out.leases.all() {
@@ -123,7 +127,7 @@ func (m *merger) clients() error {
 		for c, l := range s.Clients() {
 			_, named := m.out.clients.get(c.Name)
 			duplicate := named || keys[c.Key]
-			if duplicate || m.revoked(s, c, l) || !m.freeClientAddress(s, l, lengths) {
+			if duplicate || m.mayBeRevoked(s, c, l) || !m.claimClientAddress(s, l, lengths) {
 				continue
 			}
 			owner := ownerKey(l.Owner)
@@ -144,8 +148,10 @@ func (m *merger) clients() error {
 	return nil
 }
 
-// revoked reports whether a client from the state s may have been removed in the other state.
-func (m *merger) revoked(s *State, c Client, l Lease) bool {
+// mayBeRevoked reports whether the client c may have been removed since it was added to s. If s is the backup, it looks
+// for the removal in the live state, and vice versa. The answer is not always certain, because tombstones can be
+// missing.
+func (m *merger) mayBeRevoked(s *State, c Client, l Lease) bool {
 	o := clientObject(c.Key)
 	added := s.revision(o)
 	if s == m.live {
@@ -154,14 +160,17 @@ func (m *merger) revoked(s *State, c Client, l Lease) bool {
 	if m.live.age(o, false).after(added) {
 		return true
 	}
-	// Below revisionLevel, removals leave no tombstone. A client is then safe to restore only if it is newer than the
-	// live state.
+	// A client without a revision dates from before the cluster kept tombstones, so it may have been removed without a
+	// trace. Assume that it was, unless it was added after the live state's last log entry.
 	return added == Revision{} && l.Since <= m.live.index
 }
 
-// freeClientAddress reports whether a client from the state s can keep its address. A client from the live state takes
-// precedence over the backup's leases and reservations, and such reservations are deleted.
-func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCounts) bool {
+// claimClientAddress reports whether a client can keep its address l.Addr in the merged state. The client comes from s,
+// which is either the backup or the live state.
+//
+// A client from the backup loses its address to a conflicting live lease or to a reservation. A client from the live
+// state wins such conflicts, and any reservation that covers its address is deleted from the merged state.
+func (m *merger) claimClientAddress(s *State, l Lease, lengths map[string]blockCounts) bool {
 	was, _ := s.subnets.get(l.Subnet)
 	sub, _ := m.out.subnets.get(l.Subnet)
 	stillHeld := sub.State == Held && sub.Epoch == was.Epoch && sub.Mode == was.Mode
@@ -186,7 +195,8 @@ func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCo
 	return true
 }
 
-// clientOrContainer reports whether a lease belongs to a container or to a client that still exists.
+// clientOrContainer returns false if l belongs to a WireGuard client that no longer exists. It returns true for all
+// other leases, including every container's.
 func (t *tables) clientOrContainer(l Lease) bool {
 	_, exists := t.clients.get(l.Owner.ID)
 	return exists || l.Owner.Kind != OwnerClient

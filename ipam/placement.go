@@ -15,8 +15,8 @@ const placementLevel = 4
 // maxServiceList is the maximum length of a list in a Placement, in bytes.
 const maxServiceList = 8192
 
-// Placement lists the services of a compose project that the user has assigned to a node, whether or not they are
-// running. The lists are comma-separated. Removing the node deletes its placements.
+// Placement records which services of a compose project are assigned to a node, whether or not they are running.
+// Services, Named, Volumes and Uses are comma-separated lists. Removing the node deletes its placements.
 type Placement struct {
 	Node     NodeID `json:"node"`
 	Project  string `json:"project"`
@@ -104,8 +104,8 @@ func (c SetPlacement) checkSizes() error {
 	return errors.Join(errs...)
 }
 
-// growth implements grower, so that the command passes through State.Admit. It returns nil, because Admit checks the
-// per-node limit separately.
+// growth exists only to make Envelope.Grows return true, so that State.Admit is called for this command. It returns nil
+// because placements have no cluster-wide limit. Admit checks the per-node limit MaxPlacements separately.
 func (c SetPlacement) growth(*State) []growth { return nil }
 
 func (c SetPlacement) pb() (*ipampb.Command, error) {

@@ -13,8 +13,10 @@ import (
 const portForwardLevel = 4
 
 // settingPort is the key prefix of the settings that store port forwards. The rest of the key encodes the ListenPort.
-// Storing forwards as settings gives them revisions and tombstones. Only commands of portForwardLevel write these
-// settings.
+// Storing forwards as settings gives them revisions and tombstones.
+//
+// The generic Set command rejects these keys. They are written by dedicated commands such as AddPortForward, which
+// require every member to support port forwards.
 const settingPort = "port/"
 
 // maxForwardedRange is the maximum of ListenPort.Count.

@@ -167,7 +167,8 @@ func pruneTombstones(table *tree[object, Revision]) {
 	}
 }
 
-// now returns the revision of the entry being applied, or zero if the cluster is below revisionLevel.
+// now returns the current logical time, which is the revision of the log entry being applied. It is zero if the cluster
+// does not record revisions yet; see revisionLevel.
 func (t *tx) now() Revision {
 	if !t.atLevel(revisionLevel) {
 		return Revision{}

@@ -30,8 +30,11 @@ func (p *parts) blockPlain() error {
 	})
 }
 
-// runWays maintains the paths to the peers until ctx ends. Before it returns, it ends any grace period of
-// encrypt=always, so that unencrypted traffic is blocked while the agent is down.
+// runWays maintains the paths to the peers until ctx ends.
+//
+// When encrypt=always is turned on, unencrypted traffic stays allowed for a few seconds while the peers switch to the
+// tunnel. If the agent stops during this grace period, runWays blocks that traffic at once, because nothing would block
+// it while the agent is down.
 func (p *parts) runWays(ctx context.Context) error {
 	err := p.Ways.Run(ctx, p.Routes.Changed)
 	if p.Ways.EndGrace() {

@@ -119,8 +119,11 @@ func (n *Node) reportKernel(add membership.AddCheck) {
 	}
 }
 
-// ofMember returns a getter for a backend that depends only on the cluster membership. Unlike a getter from the
-// function `of`, this getter works even while the kernel refuses Stellar's rules or interfaces.
+// ofMember returns a function that gets an API backend by calling pick. Use it for backends that need only the cluster
+// membership.
+//
+// Most backends are unavailable until the node is ready. A node cannot become ready while its kernel refuses Stellar's
+// rules or interfaces, but it is still a member. The returned function therefore works in that state too.
 func ofMember[T any](n *Node, pick func(*cluster.Member) T) func() (T, error) {
 	whenReady := of(n, func(p *parts) T { return pick(p.Member) })
 	return func() (T, error) {

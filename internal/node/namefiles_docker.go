@@ -39,8 +39,10 @@ func (f nameFiles) relay(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 	return agent.ResolvConf{State: agent.ResolvConfStellar}, nil
 }
 
-// setRelay registers a container with the DNS server. A sidecar uses the relay of its main container. It must not
-// register that relay itself, because the main container may be removing it at the same time.
+// setRelay asks the DNS server to set up a relay for the container.
+//
+// It does nothing for a sidecar, which shares the relay of its main container. Setting up that relay again could race
+// with its removal when the main container stops.
 func (f nameFiles) setRelay(ctx context.Context, config control.Relay, n agent.Named) error {
 	if n.Sidecar {
 		return nil
@@ -67,21 +69,25 @@ func (f nameFiles) keepDockerNames(ctx context.Context, c resolvconf.Container, 
 	}
 	f.offers.SetFallback(n.Addr, n.Docker.ID, n.Docker.PeerNames)
 	c.Fallback, c.ResolvConf.Cover, c.Hosts = dockerstate.EmbeddedResolver, false, resolvconf.File{Keep: true}
-	// Docker resolves only unqualified names, so make the resolver try those first. Remove Stellar's search domain,
-	// which Stellar's server does not need. Otherwise the name of a stopped Docker container "db" could resolve to an
-	// unrelated "db" in Stellar.
+	// Docker's server resolves only unqualified names such as "db", so the resolver must try those first (ndots:0).
+	//
+	// Also remove Stellar's search domain. If Docker's container "db" is stopped, the resolver would retry with that
+	// domain, and could find an unrelated "db" in Stellar. Stellar's server resolves short names without the domain.
 	c.Search, c.Domain = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == c.Domain }), ""
 	if !slices.ContainsFunc(c.Options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
 		c.Options = append([]string{"ndots:0"}, c.Options...)
 	}
-	// A failure is harmless. The relay works without the file, and a container that is still being created has no file
-	// to update.
+	// Update the container's resolv.conf. A failure is harmless, because the DNS relay works without this update.
+	// Besides, a container that is still being created has no resolv.conf to update.
 	_, _ = f.Mounter.Mount(ctx, c)
 }
 
-// useDockerResolvers configures a container that gets Stellar's resolv.conf because it lacks Docker's embedded DNS
-// server. On the default bridge, external names are resolved by the servers that Docker chose for the container. While
-// Stellar's DNS server is down, queries go directly to the first of these servers.
+// useDockerResolvers makes a container on Docker's default bridge keep the upstream name servers that Docker chose for
+// it.
+//
+// Such a container has no embedded DNS server from Docker, so it gets Stellar's resolv.conf. Stellar's DNS server then
+// forwards queries for external names to the upstream servers. While Stellar's server is down, queries go directly to
+// the first IPv4 upstream.
 func (f nameFiles) useDockerResolvers(ctx context.Context, c *resolvconf.Container, n agent.Named) error {
 	d := n.Docker
 	// If the file is missing, the host's name servers are used.

@@ -13,7 +13,8 @@ const (
 	// while the server is starting.
 	dnsPollInterval, dnsStartInterval = time.Second, 100 * time.Millisecond
 	dnsStatusTimeout                  = time.Second
-	// dnsIdleInterval replaces dnsPollInterval while the server holds its port and no network is internal.
+	// dnsIdleInterval is a slower interval for the same check. Only the firewall rules of internal networks depend on
+	// the result. So the agent slows down if there is no internal network and the last check was positive.
 	dnsIdleInterval = 10 * time.Second
 )
 
@@ -22,8 +23,8 @@ func (n *Node) dnsClient() *control.Client {
 	return control.NewClient(control.SocketOf(n.opts.Config.SocketPath()))
 }
 
-// ownsDNSPort reports whether the DNS server holds port 53 at the gateway. known is false while
-// the server starts or hands over to its successor.
+// ownsDNSPort reports whether port 53 of the gateway is served by Stellar's DNS server. The second result is false if
+// that cannot be determined yet, for example while the server is starting or handing over to a new process.
 func (p *parts) ownsDNSPort(ctx context.Context, cl *control.Client) (own, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, dnsStatusTimeout)
 	defer cancel()
@@ -35,8 +36,10 @@ func (p *parts) ownsDNSPort(ctx context.Context, cl *control.Client) (own, known
 	return own, own
 }
 
-// presetOwnDNS tells netsetup whether the DNS server holds port 53. It must run before the rules are written, so that
-// restarting the agent does not interrupt DNS for internal networks.
+// presetOwnDNS tells netsetup at startup whether Stellar's DNS server holds port 53 of the gateway.
+//
+// Until netsetup knows that it does, its firewall rules block internal networks from that port. Call presetOwnDNS
+// before the rules are first written, or each restart of the agent would interrupt DNS in those networks.
 func (n *Node) presetOwnDNS(ctx context.Context, p *parts) error {
 	if !n.opts.Config.DNS.Enabled {
 		return nil

@@ -10,7 +10,8 @@ import (
 type Copies struct {
 	Nodes   []string // sorted
 	Unnamed []string // the nodes on which the user has not named the service in a command
-	// UnnamedRecords counts the nodes in Unnamed that nevertheless have the service assigned to them.
+	// UnnamedRecords counts the nodes that have recorded the service as their own, although the user never named it in
+	// a command there. This happens, for example, when the agent records a service because its container has started.
 	UnnamedRecords int
 	KeepData       bool
 }

@@ -48,17 +48,20 @@ func Changed(p api.Placement, c api.PlacementChange) api.Placement {
 	}
 }
 
-// Placements returns the placements of all nodes, sorted by project and node. The local node's records come from the
-// argument own, and all other records come from published.
+// Placements describes each compose project on each node. The result is sorted by project and node.
 //
-// Running services are derived from subnets and leases, so the result also covers nodes without a record.
+// A placement combines two sources. The node's record says which services are assigned to it. The subnets and leases in
+// s show which services are running, even on a node that has no record.
+//
+// The caller passes the local node's records in own, and the other nodes' records in published.
 func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []api.Placement) (list []api.Placement) {
 	type key struct {
 		node    ipam.NodeID
 		project string
 	}
 	all := map[key]api.Placement{}
-	// A guest is a node that is in a project's network only because another project uses that network.
+	// A subnet in a project's network normally means that the project is up on that node. Guests are the exception: if
+	// a node runs project A, and A uses a network of project B, then the node is only a guest of B.
 	guests := map[key]bool{}
 	record := func(node ipam.NodeID, name string, p api.Placement) {
 		p.Node = name

@@ -21,7 +21,8 @@ import (
 
 // Project is a compose project as one machine sees it.
 type Project struct {
-	// Own is this machine's placement. The caller may edit its lists of services, and later verdicts use them.
+	// Own is this machine's placement. The caller may edit its lists of services. Methods such as Has and Verdict then
+	// use the edited lists.
 	Own api.Placement
 
 	namesakes []api.Placement // all other machines that use the project's name
@@ -46,8 +47,9 @@ func On(node, name string, all []api.Placement) Project {
 	return Of(api.Placement{Project: name, Node: node}, all)
 }
 
-// Of builds the Project from the point of view of the placement own. The list may include own itself and the placements
-// of other projects.
+// Of returns a project as one machine sees it. The first argument is that machine's placement. The second holds the
+// cluster's placements, and need not be filtered: Of picks the entries that other machines have for the same project
+// name.
 func Of(own api.Placement, all []api.Placement) Project {
 	p := Project{Own: own, namesakes: filter(all, func(other api.Placement) bool {
 		isOwn := other.Local == own.Local && other.Node == own.Node
@@ -76,10 +78,11 @@ type Command struct {
 	OwnNetworks bool     // At least one of the project's networks is not external.
 }
 
-// ForCommand returns the project as it will be once the command has run.
+// ForCommand returns the project as it will be once the compose command c has run on this machine.
 //
-// A project with networks of its own joins other machines only with --join. A project with only external networks
-// also joins the namesakes that run in one of these networks.
+// The command may make this machine share the project with other machines that use the same project name. Normally that
+// requires --join. If all of the project's networks are external, it is enough that another machine runs the project in
+// one of them.
 func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
 	own.Networks = slices.Concat(own.Networks, c.Networks)
 	p := Of(own, all)
@@ -103,13 +106,15 @@ func (p Project) AcceptingJoin() Project {
 	return p
 }
 
-// afterJoin returns the project with the members and peers that it has once this machine is marked as joined.
+// afterJoin predicts the effect of a join. It returns a copy of p whose members and peers are computed as if Own.Joined
+// were true.
 func (p Project) afterJoin() Project {
 	marked := p.Own
 	marked.Joined = true
 	p.members = Of(marked, p.namesakes).members
-	// If no member has services, --join must refer to another machine with this project name. Prefer machines on which
-	// the project is running.
+	// The peers are normally the project's other members. If none of them has services, assume that the user wants to
+	// join a machine that is not a member yet, but uses the same project name. Prefer machines on which the project is
+	// running.
 	for _, candidates := range [][]api.Placement{p.members, filter(p.namesakes, isRunning), p.namesakes} {
 		if p.peers = filter(candidates, mayHaveServices); len(p.peers) > 0 {
 			break
@@ -123,20 +128,23 @@ func (p Project) Members() []string {
 	return slices.Sorted(slices.Values(append(nodesOf(p.members), p.Own.Node)))
 }
 
-// Peers returns the other machines whose services this machine must respect. These are the members that have services.
+// Peers returns the project's other members that may have services. Their placements decide whether a service belongs
+// on another machine.
 //
-// After a machine joins a stopped project, it is the only member until the other machine's agent accepts the join.
-// Meanwhile, the machines with a stopped project of this name count as peers, so that this machine does not duplicate
-// their databases.
+// There is one special case. Suppose that this machine joins a project that is stopped on machine B. B does not become
+// a member until its agent accepts the join, so this machine could duplicate B's databases in the meantime. To prevent
+// that, a joined machine without other members treats every stopped project of the same name as a peer.
 func (p Project) Peers() []api.Placement { return p.peers }
 
 // Split reports whether the project is, or was, on several machines.
 func (p Project) Split() bool { return p.Own.Joined || len(p.peers) > 0 }
 
-// MaySplit reports whether ForCommand could find the project split. If not, a command need not read the compose files.
+// MaySplit reports whether the project might span several machines. If it returns false, the result of ForCommand is
+// never split either, so the caller need not read the compose files to find out.
 func (p Project) MaySplit() bool { return p.Own.Joined || len(p.namesakes) > 0 }
 
-// HasJoined reports whether this machine's record already says that the project is split.
+// HasJoined reports whether this machine's record of the project is marked as joined. The mark means that this machine
+// shares the project with other machines, or once did.
 func (p Project) HasJoined() bool { return p.Own.Joined }
 
 // IsActive reports whether this machine has a subnet or an address for the project.

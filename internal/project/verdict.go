@@ -14,8 +14,10 @@ import (
 // Has reports whether the service is assigned to this machine.
 func (p Project) Has(service string) bool { return slices.Contains(p.Own.Services, service) }
 
-// HomeOf returns the names of the other machines to which the service is assigned. It ignores case, because the
-// services of a machine without a record are inferred from DNS names.
+// HomeOf returns the names of the other machines to which the service is assigned.
+//
+// If a machine has not recorded its services, their names are inferred from DNS names, which do not preserve case.
+// HomeOf therefore ignores case.
 func (p Project) HomeOf(service string) []string {
 	return nodesOf(filter(p.peers, func(peer api.Placement) bool {
 		return slices.ContainsFunc(peer.Services, func(name string) bool { return strings.EqualFold(name, service) })
@@ -27,20 +29,22 @@ func (p Project) OnlyElsewhere(service string) bool {
 	return !p.Has(service) && len(p.HomeOf(service)) > 0
 }
 
-// Inherits reports whether this machine may claim a service that already has a local container. It applies when the
-// machine has no record of the project yet.
+// Inherits reports whether an existing local container is reason enough to assign its service to this machine. Callers
+// use it to build the initial list of services when this machine has not recorded one yet.
 func (p Project) Inherits(service string) bool {
-	// If another machine has claimed the service, the container may be left over from plain Docker. In that case,
-	// require that the local project already uses Stellar's networks.
+	// If the service is already assigned to another machine, the local container may be just a leftover from before the
+	// project moved to Stellar. So count the container only if the project already uses Stellar's networks here.
 	return len(p.HomeOf(service)) == 0 || p.Own.Up || slices.Contains(p.Own.Running, service)
 }
 
 // Service describes a service that is about to start on this machine.
 type Service struct {
 	Name string
-	// FormerNames lists the services whose data this service mounts. It is used to detect renamed services. For
-	// example, suppose that "db" runs on another machine and the user renames it to "postgres". Without FormerNames,
-	// "postgres" would look like a new service, and a second, empty database could start here.
+	// FormerNames lists the names that this service may have had before a rename. They are found through its volumes:
+	// if it mounts a volume recorded for "db", then "db" is a former name.
+	//
+	// Suppose that "db" runs on another machine and the user renames it to "postgres". Without FormerNames, "postgres"
+	// would look like a new service, and a second, empty database could start here.
 	FormerNames []string
 	KeepsData   bool // see workload.KeepsData
 }
@@ -61,8 +65,9 @@ func (p Project) Verdict(s Service) workload.Verdict {
 
 // ContainerVerdict decides whether a container belongs on this machine, regardless of which tool started it.
 //
-// A container on the wrong machine loses its DNS names, and the user is not asked first. To be safe, ContainerVerdict
-// therefore ignores a service's assignment to another machine unless that assignment is certain.
+// It is more cautious than Verdict, because the result workload.Stray makes the agent remove the container from DNS
+// without asking the user. If there is doubt that the service belongs to another machine, the container is allowed to
+// stay.
 func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	if !p.trustsClaimsOn(c.Service) {
 		p.peers = nil
@@ -78,24 +83,27 @@ func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	return p.Verdict(s)
 }
 
-// trustsClaimsOn reports whether a service's assignment to other machines is certain enough to remove a local container
-// from DNS.
+// trustsClaimsOn reports whether to believe other machines that claim the service as their own. Believing a wrong claim
+// could remove a legitimate local container from DNS.
 func (p Project) trustsClaimsOn(service string) bool {
 	anyJoined := p.Own.Joined || slices.ContainsFunc(p.members, isJoined)
 	if !anyJoined || p.Own.Recorded {
 		return anyJoined
 	}
-	// Portainer and early releases deploy without a record, so this machine may hold the original data. If there is
-	// only one other member, that member may have joined this machine. Therefore require at least two other members
-	// that joined explicitly or share a network with this machine.
+	// This machine has not recorded its services, as happens when Portainer or an early release deploys the project. It
+	// may still be where the service first ran and has its data. A single other member could be a newcomer that joined
+	// later.
+	//
+	// So believe a claim only if there are at least two other members. Count only members that joined explicitly or
+	// share a network with this machine.
 	related := filter(p.members, func(m api.Placement) bool { return isDeclared(m) || sharesNetworkWith(p.Own)(m) })
 	isClaimed := slices.ContainsFunc(related, func(m api.Placement) bool { return slices.Contains(m.Services, service) })
 	return len(related) >= 2 && isClaimed
 }
 
-// SplitServices returns the services of all projects that are marked as joined. The outer key is the project, and the
-// inner key is the service name in lower case. The value is true if the service is assigned only to nodes other than
-// self. The result is never nil.
+// SplitServices returns the services of multi-machine projects, which it recognizes by Placement.Joined. In the result,
+// m[project][service] is true if the service is assigned only to other nodes, and false if it is assigned to self.
+// Service names are in lower case. The result is never nil.
 func SplitServices(all iter.Seq[ipam.Placement], self ipam.NodeID) map[string]map[string]bool {
 	placed := map[string]map[string]bool{}
 	for p := range all {

@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// checkIPv6 reports whether this node has set up the cluster's IPv6 prefix and has IPv6 routes to all peers.
+// checkIPv6 adds the status check for IPv6. The check passes if this node has set up the cluster's IPv6 prefix and has
+// IPv6 routes to all peers.
 func checkIPv6(prefix netip.Prefix, host netsetup.IPv6Status, list []routes.Status, add addCheck) {
 	var cut []string
 	reason := ""

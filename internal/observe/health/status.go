@@ -25,8 +25,9 @@ import (
 const Mode = "mode"
 
 const (
-	// DockerPending names a warning that appears while a running dockerd lacks a --docker network. `stellar wait ready`
-	// and `stellar status --wait` wait until the warning disappears.
+	// DockerPending is the name of a warning about a missing Docker network. A network from `stellar network create
+	// --docker` must also exist in Docker. The warning appears while dockerd is running but does not have that network
+	// yet. `stellar wait ready` and `stellar status --wait` wait until it disappears.
 	DockerPending = "docker-pending"
 	// RecentJoin is the name of an informational check, whose state is always OK. The check appears while other
 	// warnings may be due to a node that has just joined. `stellar status --wait` waits until the check disappears.
@@ -43,7 +44,8 @@ type Backend struct {
 	Parts service.Ready
 	// Phase describes what the node is waiting for while it starts.
 	Phase func() string
-	// Router returns nil unless this machine is an infrastructure router that has joined a cluster.
+	// Router returns the source of the status checks for an infrastructure router. It returns nil if this machine is
+	// not a router, or has not joined a cluster.
 	Router func() *Router
 	// Early adds the checks that are available before the node has finished starting.
 	Early func(add func(name string, state api.CheckState, reason string))
@@ -54,7 +56,8 @@ type Backend struct {
 	// Discovery returns the warnings about the discovery sockets.
 	Discovery func() []api.Check
 	DNS       func(context.Context) api.Check
-	// RecentJoin returns the check "recent-join" if a recent join may explain a warning among the given checks.
+	// RecentJoin is called last, with all checks so far. Some warnings are normal just after a node has joined. If that
+	// may be the case now, it returns one extra check, "recent-join", which tells the user so.
 	RecentJoin func([]api.Check) []api.Check
 	// Config is the agent's configuration.
 	Config config.Config
@@ -144,7 +147,8 @@ func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	}
 }
 
-// checkHold reports whether the agent can delay a container's program until its network is up.
+// checkHold adds the status check "hold". It shows whether the agent can delay a container's program until the
+// container's network is up.
 func checkHold(p *service.Parts, add addCheck) {
 	if p.Hold == nil {
 		add("hold", api.OK, "switched off: a program may start before its network is up")

@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answered is the state of a zone.Entry that the DNS server includes in its answers.
+// answered is a value of zone.Entry.State. It means that the entry appears in DNS answers.
 const answered = "answered"
 
 // nameKinds maps zone.Entry.Source to the term that the page displays.

@@ -154,7 +154,9 @@ func (c *peerCache) stop() {
 // maxSilentListed bounds coverage.Silent.
 const maxSilentListed = 10
 
-// coverage describes the nodes that have not replied. The page shows only replicated data for their endpoints.
+// coverage tells the web UI how complete the list of endpoints is. Each node is asked for details about its own
+// endpoints, and coverage counts the nodes that have not replied. For those nodes, the UI shows only what Raft
+// replicates.
 type coverage struct {
 	Silent      []api.SilentNode `json:"silent"` // up to maxSilentListed nodes, sorted by name
 	SilentCount int              `json:"silentCount"`

@@ -106,8 +106,9 @@ func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (m
 	return v, nil
 }
 
-// between returns the path between two machines. Infrastructure routers have no containers,
-// and so no paths.
+// between returns the path that container traffic takes between two machines, and the reason for that path. Both
+// results are empty if a and b are the same machine. They are also empty if either is an infrastructure router, because
+// routers run no containers.
 func (v machineView) between(a, b machine) (path, why string) {
 	if a.ID == b.ID || a.Role == api.RoleRouter || b.Role == api.RoleRouter {
 		return "", ""
@@ -116,8 +117,10 @@ func (v machineView) between(a, b machine) (path, why string) {
 	return string(p), why
 }
 
-// from returns all machines, each with its path from the named machine. If the name is unknown, the paths start at this node.
-func (v machineView) from(name string) (selected string, all []machine) {
+// withPathsFrom returns a copy of all machines, in which Path and Why describe how the named machine reaches each one.
+// If the name is unknown, the local machine is the starting point instead. The first result is the name of the starting
+// point.
+func (v machineView) withPathsFrom(name string) (selected string, all []machine) {
 	i := slices.IndexFunc(v.all, func(m machine) bool { return m.Name == name })
 	if i < 0 {
 		i = slices.IndexFunc(v.all, func(m machine) bool { return m.Self })
@@ -137,7 +140,7 @@ func (s *Server) machines(ctx context.Context, query url.Values) (page[machine],
 	if err != nil {
 		return page[machine]{}, err
 	}
-	_, all := v.from(query.Get("from"))
+	_, all := v.withPathsFrom(query.Get("from"))
 	return machineListing.of(all, query)
 }
 
@@ -160,7 +163,8 @@ var machineListing = listing[machine]{
 	},
 }
 
-// tagText returns word if set is true, so that users can search for tags such as "NAT".
+// tagText turns a boolean field into searchable text: word if the field is set, and "" otherwise. This lets a search
+// for "NAT" find the machines behind a NAT.
 func tagText(set bool, word string) string {
 	if set {
 		return word
@@ -201,7 +205,7 @@ func (s *Server) topology(ctx context.Context, query url.Values) (diagram, error
 	if err != nil {
 		return diagram{}, err
 	}
-	from, all := v.from(query.Get("from"))
+	from, all := v.withPathsFrom(query.Get("from"))
 	drawn := selectDrawn(all, from)
 	d := diagram{
 		From: from, Sites: groupSites(drawn), Links: []link{}, Total: len(all), Omitted: len(all) - len(drawn),

@@ -20,7 +20,7 @@ type File struct {
 	// Projects lists this node's services for each project, with the most recently changed project last. These entries
 	// take precedence over their copies in the replicated cluster state.
 	Projects []api.Placement `json:"projects"`
-	// Former lists this node's old subnets, oldest first. The node has left their networks.
+	// Former lists the subnets that this node gave up when it left a network, oldest first.
 	Former []ipam.SubnetKey `json:"former,omitempty"`
 	// Adopted lists the services that the agent recorded automatically when their containers started on this node. A
 	// service is dropped from the list when a user names it in a command.

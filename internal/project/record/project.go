@@ -25,7 +25,8 @@ func (f File) ProjectOf(name string, all []api.Placement, networks ...string) pr
 // saved stray containers into account.
 func (f File) Verdict(c workload.Container, all []api.Placement) workload.Verdict {
 	verdict := f.ProjectOf(c.Project, all, c.Networks...).ContainerVerdict(c)
-	// A recreated stray container has a new ID, but mounts the same empty volume.
+	// Recreating a stray container gives it a new ID, which f.Strays does not list. Do not adopt the new container: it
+	// mounts the same local volume, which lacks the service's real data.
 	replacesStray := verdict == workload.Adopted && len(c.WritableMounts) > 0 && f.hasStrayOf(c.Project, c.Service)
 	if replacesStray || f.IsStray(c.ID) {
 		return workload.Stray
@@ -33,11 +34,13 @@ func (f File) Verdict(c workload.Container, all []api.Placement) workload.Verdic
 	return verdict
 }
 
-// Joins determines which local projects another machine has joined.
+// Joins detects that another machine has run --join for one of this node's projects.
 //
-// It examines a local project if the project is not yet marked as joined, but another machine has a joined project with
-// the same name. If the two are the same project, the name is returned in joined. Otherwise it is returned in
-// unrelated. The placements function is called only if there is a project to examine.
+// A local project is a candidate if its Joined flag is unset, but another machine has set the flag for the same project
+// name. The first result names the candidates that really are shared with another machine. The second names those whose
+// name matches only by coincidence.
+//
+// The placements function is called only if there is a candidate.
 func (f File) Joins(published []project.Published, placements func() []api.Placement) (joined, unrelated []string) {
 	for _, own := range f.Projects {
 		namesakeIsJoined := slices.ContainsFunc(published, func(p project.Published) bool { return p.Joined && p.Project == own.Project })
@@ -52,7 +55,8 @@ func (f File) Joins(published []project.Published, placements func() []api.Place
 	return joined, unrelated
 }
 
-// MarkJoins stores the results of Joins.
+// MarkJoins sets the Joined flag of the projects in the first list, and replaces f.Unrelated with the second list. Both
+// lists come from Joins.
 func (f *File) MarkJoins(joined, unrelated []string) {
 	for i, own := range f.Projects {
 		f.Projects[i].Joined = own.Joined || slices.Contains(joined, own.Project)

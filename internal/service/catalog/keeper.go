@@ -162,7 +162,7 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	if src := k.sources.Load(); src != nil {
 		src.Cluster.Read(func(v replica.View) {
 			k.state.topology = k.state.advance(v, k.cfg.Node)
-			k.state.Lost = k.state.Lost.within(k.state.Networks, v.CaughtUp)
+			k.state.Lost = k.state.Lost.restrictTo(k.state.Networks, v.CaughtUp)
 		})
 		if src.Removed() {
 			k.state.Networks = nil
@@ -201,8 +201,10 @@ func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) 
 	}
 	for _, m := range n.Members {
 		sub := k.subscriptions[subscriptionKey{n.Name, m.ID}]
-		// Give up on a silent peer after firstReportTimeout: a proxy should have no routes to a peer that never
-		// reported. If the saved reports were lost, the peer may have reported earlier. In that case, keep waiting as
+		// Stop waiting for a silent peer after firstReportTimeout. If the peer has never reported, the proxy does not
+		// know its containers, so a list without them deletes no routes.
+		//
+		// If the saved reports were lost, however, the peer may have reported before. In that case, keep waiting as
 		// long as the peer is reachable.
 		mayHaveRoutes := k.state.Lost.includes(n.Name) && !unreachable(m.ID)
 		isAwaited := sub == nil || !sub.overdue() || mayHaveRoutes

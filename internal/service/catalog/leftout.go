@@ -22,9 +22,9 @@ const (
 type leftOut struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
-	// Middlewares lists the Traefik middlewares that this container defines, limited to those used by a listed
-	// container. Sharing these names reveals nothing new, because every node already sees them in the listed
-	// container's labels.
+	// Middlewares names the Traefik middlewares that this container defines. A middleware is included only if some
+	// container in the discovery list uses it. Sending its name reveals nothing new, because every node already sees
+	// the name in that container's labels.
 	Middlewares []middleware `json:"middlewares,omitempty"`
 }
 
@@ -39,11 +39,11 @@ func hasCaddyLabel(labels map[string]string) bool {
 	return false
 }
 
-// findLeftOut computes report.LeftOut for this node. reports holds every node's report for one network, including this
-// node's own report.
+// findLeftOut returns the local containers that have Traefik or Caddy labels, but are missing from this node's report.
+// A proxy cannot discover them. The reports argument holds the reports of all nodes for one network, including this
+// node's.
 //
-// The result is truncated if it is too large. Containers whose middlewares are in use sort first, so they are dropped
-// last.
+// The result is truncated to fit the size limits. A container has priority if it defines middlewares that are in use.
 func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report) (list []leftOut) {
 	listed := map[string]bool{}
 	for _, e := range reports[self].Containers {

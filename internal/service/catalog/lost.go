@@ -23,9 +23,9 @@ func (l lostReports) includes(network string) bool {
 	return l.All || slices.Contains(l.Networks, network)
 }
 
-// within returns l restricted to the given networks. The caller passes the networks that have discovery enabled. If the
-// replicated state has not caught up yet, within returns l unchanged.
-func (l lostReports) within(networks map[string]network, caughtUp bool) (rest lostReports) {
+// restrictTo returns a copy of l that lists only networks with discovery enabled, which the caller passes in. Until the
+// replicated state has caught up, some of those networks may be unknown, so l is returned unchanged.
+func (l lostReports) restrictTo(networks map[string]network, caughtUp bool) (rest lostReports) {
 	if !caughtUp {
 		return l
 	}
@@ -46,10 +46,12 @@ func (l lostReports) equal(other lostReports) bool {
 	return l.All == other.All && slices.Equal(l.Networks, other.Networks)
 }
 
-// previousReport returns the report that localReport falls back on when a container engine does not answer.
+// previousReport returns this node's last report for the network. If a container engine does not answer, localReport
+// takes that engine's containers from it. If the result is nil, the node sends no report until the engine answers.
 //
-// A node's first report does not wait for a stopped dockerd, which may never start. This is safe because no proxy has
-// routes to the node yet, unless an earlier report was lost.
+// A stopped dockerd may never start, so it must not hold up the node's very first report. In that case the result is an
+// empty report, which is safe because no proxy has routes to the node yet. If the saved reports were lost, such routes
+// may exist, so the result stays nil.
 func (k *Keeper) previousReport(network string, local *inventory.Snapshot) *report {
 	previous := k.state.Reports[network][k.cfg.Node]
 	neverReported := previous == nil && !k.state.Lost.includes(network)

@@ -50,7 +50,8 @@ func parseTraefik(labels map[string]string) (config traefikConfig) {
 		}
 		config.hasLabels = true
 		if strings.EqualFold(path, "enable") {
-			// Traefik also skips a container with a malformed value, for which ParseBool returns false.
+			// Like Traefik, skip the container if traefik.enable is false or malformed. ParseBool returns false in both
+			// cases.
 			if config.isEnabled, _ = strconv.ParseBool(value); !config.isEnabled {
 				return traefikConfig{}
 			}
@@ -75,8 +76,11 @@ func parseTraefik(labels map[string]string) (config traefikConfig) {
 	return config
 }
 
-// addUses appends a copy of use for each middleware in names, a comma-separated list. It strips only the suffix
-// "@docker". A name from another Traefik provider, such as sso@file, therefore never matches a container's middleware.
+// addUses records that a router or chain refers to some middlewares. The first argument identifies the router or chain,
+// and the last is a label value such as "auth,gzip@docker".
+//
+// The name "gzip@docker" is stored as "gzip". A name from another Traefik provider, such as "sso@file", keeps its
+// suffix, so that it never matches a container's middleware.
 func (c *traefikConfig) addUses(use middlewareUse, protocol, names string) {
 	for name := range strings.SplitSeq(names, ",") {
 		use.middleware = newMiddleware(protocol, strings.TrimSuffix(strings.TrimSpace(name), "@docker"))
@@ -94,10 +98,12 @@ type middlewareIndex struct {
 
 func containerOnNode(name, node string) string { return fmt.Sprintf("%.128s on node %s", name, node) }
 
-// middlewareChecks returns a warning for each Traefik router that loses a middleware because of discovery. It examines
-// only the running containers in listed, and has no side effects.
+// middlewareChecks warns about Traefik routers that need a middleware from a container that Traefik cannot see. Either
+// the discovery socket omits that container, or the container lacks traefik.enable=true.
 //
-// If no container defines the middleware, there is no warning: the router would also fail with Docker's own socket.
+// The last argument is the list that the socket serves. Only its running containers are examined. A middleware that no
+// container defines causes no warning, because the router would also fail with Docker's own socket. The function has no
+// side effects.
 func middlewareChecks(members []member, reports map[ipam.NodeID]*report, listed []*dockerapi.Container) (checks []api.Check) {
 	index := middlewareIndex{
 		enabled: map[middleware]bool{}, unlabelled: map[middleware]string{}, leftOut: map[middleware]string{}, chains: map[middleware][]middleware{},
@@ -119,7 +125,7 @@ func middlewareChecks(members []member, reports map[ipam.NodeID]*report, listed 
 	for i, c := range listed {
 		for _, use := range configs[i].uses {
 			if use.router != "" {
-				checks = append(checks, index.check(c, configs[i].isEnabled, use)...)
+				checks = append(checks, index.checkUse(c, configs[i].isEnabled, use)...)
 			}
 		}
 	}
@@ -156,15 +162,18 @@ func (x middlewareIndex) expand(first middleware) []middleware {
 	return all
 }
 
-// check examines one middleware of a router of container c. The checks are warnings, because the node itself is
-// healthy. `stellar check` reports cause.MiddlewareMissing as an error.
-func (x middlewareIndex) check(c *dockerapi.Container, isEnabled bool, use middlewareUse) (checks []api.Check) {
+// checkUse returns a warning if a router in c's labels refers to a middleware that Traefik cannot see. If the
+// middleware is a chain, its members are examined too.
+//
+// In the node's status these are only warnings, because the node itself is healthy. The command `stellar check` raises
+// cause.MiddlewareMissing to an error.
+func (x middlewareIndex) checkUse(c *dockerapi.Container, isEnabled bool, use middlewareUse) (checks []api.Check) {
 	const format = "the router %.128s of %s uses the middleware %.128s of %s, %s, so another router may serve its requests without that middleware"
 	user := containerOnNode(c.Name, c.Labels[nodeLabel])
 	for _, m := range x.expand(use.middleware) {
 		add := func(code, definer, why string) {
-			// Suggest copying the labels. Making the defining container visible to Traefik would also supply the
-			// middleware, but Traefik would then publish that container.
+			// Suggest copying the middleware's labels to c, which uses it. Do not suggest making the other container
+			// visible to Traefik, because Traefik would then publish that container too.
 			fix := fmt.Sprintf("copy the labels %.256s.* from %s to %s, and recreate %.128s", m, definer, user, c.Name)
 			reason := problem(strings.ReplaceAll(fix, ";", ","), format, use.router, user, m.name(), definer, why)
 			checks = append(checks, api.Check{Name: code, State: api.Warn, Reason: reason})

@@ -20,8 +20,11 @@ import (
 // routeLabel matches the keys of the labels that tell Traefik or Caddy which requests a container gets.
 var routeLabel = regexp.MustCompile(`(?i)^(traefik\.\w+\.routers\.[^.]+\.rule|caddy(_\d+)?)$`)
 
-// NamesakeChecks returns a warning for each service whose containers count as replicas, but have different routes on
-// two machines. It calls placements only if it finds such a service.
+// NamesakeChecks warns about containers that seem to have the same project and service name only by coincidence. The
+// sign is that their Traefik or Caddy routing labels differ between two machines. A proxy would still treat them as
+// replicas.
+//
+// The placements function is called only if such containers are found.
 func (k *Keeper) NamesakeChecks(placements func() []api.Placement) (checks []api.Check) {
 	networks := k.published.Load().networks
 	placements = sync.OnceValue(placements)

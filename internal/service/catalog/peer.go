@@ -33,7 +33,8 @@ type subscription struct {
 
 func (s *subscription) overdue() bool { return time.Since(s.started) >= firstReportTimeout }
 
-// subscribe keeps one subscription for each other member of each network.
+// subscribe starts and stops the streams that deliver the peers' reports, so that there is one stream per network and
+// peer. It restarts a stream if the peer's address has changed.
 func (k *Keeper) subscribe(ctx context.Context, src *Sources) {
 	addresses := map[subscriptionKey]string{}
 	for name, n := range k.state.Networks {

@@ -9,14 +9,19 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Pinner ensures that a Docker address given to a client never leads to a different container; see bridgepin.Clients.
+// Pinner protects the clients of a discovery socket, such as reverse proxies, from outdated addresses.
+//
+// Docker gives a stopped container's address to the next container that starts. A proxy that still uses the address
+// would then reach the wrong container. A pin ties the address to its current container, so that the firewall blocks
+// such connections. See bridgepin.Clients.
 type Pinner interface {
 	Observe() ([]bridgepin.Pin, error)
 	Set(pins []bridgepin.Pin, now time.Time) (holding bool, err error)
 	Add(pid int, now time.Time) error
 }
 
-// pinAddresses pins the Docker addresses in this node's reports. It returns false if it must be called again soon.
+// pinAddresses ties each Docker address that this node reports to the container that currently has it; see Pinner. It
+// returns false if it must be called again soon, either to retry after an error or to let an old pin expire.
 func (k *Keeper) pinAddresses() (finished bool) {
 	if k.cfg.Pinner == nil {
 		return true

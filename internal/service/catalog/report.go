@@ -38,7 +38,8 @@ type entry struct {
 	Docker  bool   `json:"docker,omitempty"`  // Docker manages the container
 	// Stale marks a container that is probably unreachable, for one of two reasons:
 	//   - The container's node is unreachable.
-	//   - The container has lost its address, and Docker or containerd is not answering. This happens during a boot.
+	//   - The entry was copied from an older report because Docker or containerd is not answering, but the agent knows
+	//     that the container's address is no longer attached. This happens during a boot.
 	//
 	// A stale container is hidden from proxies if its service has a working replica.
 	Stale bool `json:"stale,omitempty"`
@@ -92,7 +93,8 @@ func decodeReport(data []byte) (*report, error) {
 			return nil, errMalformed
 		}
 	}
-	// A peer's Docker address would lead a proxy to an unrelated container on this machine.
+	// Drop any Docker addresses, because they are valid only on the peer's machine. Here, Docker may have given the
+	// same address to an unrelated container.
 	return r.withoutDockerAddresses(), nil
 }
 

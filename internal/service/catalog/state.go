@@ -27,7 +27,8 @@ type state struct {
 	Lost    lostReports                        `json:"lost,omitzero"`
 	// BootID identifies the boot in which the reports' Docker addresses are valid.
 	BootID string `json:"bootID,omitempty"`
-	// Pins records which bridge port each Docker address in the reports belongs to.
+	// Pins holds the bridge port of each reported Docker address. A restarted agent uses it to detect addresses that
+	// Docker has reassigned in the meantime.
 	Pins []bridgepin.Pin `json:"pins,omitempty"`
 }
 
@@ -49,7 +50,8 @@ func (s state) inBoot(bootID string) state {
 	return next
 }
 
-// stateFile keeps a state across restarts.
+// stateFile reads and writes discovery.json, which preserves the networks and their reports across restarts of the
+// agent.
 type stateFile struct {
 	path      string
 	saved     state
@@ -82,7 +84,8 @@ func (f *stateFile) save(s state) bool {
 	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {
 		f.flush(s)
 	}
-	// After recovering from a failed write, request one more retry. That retry clears the warning shown to the user.
+	// If the previous write failed, return false even if this one succeeded. The caller has already published a warning
+	// about the old error, and needs another round to clear it.
 	return f.has(s) && !hadFailed
 }
 

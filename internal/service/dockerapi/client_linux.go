@@ -31,11 +31,13 @@ func clientPID(c net.Conn) (pid int) {
 	return pid
 }
 
-// seenBy returns the snapshot as the process with this PID sees it. If the process runs in a managed or connected
-// Docker network, Network.addressOf selects Docker's addresses for the containers of that network.
+// seenBy returns the snapshot with the addresses that a client can reach, given the client's PID.
 //
-// seenBy reads the client's routes, because a starting proxy sends requests before it appears in the container list.
-// Clients outside the Docker network get Stellar's addresses, because Docker isolates its networks from each other.
+// If the client shares a managed or connected Docker network with a container, it gets that container's Docker address.
+// Otherwise it gets the Stellar address, because Docker isolates its networks from each other.
+//
+// The client counts as part of a Docker network if it has an on-link route to that network's subnet. Looking the client
+// up in the container list would not work, because a starting client sends requests before it is listed.
 func (s *snapshot) seenBy(pid int) *snapshot {
 	if len(s.dockerSubnets) == 0 || !isInContainer(pid) {
 		return s
@@ -60,8 +62,8 @@ func (s *snapshot) seenBy(pid int) *snapshot {
 // isInContainer reports whether a process runs in a different network namespace from the agent. It returns false if the
 // namespaces cannot be read.
 //
-// This check prevents a host process from being treated as a member of a Docker network. The host is in the same subnet
-// as a macvlan network, but cannot reach that network's containers.
+// seenBy needs this check because it infers a client's Docker networks from the client's routes. That goes wrong for a
+// host process: the host has a route to the subnet of a macvlan network, but cannot reach that network's containers.
 func isInContainer(pid int) bool {
 	own, ownErr := os.Readlink("/proc/thread-self/ns/net")
 	other, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))

@@ -143,8 +143,9 @@ func (n Network) attachment(c *Container) (hostConfig, map[string]endpoint) {
 	return hostConfig{name}, map[string]endpoint{name: {n.ID, addr, prefixLength}}
 }
 
-// addressOf returns the container's Docker address if the client is in Docker's subnet (see snapshot.seenBy), and
-// otherwise its Stellar address.
+// addressOf returns the address to report for c. That is normally c's Stellar address. If the API client is in the same
+// Docker subnet as c, it is c's Docker address. The client's subnets are in n.clientSubnets, which snapshot.seenBy
+// fills in.
 func (n Network) addressOf(c *Container) (addr netip.Addr, prefixLength int) {
 	if slices.Contains(n.clientSubnets, c.DockerAddress.Masked()) {
 		return c.DockerAddress.Addr(), c.DockerAddress.Bits()

@@ -43,8 +43,9 @@ type Server struct {
 	List    *List
 	Node    string // this machine's name
 	Version string // Stellar's version
-	// PinClient is an optional hook that runs before Docker-assigned addresses are sent to a client process. If it
-	// returns false, the server sends Stellar's addresses instead.
+	// PinClient is an optional hook that runs before Docker-assigned addresses are sent to a client process. It should
+	// pin each address to its current container, so that the client cannot reach the wrong container if Docker reuses
+	// the address. If it returns false, the server sends Stellar's addresses instead.
 	PinClient func(pid int) bool
 }
 
@@ -173,7 +174,8 @@ func (h *handler) snapshotFor(c *connection, path string) *snapshot {
 	if view == current || h.PinClient == nil {
 		return view
 	}
-	// Call PinClient again for each request for the container list, because the client may have joined another network.
+	// Protect the client from reused Docker addresses; see Server.PinClient. Repeat this whenever the client lists the
+	// containers, because it may have joined another network.
 	if !c.isPinned || path == "/containers/json" {
 		c.isPinned = h.PinClient(c.pid)
 	}

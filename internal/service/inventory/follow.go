@@ -23,7 +23,7 @@ const (
 	// rescanInterval is the time between periodic scans. They detect changes that cause no event, such as
 	// `nerdctl pause`.
 	rescanInterval = 30 * time.Second
-	// engineRetry replaces rescanInterval while an engine does not answer.
+	// engineRetry is the time between scans while Docker or containerd does not answer.
 	engineRetry = 2 * time.Second
 	// bootTime is the longest expected delay between the agent's start and dockerd's start during a boot.
 	bootTime = 5 * time.Minute

@@ -36,8 +36,10 @@ type Container struct {
 	ImageID          string // empty for the containers of nerdctl and ctr
 	Created          time.Time
 	Project, Service string // Service is empty for a one-off container (`compose run`).
-	// Labels can hold secrets. Inventory.Follow always provides all labels. For nerdctl and ctr containers,
-	// Inventory.Collect provides only the labels used by the agent.
+	// Labels holds the container's labels. Inventory.Follow always provides all of them. For nerdctl and ctr
+	// containers, Inventory.Collect provides only those that the agent uses.
+	//
+	// Treat the values as confidential, because they can contain secrets.
 	Labels map[string]string
 	Stray  bool
 

@@ -69,7 +69,8 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	return joinReports(own, reports, placements), nil
 }
 
-// ownServices returns this node's report.
+// ownServices lists this node's service instances in the matching compose projects. There is one item per container,
+// and a placeholder for each assigned service whose container was not found.
 func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) (items []api.ServiceInstance) {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
@@ -99,8 +100,8 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 }
 
 func copyOf(c Container, saved record.File, placements []api.Placement) api.ServiceCopy {
-	// Verdict does not need the container's mounts here. If the container is stray, the agent recorded that when the
-	// container started.
+	// Verdict normally uses a container's mounts to tell a stray copy, which stores data, from a stateless replica. The
+	// mounts can be omitted here, because the agent already recorded each stray container when it started.
 	switch saved.Verdict(workload.Container{ID: c.ID, Project: c.Project, Service: c.Service, Networks: c.Networks}, placements) {
 	case workload.Stray:
 		return api.CopyStray

@@ -33,7 +33,7 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		return nil
 	case s.Copy == api.CopyStray:
 		return finding(cause.ServiceStray,
-			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
+			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, describeDataNodes(s, placements)),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", runline.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
@@ -57,11 +57,11 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	return p.Own.Recorded && p.Has(s.Service) && len(p.Peers()) > 0
 }
 
-// dataNodes returns the names of the nodes that hold a service's data, for example "home and server".
-// The text appears in the message about a container that was started on the wrong node.
-func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
-	// Add the container's networks to its node's placement. The placement may lack them, because a stray container has
-	// no DNS names. The node would then not count as a member of the project.
+// describeDataNodes says which nodes hold a service's data, as a phrase such as "node1 and node2". The phrase is used
+// in the message about a container that was started on the wrong node.
+func describeDataNodes(s api.ServiceInstance, placements []api.Placement) string {
+	// The container's node may be a member of the project only through a shared network. But a placement lists only the
+	// networks of containers that have DNS names, and a stray container has none. So add its networks here.
 	own := project.On(s.Node, s.Project, placements).Own
 	own.Networks = slices.Concat(own.Networks, s.Networks)
 	return cmp.Or(strings.Join(project.Of(own, placements).HomeOf(s.Service), " and "), "another machine")

@@ -41,9 +41,11 @@ func (in inspection) targetFirewall(context.Context) cause.Finding {
 	return in.firewallDrop(in.route.Target.Destination, publish.TargetLabel, client, in.listener.Transit)
 }
 
-// outsideClient picks the client address to check against a forwarded port's firewall rules.
-// It returns false if that address never appears in forwarded packets. For example, source NAT hides the address of a
-// client inside the cluster.
+// outsideClient returns the source address for simulating an external client's packet against the firewall rules. It
+// uses the address from the query, or else a sample address.
+//
+// The second result is false if there is no external IPv4 client to simulate. For example, the port may listen only on
+// loopback. Or the queried client may be inside the cluster, in which case source NAT replaces its address.
 func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	switch client := in.query.Client; {
 	case in.route.Address.IsLoopback():

@@ -69,14 +69,14 @@ func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found
 		severity string
 		find     func(context.Context) cause.Finding
 	}{
-		{true, api.SeverityError, in.planned},
+		{true, api.SeverityError, in.setupProblem},
 		{listens && in.query.Client.IsValid(), api.SeverityError, in.listenerAdmits},
 		{!listens, api.SeverityError, in.targetAdmits},
 		{hasContainer, api.SeverityError, in.socket},
 		{listens && in.query.Probe, api.SeverityError, in.probeTarget},
 		{listens && in.query.Probe, api.SeverityWarning, in.listenerFirewall},
 		{!listens && in.query.Probe, api.SeverityWarning, in.targetFirewall},
-		{listens, api.SeverityWarning, in.shadows},
+		{listens, api.SeverityWarning, in.portConflict},
 		{!listens && in.query.Probe, api.SeverityWarning, in.probeFromOutside},
 	} {
 		if !step.applies {
@@ -93,8 +93,8 @@ func finding(code, fix, format string, args ...any) cause.Finding {
 	return cause.Finding{Code: code, Message: fmt.Sprintf(format, args...), Mend: fix}
 }
 
-// planned reports a problem that kept the port's NAT rules from being installed.
-func (in inspection) planned(context.Context) cause.Finding {
+// setupProblem returns the problem, if any, that kept the port's NAT rules from being installed.
+func (in inspection) setupProblem(context.Context) cause.Finding {
 	kernel := in.Net.PortForwards()
 	var err error
 	if kernel.Spec.Empty() {
@@ -166,8 +166,9 @@ func (in inspection) socket(context.Context) cause.Finding {
 		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())
 }
 
-// shadows reports a program, container or NAT rule that started using the host port after it was forwarded.
-func (in inspection) shadows(ctx context.Context) cause.Finding {
+// portConflict returns a finding if a program, container or NAT rule also uses the forwarded host port. The port was
+// free when the forward was added, but something may have taken it since.
+func (in inspection) portConflict(ctx context.Context) cause.Finding {
 	if holder, _ := holderOf(ctx, in.Parts, in.route.PortForward); holder != "" { // An error is treated as no conflict.
 		return finding(cause.PortShadowed, "give one of the two another port", "%s, but the clients go to %s", holder, in.route.PortForward.Target)
 	}
@@ -191,8 +192,8 @@ func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 	return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check", "a probe from node %s to %s on node %s fails: %v", r.Node, r.PortForward.Target, r.Machine.Name, err)
 }
 
-// probeFromOutside dials the listening node's public address from the container's node, to detect a hosting provider's
-// firewall.
+// probeFromOutside checks whether a hosting provider's firewall blocks the forwarded port. It runs on the target
+// container's node. Like an external client, it dials the public address of the node that listens on the port.
 func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	r := in.route
 	isRestricted := r.Private || r.Address.IsValid()

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// agentPort is the node-to-node port. It cannot be forwarded for UDP either, because the tunnel uses it.
+	// agentPort is the node-to-node port. Users cannot forward it, because the agents use it for TCP and the tunnel
+	// uses it for UDP.
 	agentPort = 9640
 	hintForms = "for example: stellar port add 2222 git:22, or stellar port add 27015-27020/udp game"
 )

@@ -263,7 +263,7 @@ func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 	return ipam.PortForward{}, api.Errorf(api.CodeConflict, "node %s has several forwards with port %s", node, port).WithHint("type the port as `stellar port ls` shows it")
 }
 
-// withProtocol formats the first port with its protocol, such as "2222/tcp".
+// withProtocol formats a port and its protocol, such as "2222/tcp". If l is a range, only its first port is shown.
 func withProtocol(l ipam.ListenPort) string {
 	return fmt.Sprintf("%d/%s", l.Port, publish.Port{Protocol: l.Protocol}.ProtocolName())
 }

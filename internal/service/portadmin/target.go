@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// hintRelay is shown when a user tries to forward a port to a target outside the cluster's networks. The hint suggests
-// a container that proxies the connections. Stellar's distribution package installs the cited page.
+// hintRelay is shown when a user tries to forward a port to a target outside the cluster's networks. It suggests a
+// container that proxies the connections, and points to a guide that is installed with Stellar's package.
 const hintRelay = "a program of a host, a container in host mode or a LAN device needs a relay container: " +
 	"see \"A host or a LAN device\" in /usr/share/doc/stellar/forwarded-ports.md"
 
@@ -43,7 +43,8 @@ func targetNames(hosts []zone.Host) (names []string) {
 	return names
 }
 
-// refuseUnknownNode returns the error for a listening node that the cluster does not have.
+// refuseUnknownNode returns the error for a node name that does not exist in the cluster. The hint suggests a similar
+// name if there is one.
 func refuseUnknownNode(s *ipam.State, name string) error {
 	var names []string
 	for n := range s.Nodes() {
