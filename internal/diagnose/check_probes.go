@@ -163,7 +163,8 @@ func (c *checkProbes) requestTargets(ctx context.Context, peers []check.Peer) (n
 	}
 }
 
-// targetProvider returns a tester that only asks the peer for probe endpoints. The tester cannot send probes.
+// targetProvider returns a tester for a peer that is the target of this node's probes. The peer's job is to set up
+// temporary endpoints to receive them. It sends no probes itself, so the tester's probe function is nil.
 func (c *checkProbes) targetProvider(name string, peer *client.Client) tester {
 	lend := func(ctx context.Context, t api.ConnectivityTest, send func(api.ConnectivityLoan)) error {
 		return peer.LendForCheck(ctx, c.network, t.Limit, send)

@@ -15,8 +15,11 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// clientNamespace is the namespace of a WireGuard client in a trace, as in client/laptop. Requests between nodes
-// describe a client as a container, because only the client's own node treats it differently.
+// clientNamespace marks a WireGuard client in a trace. A container is written as NAMESPACE/ID, with its containerd
+// namespace. A client uses the same form, as in client/laptop.
+//
+// Trace requests between nodes can thus describe a client as if it were a container. Only the client's own node needs
+// to tell the two apart.
 const clientNamespace = "client"
 
 // clients returns the WireGuard clients of this node.

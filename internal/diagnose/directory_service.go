@@ -18,7 +18,7 @@ import (
 //   - Among replicas, prefer the healthiest.
 func (d directory) findWithServices(typed string) (place, error) {
 	at, err := d.find(typed)
-	if err == nil && d.needsNoServices(typed, at) {
+	if err == nil && d.canSkipServiceLookup(typed, at) {
 		return at, nil
 	}
 	named := filter(d.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) })
@@ -60,9 +60,14 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
 }
 
-// needsNoServices reports whether the result of d.find is final. If so, the caller need not ask the nodes for their
-// compose services.
-func (d directory) needsNoServices(typed string, at place) bool {
+// canSkipServiceLookup reports whether the caller can use at without asking the nodes for their compose services. at is
+// the match that d.find returned for the user's input, typed.
+//
+// A compose service cannot be a better match in these cases:
+//   - The user typed an address.
+//   - The match is not a container.
+//   - Neither the match nor the trace's source belongs to a compose project.
+func (d directory) canSkipServiceLookup(typed string, at place) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isContainer := at.ref != api.EndpointRef{}
 	outsideProjects := at.project == "" && d.asker.project == ""

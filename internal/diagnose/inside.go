@@ -29,7 +29,7 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 		all := containers[e.Key]
 		in := check.Inside{
 			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
-			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.checksDefaultRoute(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
+			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.shouldHaveDefaultRoute(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
 		}
 		if e.ConnectedNetwork != "" {
 			in.SkipDefault = true // The default route is Docker's.
@@ -53,9 +53,10 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 	return out
 }
 
-// checksDefaultRoute reports whether e is the endpoint that should carry the container's default route. A container has
-// at most one such endpoint. A container that uses only internal networks needs no default route.
-func (t topology) checksDefaultRoute(e agent.Endpoint, all []agent.Endpoint) bool {
+// shouldHaveDefaultRoute reports whether the container's default route should go through e. all lists the container's
+// endpoints, and the result is true for at most one of them. A container that uses only internal networks needs no
+// default route.
+func (t topology) shouldHaveDefaultRoute(e agent.Endpoint, all []agent.Endpoint) bool {
 	i := slices.IndexFunc(all, func(o agent.Endpoint) bool { return o.DefaultRoute })
 	if i < 0 {
 		i = slices.IndexFunc(all, func(o agent.Endpoint) bool { return !t.internal[o.Network] })

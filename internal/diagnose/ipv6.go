@@ -76,8 +76,8 @@ func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	return f
 }
 
-// endpointProblem explains why a running endpoint has no IPv6 address. It returns zero if the endpoint has one or is
-// not up.
+// endpointProblem explains why an endpoint has no IPv6 address. It returns a zero Finding if the endpoint has one. It
+// also does so if the endpoint is down, because no address is expected then.
 func endpointProblem(e agent.Endpoint) cause.Finding {
 	if !isUp(e) || e.IPv6Address.IsValid() {
 		return cause.Finding{}

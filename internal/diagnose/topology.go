@@ -69,7 +69,8 @@ func (t topology) pair(from, to place) (src, dst place) {
 	return src, dst
 }
 
-// alternatives returns all matching endpoints of a container. For any other place, it returns the place itself.
+// alternatives returns the places that the user may have meant by p. A container has one endpoint per network, so its
+// name can match several endpoints. If p has no such list, as for a host, the result is p alone.
 func (p place) alternatives() []place {
 	if len(p.endpoints) == 0 {
 		return []place{p}
@@ -94,7 +95,8 @@ func byContainer(all []place) (out []place) {
 	}
 	for i := range out {
 		list := out[i].endpoints
-		// The position is unknown for another node's endpoints, so fall back to the order of the interface names.
+		// Sort the endpoints in the order of the container's networks. The position field gives that order, but only
+		// for local endpoints. For another node's endpoints, sort by interface name, with eth2 before eth10.
 		slices.SortStableFunc(list, func(a, b place) int {
 			return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(len(a.ref.Ifname), len(b.ref.Ifname)), cmp.Compare(a.ref.Ifname, b.ref.Ifname))
 		})
@@ -116,9 +118,10 @@ func (p *parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
 
 func isUp(e agent.Endpoint) bool { return api.Endpoint{State: string(e.State)}.Up() }
 
-// sendsUnbound reports whether e is the expected outgoing endpoint for packets to the given address. It assumes that
-// the sending socket is not bound to a source address.
-func (p *parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
+// isOutgoingEndpoint reports whether a container's routes should choose the endpoint e to reach the given address.
+// siblings lists all endpoints of that container. The answer assumes that the sending socket is not bound to a source
+// address.
+func (p *parts) isOutgoingEndpoint(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
 	n, inside := p.networkOf(to)
 	if !inside {
 		return e.DefaultRoute

@@ -85,7 +85,7 @@ func TestWhatAContainerNeeds(t *testing.T) {
 		var got []string
 		for _, e := range all {
 			var needs []string
-			if testTopology.checksDefaultRoute(e, all) {
+			if testTopology.shouldHaveDefaultRoute(e, all) {
 				needs = append(needs, "default")
 			}
 			for _, target := range testTopology.targets(e, all, samples) {

@@ -40,8 +40,11 @@ func (p *parts) onDockerBridges(f *trace.Facts) {
 	f.Switched = f.Lease.IsValid() && own == remote
 }
 
-// leaveByDocker corrects the facts for a container of a connected network that sends to a host or to the outside.
-// Such packets follow the container's default route, which leads to Docker's bridge and not to Stellar's interface.
+// leaveByDocker makes a trace follow the container's Docker interface if the packets leave that way.
+//
+// When a Docker network is connected to Stellar, its containers have both a Docker interface and a Stellar interface.
+// Packets to a host or to the outside take the default route, which leads to Docker's bridge. For such packets,
+// leaveByDocker stores Docker's address, bridge and interface in f and place.
 func leaveByDocker(f *trace.Facts, place *trace.Place) error {
 	leavesNetworks := !f.Answering && f.Remote.Kind != api.TraceContainer
 	if !f.ConnectedAddress.IsValid() || !leavesNetworks || place.NS < 0 {

@@ -39,9 +39,11 @@ func unmapped(prefix ula.Prefix, end api.TraceEnd) api.TraceEnd {
 	return end
 }
 
-// lacksIPv6 explains why this host or a local container has no IPv6 address, or returns zero if it has one. The caller
-// passes end with its IPv4 address.
-func (p *parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
+// explainMissingIPv6 explains why the local end of a trace has no IPv6 address. That end is this host or one of its
+// containers. The result is zero if there is no problem.
+//
+// end.Address must still be the IPv4 address, because it is used to look up the container.
+func (p *parts) explainMissingIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 	if !prefix.IsValid() {
 		return cause.Finding{Code: cause.IPv6Host, Message: "this node has not learned that IPv6 is on", Mend: "stellar status shows whether it has a leader"}
 	}

@@ -95,8 +95,11 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 	return &problem
 }
 
-// mentionPort adds a hint to a trace that failed because --allow-from blocks the source. The hint shows how to trace
-// the destination's forwarded port instead. Nothing is added if the destination has no forwarded port.
+// mentionPort suggests another trace command if --allow-from blocks the source.
+//
+// The failed trace went straight to the container's address. If the container has a forwarded port, the user may have
+// meant to connect through that port, which is a different path. mentionPort therefore appends the command that traces
+// the port to the failure message.
 func (w *tracing) mentionPort(ctx context.Context, t *api.Trace) {
 	if t.Cause == nil || t.Cause.Code != cause.AllowFrom {
 		return

@@ -25,7 +25,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
 	if ipv6 {
 		s.Local, s.Remote = unmapped(prefix, s.Local), unmapped(prefix, s.Remote)
-		if problem := p.lacksIPv6(prefix, s.Local); problem.Code != "" {
+		if problem := p.explainMissingIPv6(prefix, s.Local); problem.Code != "" {
 			return trace.NoIPv6(b.id.Name, s.Local, problem), nil
 		}
 	}
@@ -170,7 +170,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		for _, o := range all {
 			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)
 		}
-		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.sendsUnbound(e, all, f.Remote.Address)
+		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.isOutgoingEndpoint(e, all, f.Remote.Address)
 	}
 	if e.PID <= 0 {
 		f.GuestErr = "the container has no running process"

@@ -22,10 +22,11 @@ const (
 	descendantTimeout  = 10 * time.Second
 )
 
-// RunChild runs a program on this process's terminal, and forwards termination signals to it. If a signal kills the program,
-// RunChild also waits for the commands that it has started, because they may still create containers.
+// RunChild runs a program on this process's terminal, and forwards termination signals to it. If a signal kills the
+// program, RunChild also waits for the program's own subprocesses, because they may still create containers.
 //
-// The optional monitor function runs concurrently, and must return once ended is closed. If it returns true, the program gets SIGINT.
+// If monitor is not nil, it runs in a separate goroutine. It can return true to have the program interrupted with
+// SIGINT. Its channel argument is closed when the program exits, and monitor must then return.
 func (e *Env) RunChild(path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
 	return e.RunChildTo(e.Stderr, path, args, monitor)
 }
@@ -91,7 +92,7 @@ func ignoresSIGINT(pid int) bool {
 	return err == nil && sigintIgnored.Match(status)
 }
 
-// signalChild sends sig to the child. If the child ignores SIGINT, it sends SIGTERM instead.
+// signalChild sends sig to the child. SIGINT is replaced by SIGTERM if the child ignores SIGINT.
 func signalChild(child *os.Process, sig os.Signal) {
 	if sig == syscall.SIGINT && ignoresSIGINT(child.Pid) {
 		sig = syscall.SIGTERM

@@ -22,8 +22,10 @@ func (x Exposure) AddDocker(network string, n api.DockerNetwork) {
 	x[network] = slices.Concat(x[network], n.Containers, n.Stopped, n.Sidecars)
 }
 
-// DropListed deletes from x the local containers that are already visible through discovery. If the agent does not
-// answer, DropListed keeps the entries, because an unneeded warning is safer than a missing one.
+// DropListed avoids warnings about containers that are already exposed. It deletes from x each local container that the
+// network's discovery socket already lists, so that Announce does not mention it.
+//
+// If the agent does not answer, the containers stay in x, because an unneeded warning is safer than a missing one.
 func (x Exposure) DropListed(ctx context.Context, cl *client.Client) {
 	if len(x) == 0 {
 		return
@@ -47,7 +49,8 @@ func (x Exposure) DropListed(ctx context.Context, cl *client.Client) {
 	}
 }
 
-// Announce prints the containers. It returns the actions that the user must confirm, for Env.ConfirmAll.
+// Announce warns the user that a reverse proxy could make the containers in x public. It prints one message per
+// network. It returns the actions that need the user's consent, which the caller passes to Env.ConfirmAll.
 func (x Exposure) Announce(env *Env) (actions []string) {
 	for _, network := range slices.Sorted(maps.Keys(x)) {
 		names := slices.Compact(slices.Sorted(slices.Values(x[network])))

@@ -44,10 +44,12 @@ func (e *Env) CheckMappings(ctx context.Context, mappings []string, warn func(fo
 	return nil
 }
 
-// HostListens reports whether a socket on the host already uses the port. It always returns false for two kinds of
-// ports, which the agent checks instead:
+// HostListens reports whether a socket on the host already uses the port. It finds out by trying to listen there.
+//
+// That test could report a false conflict for two kinds of ports. HostListens returns false for them, and leaves the
+// check to the agent:
 //   - Port 53. Stellar's DNS server and systemd-resolved listen there, but do not count as conflicts.
-//   - IPv6-only ports. They cannot conflict while IPv6 is off.
+//   - IPv6-only ports. They can conflict only if IPv6 is on in the cluster, which HostListens does not know.
 func HostListens(p publish.Port) bool {
 	if p.HostPort == publish.DNSPort || !p.ServesIPv4() {
 		return false

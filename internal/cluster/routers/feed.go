@@ -16,7 +16,7 @@ import (
 // server checks that its state is current.
 const batchDelay, recheckInterval = 10 * time.Millisecond, time.Second
 
-// Replica is the replicated state of the server that feeds routers.
+// Replica is a server's copy of the replicated cluster state. A Feed reads the subnets from it.
 type Replica interface {
 	View(func(*ipam.State))
 	// Current reports whether the state is up to date.

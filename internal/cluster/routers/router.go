@@ -93,8 +93,10 @@ func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
 	}
 }
 
-// heard stores the subnets that a server has sent. The file serves only the next start, so a failed
-// write is logged and ignored.
+// heard updates the router with the subnets that a server has sent.
+//
+// It also saves them to disk, so that Open can restore them after a restart. A failed write is only logged, because the
+// running router uses the copy in memory.
 func (r *Router) heard(server string, now peerapi.Subnets) {
 	r.mu.Lock()
 	serverChanged := r.server != server

@@ -79,8 +79,8 @@ func (u invoker) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// suffix returns text to append to a message about ssh, which identifies the user who ran sudo. It returns "" if ssh
-// runs as this process's own user.
+// suffix returns the ending for the hint "`ssh HOST` must give a shell". Under sudo, ssh runs as the user who typed
+// sudo, so the ending names that user. It is "" if ssh runs as this process's own user.
 func (u invoker) suffix() string {
 	if u.credential == nil {
 		return ""

@@ -20,8 +20,9 @@ type Client struct {
 	Connected bool
 }
 
-// clients reports firewall rules that block WireGuard clients. It checks access to the tunnel's port, the DNS server
-// and the containers on all nodes. It sends no probes, because a client may be switched off.
+// The clients check reports firewall rules that block WireGuard clients. A client must be able to reach the tunnel's
+// port, the DNS server and the containers on all nodes. The check sends no probes, because a client may be switched
+// off.
 func (j *judgement) clients() {
 	f := j.f
 	if f.Tunnel == "" || !f.Subnet.IsValid() {

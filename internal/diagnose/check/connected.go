@@ -25,8 +25,10 @@ type ConnectedContainer struct {
 	FirewallBlocks bool
 }
 
-// connected reports why a container in a connected network cannot talk to other machines. It returns true if the cause
-// is the container's own firewall or routes, which `stellar endpoint repair` cannot fix.
+// The connected check reports problems inside a container that cut it off from other machines. It applies to connected
+// Docker networks, in which a container keeps its Docker interface and gets a second one from Stellar.
+//
+// It returns true if the cause is the container's own firewall or routes. `stellar endpoint repair` cannot fix those.
 func (j *judgement) connected(in Inside) (ownCause bool) {
 	c := in.Connected
 	if !c.Address.IsValid() {

@@ -30,8 +30,8 @@ func (in *Inside) inspectConnected(ns netns.NsHandle) error {
 	}
 	c.LacksTranslation = !translates
 	return nsx.Do(ns, func() error {
-		// Do not report a firewall that blocks Docker's subnet too. It would block the same traffic without Stellar, so
-		// it is assumed to be intentional.
+		// Report the firewall only if it blocks Stellar's subnet but allows Docker's. If it blocks both, the container
+		// would be just as isolated without Stellar, so assume that the user wants this.
 		c.FirewallBlocks = firewallDrops(neighbourOf(in.Address)) && !firewallDrops(neighbourOf(c.Address))
 		return nil
 	})

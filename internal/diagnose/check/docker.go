@@ -39,8 +39,8 @@ type DockerContainer struct {
 	Who, Name  string
 	Asks       bool   // true if a label or annotation requests a Stellar network
 	Unreadable string // the error from reading its labels; set only if the container has no endpoint
-	// Missing lists the container's unconnected Docker networks. A Docker network is listed only if a matching Stellar
-	// network exists on this node.
+	// Missing holds the names of Docker networks that the container uses, but that are not connected to Stellar. A name
+	// is included only if this node has a matching Stellar network.
 	Missing []string
 }
 
@@ -70,8 +70,10 @@ func (j *judgement) docker() {
 	}
 }
 
-// unconnectedNetworks reports, in one finding, the Docker networks that are not connected to their Stellar networks.
-// The facts do not show whether the networks were ever connected. The subject is the first affected container.
+// unconnectedNetworks warns about Docker networks that are not connected to their Stellar networks. One warning covers
+// all of them, and has the first affected container as its subject.
+//
+// The message does not say that a connection was lost, because the check cannot tell whether there ever was one.
 func (j *judgement) unconnectedNetworks() {
 	affected := slices.DeleteFunc(slices.Clone(j.f.Docker.Containers), func(c DockerContainer) bool { return len(c.Missing) == 0 })
 	if len(affected) == 0 || j.f.Docker.Ignored {

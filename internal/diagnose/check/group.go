@@ -14,7 +14,7 @@ import (
 const (
 	// affectedIntro separates the message of a merged finding from its list of containers or routes.
 	affectedIntro = "; this affects "
-	// maxAffected is the maximum number of names in that list.
+	// maxAffected is the maximum number of containers or routes that a merged finding lists by name.
 	maxAffected = 20
 )
 
@@ -51,7 +51,8 @@ func (f Facts) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
 		key.noun = "route"
 		return key, true
 	case cause.Guard, cause.DNSUnreachable, cause.Neighbour:
-		// The subject of these codes can also be a node or a firewall table. A container is NAMESPACE/ID.
+		// These findings can be about a container, a node or a firewall table. Merge only those about a container,
+		// which are recognizable by a subject of the form NAMESPACE/ID.
 		return key, strings.Contains(found.Subject, "/")
 	case cause.HostLinkDown, cause.HostLinkBridge, cause.HostRoute, cause.ContainerLinkDown, cause.ContainerAddress, cause.ContainerMAC,
 		cause.ContainerRoute, cause.ContainerNeighbour, cause.ContainerDNS, cause.ContainerFilter, cause.DockerIgnored:

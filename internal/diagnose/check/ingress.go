@@ -23,8 +23,10 @@ type NetworkSources struct {
 // maxOpenNetworks is the maximum number of warnings about networks that accept any source.
 const maxOpenNetworks = 10
 
-// ingress finds the missing parts of the nftables rules that enforce --allow-from. It does nothing unless a network
-// restricts its sources. If the agent runs, ingress retries for a few seconds, so that the agent can restore the rules.
+// The ingress step inspects the nftables rules that enforce --allow-from, and records any missing parts in
+// Facts.IngressMissing. It is skipped if all networks allow any source, or if this node has no containers.
+//
+// A running agent restores missing rules by itself, so the step retries for a few seconds unless the agent is down.
 func (c *collector) ingress(ctx context.Context) error {
 	restricted := slices.ContainsFunc(c.f.Sources, func(n NetworkSources) bool { return n.AllowFrom != ipam.AllowAny })
 	hasContainers := len(c.f.Endpoints)+len(c.f.Beside) > 0

@@ -18,13 +18,13 @@ import (
 // IPv6 holds the facts about IPv6 on this node. It is zero while IPv6 is off in the cluster.
 type IPv6 struct {
 	Prefix ula.Prefix
-	// Host explains why IPv6 is not set up on this host. It is zero if IPv6 is set up.
+	// Host is the host-wide problem that keeps IPv6 from being set up on this node. It is zero if there is none.
 	Host      cause.Finding
 	Lacking   []NoIPv6    // running containers that have no IPv6 address
 	Peers     []IPv6Peer  // the other nodes' subnets in the default network
 	Published []Published // the ports that are open to IPv6 clients
 
-	// Collect fills in the rest.
+	// The fields from here on are set by Collect.
 	host.Snapshot
 	Filters     firewall.Ruleset
 	FiltersRead bool
@@ -35,7 +35,7 @@ type IPv6 struct {
 	IPv4Only    []IPv4Only
 }
 
-// only returns the ports that are published for IPv6 only.
+// The method "only" returns the published ports that serve IPv6 but not IPv4.
 func (v IPv6) only() []Published {
 	return slices.DeleteFunc(slices.Clone(v.Published), func(p Published) bool { return p.ServesIPv4() })
 }

@@ -161,8 +161,12 @@ func (j *judgement) ipv4Only(p IPv4Only) {
 		cmp.Or(p.Program, "a program"), p.container(), p.Port, p.Range), fix)
 }
 
-// filters6 evaluates the firewall for IPv6 packets between containers, to the outside and to published ports. The
-// caller must first set Facts.Filters and Facts.Network to their IPv6 values.
+// filters6 reports firewall rules that drop IPv6 traffic. It checks three paths:
+//   - from one container to another;
+//   - from a container to the outside;
+//   - from an outside client to a published port.
+//
+// The caller must first set Facts.Filters and Facts.Network to their IPv6 values.
 func (j *judgement) filters6() {
 	f := j.f
 	guests, uplink := f.guests6(), f.uplink6()

@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/linux/feature"
 )
 
-// wantsFeature reports whether the check probes a kernel feature.
+// wantsFeature reports whether `stellar check` should test the kernel for the given feature.
 func (f Facts) wantsFeature(candidate feature.Feature) bool {
 	switch candidate {
 	case feature.BPF:

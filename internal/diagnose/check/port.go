@@ -20,8 +20,10 @@ type closedPorts struct {
 
 func (c closedPorts) String() string { return strings.Join(c.ports, " and ") }
 
-// closed evaluates the firewall for an incoming packet to the agent's TCP port and to the tunnel's UDP port. It skips a
-// port that is 0.
+// The closed method finds out whether this host's firewall blocks the agent's TCP port or the tunnel's UDP port. It
+// returns the blocked ports and a command that opens them. Pass 0 to skip a port.
+//
+// packet is a template for the incoming traffic. Its protocol and port are filled in for each of the two tests.
 func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out closedPorts) {
 	tcp, udp := packet, packet
 	tcp.Protocol, tcp.Port, udp.Protocol, udp.Port = "tcp", tcpPort, "udp", udpPort
@@ -52,8 +54,8 @@ func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
 	return firewall.Finding{}, false
 }
 
-// ports reports a firewall rule that drops other nodes' connections to this agent. The fix also opens the tunnel's
-// port.
+// The ports check reports a local firewall rule that keeps other nodes from connecting to this agent. It suggests a
+// command that opens the agent's port. If the tunnel's port is blocked as well, the command opens both.
 func (j *judgement) ports() {
 	f := j.f
 	if !f.Address.IsValid() || len(f.Uplinks) == 0 {

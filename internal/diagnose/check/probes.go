@@ -66,7 +66,8 @@ func MaySettle(found []api.CheckFinding) bool {
 	})
 }
 
-// probes reports the failed probes that no earlier finding explains, so it must run after the other checks.
+// The probes check adds an error for each failed probe, unless an earlier finding already explains the failure. It must
+// therefore run after the other checks.
 func (j *judgement) probes() {
 	for _, p := range j.f.Probes {
 		switch {
@@ -84,8 +85,10 @@ func (j *judgement) probes() {
 	}
 }
 
-// relayIsDown reports whether traffic to the peer passes through another node that this check has already found dead.
-// A warning about that node does not count: if only its agent is stopped, its kernel still forwards the traffic.
+// relayIsDown reports whether the peer is reached through a relay node that is down. It judges by the findings so far.
+//
+// A relay that does not answer has either an error or a warning, and only an error counts. A warning means that just
+// the relay's agent is stopped, so its kernel still forwards the traffic.
 func (j *judgement) relayIsDown(peer string) bool {
 	i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == peer })
 	if i < 0 || j.f.Peers[i].Monitor.Relay == "" {
@@ -110,7 +113,9 @@ func (j *judgement) unsent() {
 	}
 }
 
-// A DNS warning in the agent's status begins with one of these texts if the server itself works.
+// DNSAnswers and DNSPrefersReplicas are prefixes of the DNS message in the agent's status. Both mean that the DNS
+// server itself works. The message may still warn about something else, such as a failing upstream resolver or an
+// unreachable node.
 const DNSAnswers, DNSPrefersReplicas = "answering at ", "DNS prefers other replicas"
 
 // DNSServerFails reports whether the agent's status shows a problem of the DNS server.
@@ -138,8 +143,8 @@ func (j *judgement) has(codes []string, peer string) bool {
 	})
 }
 
-// isCause reports whether a finding has one of the given codes. It returns false for a warning about an optional kernel
-// feature, because a missing optional feature does not cause other failures.
+// isCause reports whether the finding f can explain another failure. codes lists the possible causes of that failure. A
+// warning about an optional kernel feature never counts, because nothing fails without such a feature.
 func isCause(f api.CheckFinding, codes []string) bool {
 	optionalFeature := f.Code == cause.Kernel && f.Severity == api.SeverityWarning
 	return slices.Contains(codes, f.Code) && !optionalFeature

@@ -64,8 +64,9 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:
-		// Drop the advice to connect a stray container, unless the advice also applies to other containers. A stray
-		// container duplicates another node's service but has separate data.
+		// This finding advises the user to connect a container to Stellar. That is bad advice for a stray container,
+		// because it duplicates another node's service with separate data. Treat the finding as a consequence of the
+		// stray container, unless it covers other containers too.
 		return s.Copy == api.CopyStray && isAbout(f, s) && len(affectedBy(f)) <= 1
 	}
 	return false

@@ -6,7 +6,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// Sidecar is a container that should share another container's network namespace, but has lost it.
+// Sidecar describes a sidecar container that has lost its network. A sidecar shares the network namespace of another
+// container, its owner. It is cut off when the owner stops, restarts or is removed.
 type Sidecar struct {
 	Who, Name  string
 	Owner      string // the container that owns the namespace, or "" if that container is gone

@@ -13,13 +13,16 @@ import (
 )
 
 // silentPeer reports why a peer's agent does not answer. onLink is true if the peer's host answers ARP.
-// The cause follows from how the machine and the agent's TCP port respond:
 //
-//	machine (ARP, monitor)  port     cause
-//	answers                 closed   a firewall
-//	answers                 refuses  the agent is stopped
-//	silent                  closed   the machine is off, cut off or elsewhere
-//	silent                  refuses  the agent is stopped and has not set up its tunnel
+// The cause follows from two observations. The first is whether the machine is alive: it answers ARP, or the liveness
+// monitor reaches it through the tunnel. The second is how the agent's TCP port responds. Despite its name, p.Closed
+// means that the port does not respond at all.
+//
+//	machine  TCP port            cause
+//	alive    no response         a firewall
+//	alive    connection refused  the agent is stopped
+//	silent   no response         the machine is off, disconnected or at another address
+//	silent   connection refused  the agent is stopped and has not set up its tunnel
 //
 // A peer behind a NAT has no port to dial, so only the machine's response counts.
 func (j *judgement) silentPeer(p Peer, onLink bool) {
@@ -28,7 +31,7 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	restart := cause.FixPeerAgent(p.Name)
 	serverDown := p.BehindNAT && !j.f.canAsk(p) && !tunnelDown
 	relayDown := p.Monitor.RelayDown && !p.Address.IsValid()
-	switch d, blocked := j.f.blocksCall(p); {
+	switch d, blocked := j.f.ruleBlockingPeer(p); {
 	case blocked:
 		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
 	case serverDown, relayDown:
@@ -61,9 +64,9 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	}
 }
 
-// blocksCall returns the local firewall rule that drops connections to the peer's agent, or the replies on those
-// connections.
-func (f Facts) blocksCall(p Peer) (firewall.Finding, bool) {
+// ruleBlockingPeer looks for a local firewall rule that keeps this node from reaching the peer's agent. It tests both
+// the outgoing packets and their replies. The second result is false if no rule is certain to drop them.
+func (f Facts) ruleBlockingPeer(p Peer) (firewall.Finding, bool) {
 	own, peer := f.Address.Addr(), p.Address.Addr()
 	if !own.Is4() || !peer.Is4() || len(f.Uplinks) == 0 {
 		return firewall.Finding{}, false
@@ -77,8 +80,8 @@ func (f Facts) blocksCall(p Peer) (firewall.Finding, bool) {
 	return firewall.Finding{}, false
 }
 
-// movedMend returns a suffix for a fix that says what to do if a server's address has changed. It returns "" for other
-// peers.
+// movedMend returns extra advice to append to a suggested fix. A server may be unreachable because its address has
+// changed, so the advice shows how to join it at the new address. The result is "" if p is not a server.
 func (p Peer) movedMend() string {
 	if !p.Server {
 		return ""
@@ -129,7 +132,7 @@ func (j *judgement) tunnels() {
 				continue
 			} else if i >= 0 {
 				t.Message += j.f.relayed(j.f.Peers[i])
-				t.Mend += j.f.openTunnelPort(j.f.Peers[i])
+				t.Mend += j.f.tunnelPortAdvice(j.f.Peers[i])
 			}
 			if j.f.leaderless() {
 				t.Message += "; if that node has rebooted, its tunnels return with the leader"
@@ -139,9 +142,9 @@ func (j *judgement) tunnels() {
 	}
 }
 
-// openTunnelPort returns a suffix for a fix, with the command that lets a peer's handshakes through this host's
-// firewall. It returns "" if that firewall is not the obstacle.
-func (f Facts) openTunnelPort(p Peer) string {
+// tunnelPortAdvice returns extra advice to append to a suggested fix. If this host's firewall drops the peer's
+// WireGuard handshakes, the advice gives the command that opens the tunnel's port. Otherwise the result is "".
+func (f Facts) tunnelPortAdvice(p Peer) string {
 	if p.CannotDial || !f.Address.Addr().Is4() {
 		return ""
 	}

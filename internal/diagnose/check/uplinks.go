@@ -59,7 +59,9 @@ func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
 	return 0, false
 }
 
-// sourceRouting reports published ports whose replies do not leave by the uplink on which the requests arrive.
+// The sourceRouting check covers hosts that choose an uplink by source address, as with `ip rule add from ADDRESS`. If
+// a request reaches a published port through one uplink, the reply must leave through the same uplink. The check warns
+// if it does not, or if the reverse path filter drops the request.
 func (j *judgement) sourceRouting() {
 	f := j.f
 	for _, s := range f.SourceRouted {

@@ -15,8 +15,9 @@ import (
 // 2544.
 var remoteClient = netip.MustParseAddr("198.18.77.77")
 
-// sourceRouting asks the kernel how it routes a published port's packets on each uplink that
-// has a source rule.
+// The sourceRouting step fills in Facts.SourceRouted. It looks for uplinks that have their own routing table, selected
+// by a rule such as `from ADDRESS lookup TABLE`. For each one, it picks a published port and asks the kernel how a
+// request and its reply would be routed.
 func (c *collector) sourceRouting() error {
 	f := c.f
 	h, links := f.uplinkHost()

@@ -14,7 +14,8 @@ type Upstream struct {
 	Problem string // for example "does not answer"; empty if the resolver works
 }
 
-// upstreams reports each resolver that fails. The finding is an error if all resolvers fail, and a warning otherwise.
+// The upstreams check adds one finding for each failing DNS resolver of the host. The findings are warnings as long as
+// another resolver works, and errors otherwise.
 func (j *judgement) upstreams() {
 	report, effect := j.error, "containers resolve no names outside the cluster"
 	if slices.ContainsFunc(j.f.Upstreams, func(u Upstream) bool { return u.Problem == "" }) {

@@ -13,7 +13,8 @@ type Client struct {
 	Closed    cause.Finding // the firewall rule that drops the client's handshakes, if any
 }
 
-// client adds the hop between a WireGuard client and its node.
+// The client method appends a hop to the path. The hop shows the state of the tunnel between a WireGuard client and its
+// node.
 func (p *path) client() {
 	f, c := p.f, p.f.Client
 	v := fine("connected by WireGuard, %s", f.Local.Address)

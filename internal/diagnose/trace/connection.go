@@ -52,8 +52,8 @@ func NoConnection(node string, port uint16, reason string) api.TraceHop {
 	return unknown("port %d was not tested: %s", port, reason).hop(node, WhatConnection, fmt.Sprint(port))
 }
 
-// Listener checks whether the local container listens on f.Port, and returns the answer as a hop. The caller passes in
-// the container's listening TCP sockets. Listener has no side effects.
+// Listener builds the trace step (hop) that shows whether the local container listens on f.Port. sockets lists the
+// container's listening TCP sockets. Listener has no side effects.
 func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
 	target := netip.AddrPortFrom(f.Local.Address, f.Port)
 	listensAtDockerAddress := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Addr().Unmap() == f.ConnectedAddress && s.Port() == f.Port })

@@ -19,15 +19,15 @@ func (f *Facts) AsksDNS() bool {
 // UsesDNSRelay reports whether Local sends its queries to Docker's DNS address, where Stellar's server intercepts them.
 func (f *Facts) UsesDNSRelay() bool { return f.Lease.IsValid() || f.ConnectedAddress.IsValid() }
 
-// Names checks the path from the local container to this node's DNS server, and returns it as one hop. It has no side
-// effects.
+// Names builds the name resolution part of a trace. This is a single hop, which shows whether the local container can
+// query this node's DNS server. The result is nil if f.AsksDNS is false. Names has no side effects.
 func Names(f *Facts) []api.TraceHop {
 	if !f.AsksDNS() {
 		return nil
 	}
 	p := &path{f: f}
 	if f.UsesDNSRelay() {
-		p.add(whatDNS, "127.0.0.11", p.relayedQuery())
+		p.add(whatDNS, "127.0.0.11", p.dockerDNSVerdict())
 		return p.hops
 	}
 	v := fine("nothing drops")
@@ -51,9 +51,9 @@ func Names(f *Facts) []api.TraceHop {
 	return p.hops
 }
 
-// relayedQuery evaluates the DNS query of a container in a Docker network. The host's firewall does not apply, because
-// the DNS server listens inside the container's network namespace.
-func (p *path) relayedQuery() verdict {
+// dockerDNSVerdict reports whether the container's test query to Docker's DNS address, 127.0.0.11, was answered. It
+// ignores the host's firewall, because the DNS server listens inside the container's network namespace.
+func (p *path) dockerDNSVerdict() verdict {
 	switch {
 	case !p.f.Queried:
 		return unknown("not queried")

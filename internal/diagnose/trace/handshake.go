@@ -13,7 +13,8 @@ type Handshake struct {
 	Err        error
 }
 
-// Side converts the result into the response to an api.TraceSideSpec.Handshake request. It has no side effects.
+// Side wraps h in an api.TraceSide with a single hop. A node sends this as its response when a request sets
+// api.TraceSideSpec.Handshake. Side is a pure function.
 func (h Handshake) Side() api.TraceSide {
 	v := fine("a TCP connection to node %s passes in network %s", h.Peer, h.Network)
 	switch {

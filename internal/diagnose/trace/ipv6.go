@@ -49,8 +49,10 @@ func resolution(a netip.Addr) string {
 	return "ARP"
 }
 
-// forwardingIPv6 checks that IPv6 forwarding is on for an interface. The fix restarts the agent, because setting
-// all.forwarding by hand would delete the default routes that came from router advertisements.
+// forwardingIPv6 checks that IPv6 forwarding is on for an interface.
+//
+// If it is off, the user is advised to restart the agent rather than to set all.forwarding by hand. Setting it by hand
+// would delete the default routes that came from router advertisements.
 func (p *path) forwardingIPv6(dev string) verdict {
 	switch on, known := p.f.Host.Forwarding[dev]; {
 	case !known:

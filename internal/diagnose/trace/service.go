@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/service/inventory"
 )
 
-// WhatService labels the hop that shows the state of a compose service at the source or destination of a trace.
+// WhatService is the value of api.TraceHop.What for a hop that shows a compose service's state. The service is either
+// the trace's source or its destination.
 const WhatService = "service"
 
 // Unavailable builds the trace when the source or destination is a compose service without a usable container. Each
@@ -22,8 +23,10 @@ func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Tra
 	return t
 }
 
-// WithServices adds the problems of the source and destination services to a trace, one hop each. It is meant for
-// running services. Either service may be nil. WithServices has no side effects.
+// WithServices extends a trace with service problems, such as a failed health check. from and to are the compose
+// services at the two ends, and either may be nil. Each service that has a problem adds one hop.
+//
+// For a service without a usable container, use Unavailable instead. WithServices has no side effects.
 func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	for _, s := range []*api.ServiceInstance{to, from} {
 		if s == nil || s.Problem == nil {

@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// Record saves the services that Select chose in this machine's placement record. Call it after Create.
+// Record assigns the services chosen by Select to this machine, by updating the machine's placement record. Call it
+// after Create.
 //
 // Commands on two machines may claim the same service at the same time. To detect this race, Record first publishes its
 // own claim, and then rereads the other machines' records. If the cluster has a leader, at least one of the two

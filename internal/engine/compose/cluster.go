@@ -42,8 +42,9 @@ type Cluster struct {
 
 	before project.Project     // the project's state before Select changed it
 	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
-	// dockerAllowFrom is the agent's default --allow-from value for new networks of Docker projects. Cluster.Leave sets
-	// this field.
+	// dockerAllowFrom is the --allow-from value that a Docker project's new networks get by default. Down needs it to
+	// warn when a custom value is lost with a deleted network. The agent reports the default in its response to
+	// DownProject, so the field is empty until Leave has made that call.
 	dockerAllowFrom ipam.AllowFrom
 }
 
@@ -124,10 +125,12 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			if have.Project != own.Name {
 				c.change.Uses = append(c.change.Uses, have.Project)
 			}
-			// An accidental name match must not connect two machines. So allow the connection only in these cases:
+			// Join allows this node to share the network with other machines that run its owner, have.Project. The
+			// compose file may have picked the same network name by accident, so set Join only if sharing is clearly
+			// intended:
 			//   - The user passed --join.
 			//   - The compose file declares the network as `external`.
-			//   - This project has used the other project's networks before.
+			//   - The current project has used the owner's networks before.
 			shared = append(shared, api.ProjectSpec{
 				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Local.own.Uses, have.Project),
 				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}}, Docker: own.Docker,

@@ -15,8 +15,9 @@ import (
 // verdict decides whether a service belongs on this machine. The agent applies the same rules to containers that other
 // tools start.
 //
-// The table shows when `up` starts a service here and assigns it to this machine. "Named" means typed on the command
-// line.
+// The verdict depends on where the service is assigned, and on whether it keeps data in a volume or host path. The
+// last column shows how `up` acts on the verdict: when it starts the service here and assigns it to this machine.
+// "Named" means typed on the command line.
 //
 //	Currently assigned to  Keeps data      Verdict  Starts here
 //	this machine           yes or no       Placed   always
@@ -25,7 +26,8 @@ import (
 //	other machines only    yes             Stray    if named, after a warning and a confirmation prompt
 //
 // There are two special cases:
-//   - A service that is assigned only to other machines still belongs to them after a rename.
+//   - Renaming a service in the compose file does not make it unassigned. If only other machines have the old name,
+//     the new name counts as theirs too.
 //   - The first `up --join` without service names starts every service, unless the machines are set up with separate
 //     compose profiles.
 func (s *LocalServices) verdict(service string) workload.Verdict {
@@ -98,10 +100,13 @@ func (s *LocalServices) requireJoin() error {
 		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes")
 }
 
-// recordPredatesSplit reports whether this machine's saved service list is out of date. That happens after these steps:
+// recordPredatesSplit reports whether this machine's saved service list dates from before the project was split across
+// machines. That is the case after these steps:
 //  1. This machine ran the project alone.
 //  2. The user took the project down.
 //  3. The user now passes --join for the first time.
+//
+// Such a list is out of date, because it may still include services that are now meant for other machines.
 func (s *LocalServices) recordPredatesSplit() bool {
 	joinsNow := s.line.Switch("join") && !s.project.HasJoined() && s.Split()
 	return joinsNow && s.own.Recorded && !s.project.IsActive()
@@ -123,18 +128,19 @@ func (s *LocalServices) choose(named []string) (services, candidates []string, e
 		return s.plan.Services(nil, false), nil, nil
 	}
 	all := s.plan.Services(nil, false)
-	services = filter(all, func(name string) bool { return s.has(name) || s.succeedsLocal(name) })
+	services = filter(all, func(name string) bool { return s.has(name) || s.replacesLocalService(name) })
 	if len(services) == 0 {
 		err = s.requireLocalProfile()
 	}
 	return services, all, err
 }
 
-// succeedsLocal reports whether a renamed service can now start here under its new name. Three conditions must hold:
+// replacesLocalService reports whether service is the new name of one of this machine's services, and can now start in
+// its place. Three conditions must hold:
 //   - The old name is assigned to this machine.
 //   - The new name is not assigned to any machine.
 //   - The old container is gone, or this command removes it.
-func (s *LocalServices) succeedsLocal(service string) bool {
+func (s *LocalServices) replacesLocalService(service string) bool {
 	former := s.formerName(service)
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
 }
@@ -142,8 +148,9 @@ func (s *LocalServices) succeedsLocal(service string) bool {
 // chooseNamed selects the services to start when the command line lists service names. It returns those services, plus
 // any dependencies that belong on this machine.
 //
-// The second result lists the dependencies that were not selected. It also lists the selected services' sidecars,
-// unless they are assigned to this machine.
+// skipped lists related services that the user may expect to start too, so that the caller can explain why they do not:
+//   - Dependencies that were not selected.
+//   - Sidecars of the selected services. A sidecar is omitted if it is already assigned to this machine.
 func (s *LocalServices) chooseNamed(named []string) (services, skipped []string, err error) {
 	services = slices.Clone(named)
 	for i := 0; i < len(services); i++ {
@@ -169,11 +176,11 @@ func (s *LocalServices) chooseNamed(named []string) (services, skipped []string,
 
 // mayAdoptUnasked reports whether this machine may automatically start a dependency that belongs to no machine yet.
 func (s *LocalServices) mayAdoptUnasked(service string) bool {
-	// Do not start a renamed service on an empty volume. For example, "db" may have become "postgres" in the compose file
-	// while another machine holds the data of "db".
+	// A service that looks new may just have been renamed. Suppose that another machine holds the data of "db", and the
+	// compose file now calls that service "postgres". Starting postgres here would give it an empty volume.
 	//
-	// s.formerName detects a rename only if this machine has seen the old compose file. Otherwise the old name is unknown.
-	// So if another machine holds data for a service that the compose file no longer lists, assume a rename.
+	// s.formerName misses such a rename if this machine never saw the old compose file. The remaining clue is that a
+	// peer holds data for a service that is no longer in the file. In that case, adopt no service that has a volume.
 	peerHasDeletedData := slices.ContainsFunc(s.project.Peers(), func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false

@@ -44,8 +44,9 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	if gone = without(gone, existing); err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
 		return
 	}
-	// Replace the whole list instead of using PlacementChange.Remove. That field would keep the services off this machine
-	// even after they return to the compose file.
+	// Drop the obsolete services by saving a new service list without them. PlacementChange.Remove would also record
+	// that the user does not want them on this machine. That mark would still apply if the user later put them back
+	// into the compose file.
 	kept := without(s.own.Services, gone)
 	change := api.PlacementChange{Project: c.Plan.Project, Replace: true, Add: kept, Named: without(s.own.Named, gone), Volumes: filter(kept, s.keepsData)}
 	if err := c.save(ctx, cl, change); err != nil {

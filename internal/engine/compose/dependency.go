@@ -48,7 +48,7 @@ const (
 	startGrace    = 30 * time.Second // for a container that has not started, or is restarting
 )
 
-// assessment is the outcome of a dependency, with the reason for it.
+// assessment says whether a dependency meets its depends_on condition, and why.
 type assessment struct {
 	outcome  outcome
 	grace    time.Duration // how long to treat the dependency as pending before outcome applies
@@ -63,7 +63,8 @@ func (a assessment) String() string {
 	return a.instance.Service + " on " + a.instance.Node + " " + a.state
 }
 
-// assess evaluates a dependency from the reports of the other machines.
+// assess checks whether a dependency on another machine meets its depends_on condition. instances holds the container
+// states that the machines have reported. If the dependency has several replicas, the worst result wins.
 func (s *LocalServices) assess(dep Dependency, instances []api.ServiceInstance) assessment {
 	var all []assessment
 	for _, i := range instances {
@@ -130,8 +131,8 @@ func assessInstance(i api.ServiceInstance, condition string) assessment {
 		}
 		return assessment{outcome: failed, grace: startGrace, state: "is restarting"}
 	case api.ServiceStopped, api.ServicePaused:
-		// The job may have succeeded: after a reboot, nerdctl cannot tell how a job ended. i.Reason is set in that
-		// case.
+		// After a reboot, nerdctl cannot tell how a job ended. The job then appears as stopped, with an explanation in
+		// i.Reason. It may well have succeeded, so treat it as uncertain rather than failed.
 		if condition == Completed && i.Reason != "" {
 			return assessment{outcome: uncertain, state: "has ended, and " + i.Reason}
 		}

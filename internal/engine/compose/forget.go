@@ -21,9 +21,10 @@ func ForgetHint(name string) string {
 	return "if you have deleted the project, type `stellar service forget " + runline.Quote(name) + "`"
 }
 
-// Forget removes the named project from this machine, without its compose files. The node leaves the networks that
-// only this project has used, and then deletes its record of the project's services. Forget refuses while the project
-// has a container here. After a failure, the call can be repeated.
+// Forget removes the named project from this machine. It works even if the project's compose files are gone.
+//
+// The node leaves the networks that only this project has used, and then deletes its record of the project's services.
+// Forget refuses while the project has a container here. After a failure, the call can be repeated.
 func Forget(ctx context.Context, env *engine.Env, cl *client.Client, name string) error {
 	all, err := cl.Placements(ctx)
 	if err != nil {
@@ -97,7 +98,8 @@ func leaveUnused(ctx context.Context, env *engine.Env, cl *client.Client, own ap
 	if err != nil {
 		return err
 	}
-	// The call fails on a machine without Docker. If dockerd is merely stopped, the agent removes its managed networks later.
+	// Ignore the error, because ListDocker always fails on a machine without Docker. That is also safe if dockerd is
+	// merely stopped, because the agent removes the leftover Stellar-managed networks later.
 	inDocker, _ := cl.ListDocker(ctx, "")
 	for _, n := range before {
 		if n.Project != own.Project && !slices.Contains(own.Uses, n.Project) {
@@ -130,8 +132,9 @@ func leaveUnused(ctx context.Context, env *engine.Env, cl *client.Client, own ap
 // isNeededByOthers reports whether a local project other than own may use the network at its next start.
 func isNeededByOthers(n api.Network, own api.Placement, all []api.Placement) bool {
 	return slices.ContainsFunc(all, func(other api.Placement) bool {
-		// Placement.Uses lists projects rather than networks. Use the exact network list if the other project is running, and
-		// otherwise assume that it needs the network.
+		// other.Uses shows that the other project borrows some network from n's project, but not which one.
+		// other.Networks has the names, but is empty while none of that project's services run. If it is empty, assume
+		// that n is needed.
 		mayBeBorrowed := len(other.Networks) == 0 || slices.Contains(other.Networks, n.Name)
 		borrows := slices.Contains(other.Uses, n.Project) && mayBeBorrowed
 		isOtherLocal := other.Local && other.Project != own.Project

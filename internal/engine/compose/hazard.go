@@ -62,8 +62,9 @@ func SplitHazard(hazard string) (problem, fix string) {
 	return hazard, ""
 }
 
-// sameProblem returns a function that reports whether another warning describes the same problem. The wording of the
-// fix differs between releases.
+// sameProblem returns a function that reports whether another warning describes the same problem as hazard. A warning
+// has the form "PROBLEM; SUGGESTED FIX". Only the first part is compared, because another release may have worded the
+// fix differently.
 func sameProblem(hazard string) func(string) bool {
 	problem, _ := SplitHazard(hazard)
 	return func(other string) bool { return strings.HasPrefix(other, problem+"; ") }
@@ -151,8 +152,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 	if c.Line.Switch("join") && !s.Split() && !s.offline {
 		return s.nothingToJoin(c.networks(ctx, cl))
 	}
-	// Skip the query if all services on the other machines are in Stellar's networks. p.Running lists only the services
-	// with a Stellar address.
+	// p.Running lists a peer's services that have a Stellar address. If that covers every service of every peer, none
+	// of them runs outside Stellar's networks. There is then no need to ask the peers about their containers.
 	if !slices.ContainsFunc(s.project.Peers(), func(p api.Placement) bool { return len(without(p.Services, p.Running)) > 0 }) {
 		return nil
 	}
@@ -162,8 +163,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 		for _, i := range instances {
 			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
 			isPlain := i.PlainEngine && i.State == api.ServiceRunning
-			// Skip extra copies of a service that belongs elsewhere. The command in the warning below would assign the
-			// service to this peer permanently.
+			// i.Copy is set if this peer runs an extra copy of another machine's service. Leave such a copy out of the
+			// warning, because the suggested command would assign the service to this peer permanently.
 			isRecordedThere := i.Node == peer.Node && i.Copy == ""
 			if isPlain && needsNetwork && isRecordedThere {
 				plain = append(plain, i.Service)
@@ -180,7 +181,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 // nothingToJoin returns a warning that --join did not find the project on any other machine. It returns nil if the flag
 // may have been meant for another project's network.
 func (s *LocalServices) nothingToJoin(existing []api.Network) []string {
-	// Ignore Select's error. A later call reports the errors of the services that actually start.
+	// Ignore the error, because it may concern a service that this command does not start. The engine later calls
+	// Plan.Select with just the services to start, and reports any error then.
 	need, _ := s.plan.Select(s.plan.Services(nil, false))
 	for _, n := range need.Networks {
 		have, _ := NetworkNamed(existing, n.Name)

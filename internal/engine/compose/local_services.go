@@ -16,7 +16,8 @@ import (
 type LocalServices struct {
 	line *Line
 	plan *Plan // the services that compose loaded for this command
-	// `whole` starts out equal to `plan`. ReadProfiles extends it to all profiles, and sets wholeKnown.
+	// whole is the plan for the entire compose file, including the services of disabled profiles. Cluster.ReadProfiles
+	// loads it and sets wholeKnown. Until then, whole is the same as plan.
 	whole      *Plan
 	wholeKnown bool
 	enabled    []string // the services that have an enabled profile, or no profile at all

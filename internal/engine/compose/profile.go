@@ -25,7 +25,7 @@ func (p *Plan) profilesOf(services ...string) (profiles []string) {
 // on optional services do not count.
 func (s *LocalServices) ByProfiles() bool {
 	disabled := without(s.whole.Services(nil, false), s.enabled)
-	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByName) {
+	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByUser) {
 		return false
 	}
 	withProfile := filter(s.enabled, s.whole.hasProfile)
@@ -34,9 +34,12 @@ func (s *LocalServices) ByProfiles() bool {
 	return allHaveProfiles || profilesSeparateMachines
 }
 
-// isExcludedByName reports whether the user has kept a service off this machine. For example, `down db` excludes db.
-// `up web` can also exclude db, by leaving it out.
-func (s *LocalServices) isExcludedByName(service string) bool {
+// isExcludedByUser reports whether the user's commands have kept a service off this machine. A service db can be
+// excluded in two ways:
+//   - The user removed it with `down db`.
+//   - The user asked only for other services, as in `up web`. In a multi-machine project, this counts only if another
+//     machine has db.
+func (s *LocalServices) isExcludedByUser(service string) bool {
 	if s.has(service) {
 		return false
 	}
@@ -54,7 +57,8 @@ func (s *LocalServices) chooseByProfiles() (services []string, err error) {
 			return nil, api.Errorf(api.CodeConflict, "the enabled profiles select %s, which keeps its data on %s; nothing was changed", name, s.homeOf(name)).
 				WithHint(s.profilesHint() + "; to start a copy on an empty or old volume, type `" + s.upCommand() + " " + name + "`")
 		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name):
-			// Skip the service. Its data may be on a machine whose service list is unknown.
+			// The service seems to belong to no machine, but some machines' services are unknown. One of those machines
+			// may hold its data. Skip the service, so that it does not start here on an empty volume.
 		default:
 			services = append(services, name)
 		}
@@ -79,8 +83,10 @@ func (s *LocalServices) upCommand() string {
 	return "stellar compose up -d"
 }
 
-// requireLocalProfile is called when the enabled profiles select none of this machine's services. It returns an error
-// if any service in the compose file is assigned to this machine.
+// requireLocalProfile handles the case that the enabled profiles select none of this machine's services.
+//
+// That is fine if the machine has no services from the compose file. If it has some, COMPOSE_PROFILES is probably
+// missing or wrong, so requireLocalProfile returns an error.
 func (s *LocalServices) requireLocalProfile() error {
 	local := filter(s.own.Services, s.whole.Has)
 	if len(local) == 0 {

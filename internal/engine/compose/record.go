@@ -73,7 +73,8 @@ func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
 	if c.Local.Split() {
 		return true
 	}
-	// Services that are missing from c.Plan could run on another machine. Services may be missing in two cases:
+	// If this command starts only part of the project, the user may start the rest on another machine. c.Plan may hold
+	// only part of the project in two cases:
 	//   - The command selects services, as in `up web`. Docker then loads only web and its dependencies.
 	//   - The project uses profiles. Both Docker and nerdctl load only the enabled profiles.
 	seesOnlyNamed := len(c.Line.Services()) > 0 && c.Namespace == dockerstate.Namespace
@@ -159,11 +160,12 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	return nil
 }
 
-// acceptExisting saves the user's choice to keep duplicate containers on this machine. `copies` lists the duplicated
-// services, whose data is on another machine. Nothing is saved unless each service already has a local container.
+// acceptExisting calls c.Record early if the user has chosen to keep local copies of other machines' services. copies
+// lists these services, whose data is on another machine. Each must already have a local container, or nothing is
+// recorded.
 //
-// The usual call of c.Record comes later, after steps that may need a Raft leader. This early call lets the user keep
-// the containers even without a leader.
+// Normally c.Record runs after steps that may need a Raft leader. Calling it first saves the user's choice even if the
+// cluster has no leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
 	if len(copies) == 0 || !c.Local.project.HasJoined() || c.Line.Switch("dry-run") {
 		return nil
@@ -210,7 +212,9 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 	own := *c.Local.own
 	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Local.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Local.has(name) })}
 	if !own.Recorded {
-		// An earlier release started the project and recorded nothing. First record the services that had containers.
+		// The agent has no service list for this project, for example because an earlier release started it. Locate has
+		// inferred the list from the containers. Save it now, so that the remaining services stay assigned to this
+		// machine.
 		change.Add = own.Services
 	}
 	recordsJoin := c.Local.Split() && own.Recorded && !c.Local.project.HasJoined()

@@ -79,7 +79,9 @@ func (s *LocalServices) formerName(service string) (name string) {
 		switch former := s.recordedStorage()[source]; {
 		case s.whole.Has(former):
 		case s.OnlyElsewhere(former):
-			// Prefer this name to any other candidate, because it shows that the data is on another machine.
+			// This mount belonged to a service on another machine, so its data is there. Return that name even if
+			// another mount suggests a local one, so that the caller knows that the service would start here without
+			// its data.
 			return former
 		case s.has(former) && s.isDeleted(former):
 			name = former
@@ -88,14 +90,15 @@ func (s *LocalServices) formerName(service string) (name string) {
 	return name
 }
 
-// storage maps each volume or host path to a service that mounts it, for api.ProjectSource.Storage. If several
-// services qualify, the order of preference is:
+// storage computes the new value of api.ProjectSource.Storage, which maps each volume or host path to one service that
+// mounts it. If several services mount it, the order of preference is:
 //  1. a service assigned to this machine;
 //  2. a service assigned to another machine;
 //  3. an unassigned service.
 //
-// The old name of a renamed service also qualifies. After pg is renamed to db, the map keeps "pg" as long as only pg
-// is assigned to a machine.
+// Services that have left the compose file are ranked too, so that formerName can detect a rename. Suppose that the
+// user renames pg to db. A machine's saved service list still contains pg, whereas db is unassigned at first. The
+// volume therefore still maps to pg.
 func (s *LocalServices) storage() map[string]string {
 	rank := func(service string) int {
 		switch {

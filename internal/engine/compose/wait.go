@@ -19,8 +19,9 @@ var ErrDependency = errors.New("dependency failed")
 
 const (
 	pollInterval = 500 * time.Millisecond
-	// silenceGrace is how long to keep waiting for a dependency after its status reports stop. The period starts at the
-	// last "not ready" report. Without it, one lost report would end the wait and start a service too early.
+	// silenceGrace is how long to keep waiting when a dependency's state changes from "not ready" to unknown. It counts
+	// from the last "not ready" report. An unknown state normally ends the wait, so one lost report would otherwise
+	// start the dependent service too early.
 	silenceGrace = 15 * time.Second
 )
 
@@ -108,8 +109,9 @@ func (w *waiter) await(ctx context.Context, services []string) error {
 	return nil
 }
 
-// prerequisites returns the local services that must start first, because an unmet remote dependency depends on them.
-// It omits the services that were already started.
+// prerequisites returns the local services that must start early to avoid a deadlock. For example, the local service
+// web waits for api on another machine, and api waits for the local service db. The result is then db. Services that
+// were already started are omitted.
 func (w *waiter) prerequisites(open []remoteDependency, services []string, instances []api.ServiceInstance) []string {
 	var needed []string
 	for _, dep := range open {

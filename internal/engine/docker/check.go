@@ -214,7 +214,8 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 	return err
 }
 
-// changedNetworks returns the networks of this machine's services that differ from their declarations.
+// changedNetworks returns the networks that no longer match the compose file. It checks only the networks that this
+// machine's services use.
 func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) (changed []compose.Network, err error) {
 	inDocker, dockerErr := listNetworks(ctx, k.docker)
 	inStellar, _, err := k.cl.Networks(ctx)
@@ -228,7 +229,8 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
 		case n.External || inDocker[n.Source].id == "":
 		case inDocker[n.Source].managedFor == "" && disablesICC(project.Networks[n.Key].DriverOpts):
-			// This is not a mismatch: `stellar compose up` does not add a network with enable_icc=false to the cluster.
+			// The network has enable_icc=false. `stellar compose up` deliberately keeps such a network out of the
+			// cluster, so do not report it as changed.
 		case !exists && k.split:
 			// The project spans several machines, but this network exists only in Docker, so the other machines cannot
 			// reach it. A plain `docker compose` has created the network without Stellar.

@@ -41,8 +41,9 @@ func (c *Compose) down(ctx context.Context) error {
 	if err != nil && !released {
 		return err
 	}
-	// Update the override even if the release has failed or was interrupted. The services are already unassigned from
-	// this machine, and the agent retries the release by itself.
+	// At this point, err can only mean that removing the Docker networks failed or was interrupted. The agent retries
+	// that by itself, and the services are already unassigned from this machine. So update the saved compose override
+	// file despite the error.
 	overrideNamesReleased := released && c.saved != ""
 	overrideIsOutdated := len(services) > 0 || overrideNamesReleased
 	if loaded && overrideIsOutdated {
@@ -127,9 +128,12 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 
-// keepForPlainUp keeps this node in the Stellar networks of its remaining services after `down`. The user may restart
-// these services with a plain `docker compose up`, which cannot rejoin a Stellar network. Only multi-machine projects
-// get this protection.
+// keepForPlainUp adds networks to c.cluster.Keep, so that this node stays in them after `down`. It does so only for
+// multi-machine projects.
+//
+// `down db` unassigns db from this machine, and removed lists such services. All other services stay assigned, even if
+// their containers are gone. The user may restart them with a plain `docker compose up`. That command cannot rejoin a
+// Stellar network, so the node must stay in their networks.
 func (c *Compose) keepForPlainUp(removed []string) {
 	remaining := slices.DeleteFunc(slices.Clone(c.cluster.Local.Here()), func(name string) bool { return slices.Contains(removed, name) })
 	if len(remaining) == 0 || !c.cluster.Local.HasPeers() {
@@ -147,11 +151,12 @@ func (c *Compose) keepForPlainUp(removed []string) {
 	}
 }
 
-// leaveNetworks removes this node from the project's unused Stellar networks. It then asks the agent to release the
-// corresponding Docker networks, and reports whether it sent such a request.
+// leaveNetworks takes this node out of the project's unused Stellar networks. It then asks the agent to remove the
+// corresponding Docker networks (api.DockerRelease). released is true if it sent that request, even if the request
+// failed.
 //
-// The Docker networks are always deleted from c.inDocker. If a container still blocks a network's release, the agent
-// removes the network after the container is gone.
+// It also drops these networks from c.inDocker, the cached list of Docker's networks. That includes a network that a
+// container still uses, because the agent removes the network once the container is gone.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) (released bool, err error) {
 	if err := c.readNetworks(ctx); err != nil {
 		return false, err
@@ -171,8 +176,8 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 		}
 	}
 	left := c.cluster.Down(ctx, cl, services)
-	// The agent deletes a released network, unless the compose file declares it external. Other projects may use an
-	// external network, so the agent restores its original settings instead.
+	// DockerRelease normally deletes a Docker network. But other projects may use a network that the compose file
+	// declares external. Setting External makes the agent turn it back into an ordinary Docker network instead.
 	call := api.DockerConversion{Action: api.DockerRelease}
 	for _, name := range slices.Sorted(maps.Keys(c.managed)) {
 		if slices.Contains(left, c.managed[name]) {

@@ -10,14 +10,16 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// leaveLinksToDocker keeps compose from needlessly recreating containers that use `links`.
+// leaveLinksToDocker removes `links` and `external_links` from the in-memory project where Docker can resolve them
+// alone. This applies if a service's container already exists without the label stellar.io/links, and all link targets
+// are on this machine.
 //
-// Stellar copies a service's links into the label stellar.io/links, so that they work across machines. But a new label
-// makes compose recreate the container, and Docker can resolve local links without help.
+// Stellar normally copies the links into that label, so that they work across machines. Here the label is not needed,
+// and adding it would make compose recreate the container.
 func (c *Compose) leaveLinksToDocker(ctx context.Context, project *compose.Project) {
 	local, _ := c.unlabelledLinks(ctx, project)
 	for _, existing := range local {
-		// Hide the links from Stellar, so that it adds no label to the existing container.
+		// The label is generated from these two fields, so clearing them keeps it out of the override file.
 		s := project.Services[existing.service()]
 		s.Links, s.ExternalLinks = nil, nil
 		project.Services[existing.service()] = s
@@ -64,12 +66,12 @@ func aliasedTargets(links []string) (targets []string) {
 	return targets
 }
 
-// linksToOtherProfile reports whether a local service has a `links` target that this machine does not run.
+// linksToOtherProfile reports whether a local service links to a service that the compose profiles keep off this
+// machine. It is false unless the project uses profiles to assign services to machines.
 //
-// Stellar resolves such a link through the container's label stellar.io/links. Docker cannot add a label to an existing
-// container, so the label must be set now, even if no machine runs the target yet.
-//
-// The check applies only to projects that use compose profiles to assign services to machines.
+// Such a link works only through the container label stellar.io/links, so the caller must save that label in an
+// override file. The result is true even if no machine runs the target yet, because Docker cannot add the label to the
+// container later.
 func (c *Compose) linksToOtherProfile(project *compose.Project) bool {
 	local := c.cluster.Local
 	if c.alone || !local.ByProfiles() {

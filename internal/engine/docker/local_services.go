@@ -79,7 +79,8 @@ func (c *Compose) planWhole(ctx context.Context) (whole *compose.Plan, enabled [
 // wholeProject returns the project with the services of all compose profiles, if available. Otherwise it returns
 // c.project.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
-	// Load the other profiles only if this command may save an override file.
+	// A saved override file must also cover the services of disabled profiles, because the user may enable them later.
+	// Loading them takes another compose call, so do it only if this command may save such a file.
 	if c.saved != "" || c.needsOverride(c.project) {
 		_ = c.readWhole(ctx) // An error in an unused profile must not fail the command.
 	}
@@ -114,10 +115,13 @@ func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	return c.exec()
 }
 
-// nameServices keeps `--profile '*'` from starting other machines' services. Stellar disables these services by moving
-// them to unused profiles, but the wildcard enables every profile. In that case, nameServices restricts `up` to the
-// given services and rejects any other verb.
-func (c *Compose) nameServices(ctx context.Context, services, here []string) error {
+// restrictToLocalServices keeps `--profile '*'` from starting other machines' services. Stellar disables those services
+// by moving them to unused profiles, but the wildcard enables every profile.
+//
+// here lists all services of this machine, and services lists the ones that this command should start. If compose would
+// enable anything outside here, the services to start are appended to the command line. That is done only for `up`.
+// Other commands, such as `create`, get an error instead.
+func (c *Compose) restrictToLocalServices(ctx context.Context, services, here []string) error {
 	enabled, err := c.docker(ctx, c.line.With("config", "--services")...)
 	isElsewhere := func(name string) bool { return !slices.Contains(here, name) }
 	if err != nil || !slices.ContainsFunc(strings.Fields(enabled), isElsewhere) {

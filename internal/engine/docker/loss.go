@@ -24,7 +24,8 @@ type stakes struct {
 	attached  []string    // the project directories in which a `docker compose up` runs in the foreground
 }
 
-// readStakes inspects the containers that the predicted conversion would restart.
+// readStakes collects what is at stake in a network conversion: the containers, settings and processes that it could
+// break. plan is the result of the conversion's dry run.
 func (c *Compose) readStakes(ctx context.Context, plan api.DockerConversionResult) (s stakes, err error) {
 	var names []string
 	for _, n := range plan.Networks {
@@ -63,8 +64,9 @@ func (c *Compose) convertsPlainNetwork(n api.DockerNetworkOutcome) bool {
 // through Docker.
 var hookKeys = []string{"post_start", "pre_stop"}
 
-// loss returns the reason not to convert a plain network, worded to follow "because". It returns "" if there is none.
-func (s stakes) loss(n api.DockerNetworkOutcome) string {
+// reasonNotToConvert explains what would break if the ordinary Docker network n were replaced by a Stellar-managed one.
+// The text is worded to follow "because". It is "" if no risk is found.
+func (s stakes) reasonNotToConvert(n api.DockerNetworkOutcome) string {
 	for _, restarted := range n.Restarts {
 		if restarted.Project != s.project.Name {
 			return "a conversion would restart the container " + restarted.Name + ", which does not belong to this project"
@@ -84,7 +86,7 @@ func (s stakes) loss(n api.DockerNetworkOutcome) string {
 		}
 	}
 	for _, setting := range s.settings {
-		if setting.misses(n) || setting.namesPartOf(n.FormerSubnet) {
+		if setting.misses(n) || setting.hasRangeWithin(n.FormerSubnet) {
 			return fmt.Sprintf("%s refers to addresses in the network's subnet %s", setting.name, n.FormerSubnet)
 		}
 	}

@@ -13,9 +13,12 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// A container loses its fixed MAC address when its network is replaced. An updater such as Watchtower copies the address
-// that Docker picked into the new container, and Docker stores that copy like an address that the user chose. Only the
-// compose files can tell the two apart.
+// Converting a network replaces it, and its containers lose their fixed MAC addresses. That matters only if the user
+// chose the address.
+//
+// An address can also become fixed by accident. When an updater such as Watchtower recreates a container, it copies the
+// old container's generated MAC address. Docker then stores the copy as if the user had chosen it. This file reads the
+// compose files to tell the two cases apart.
 
 // previewReplacingMACs performs a dry run of a network conversion. It allows the conversion to discard MAC addresses
 // that the user did not choose. It lists the affected containers in call.ReplaceableMACs, and warns about each address

@@ -126,17 +126,19 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 // identityVariables lists the environment variables that describe the current user. sudo and su set them for root.
 var identityVariables = []string{"HOME", "USER", "LOGNAME", "USERNAME", "MAIL", "XDG_RUNTIME_DIR"}
 
-// isIntended reports whether the user chose the environment variable's current value. False means that sudo may have
-// caused the mount change by replacing or removing the variable.
+// isIntended reports whether an environment variable seems to have the value that the user wants.
+//
+// A mount's source can depend on a variable, as in $HOME/data, and m is a mount whose source is about to change. A
+// false result means that sudo may have caused this by replacing or removing the variable.
 func (c *Compose) isIntended(variable string, m mountChange) bool {
 	value := c.env.Getenv(variable)
 	switch {
 	case value == "":
-		// Compose falls back to an env file such as .env. That fallback is unintended if sudo removed the user's own
-		// value.
+		// The variable is unset, so compose looks it up in an env file such as .env. That is fine unless the user had
+		// set the variable in the shell and sudo removed it.
 		return c.inEnvFile(variable) && !wasDropped(variable)
 	case variable == "HOME":
-		// If the container already mounts a path under the current $HOME, then HOME did not cause the change.
+		// If the existing mount lies under the current $HOME, then HOME is not the reason why its source differs now.
 		return isBelow(m.from, value)
 	case slices.Contains(identityVariables, variable):
 		return slices.Contains(strings.Split(m.from, "/"), path.Base(value))
@@ -152,7 +154,8 @@ func isBelow(file, dir string) bool { return strings.HasPrefix(file+"/", path.Cl
 func (c *Compose) sourcesWithOtherValue(ctx context.Context, variable string) map[mountPoint]string {
 	// Keep Docker's configuration directory even if HOME changes, because the compose plugin may be installed there.
 	dockerConfig := cmp.Or(c.env.Getenv("DOCKER_CONFIG"), filepath.Join(c.env.Getenv("HOME"), ".docker"))
-	// Try a path first. Compose may require a number instead, so the second attempt appends a digit to the real value.
+	// The dummy value must differ from the current one, and compose must accept it. A path usually works. If compose
+	// needs a number there, fall back to the current value with a digit appended, such as 801 for 80.
 	for _, value := range []string{"/nonexistent", c.env.Getenv(variable) + "1"} {
 		cmd := exec.CommandContext(ctx, c.path, c.line.With(c.loadedBy...)...)
 		cmd.Env = append(os.Environ(), "DOCKER_CONFIG="+dockerConfig, variable+"="+value)

@@ -18,8 +18,9 @@ const (
 	// composeNetworkLabel holds a network's key in the compose file. If this is the only compose label on a network,
 	// `docker compose up` uses the network and `docker compose down` does not remove it.
 	composeNetworkLabel = "com.docker.compose.network"
-	// secondInterfaceLabel can be set to "true" on a network in the compose file. The network is then connected
-	// instead of converted.
+	// secondInterfaceLabel can be set to "true" on a network in the compose file. Stellar then keeps the Docker
+	// network, and gives each container a second interface for the Stellar network. By default, Stellar replaces the
+	// Docker network with one that it manages.
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 

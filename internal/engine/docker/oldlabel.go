@@ -13,11 +13,15 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// When earlier releases could not convert a Docker network, they used container labels to attach its services to
-// Stellar. These labels must be preserved until the service's networks are connected in place. Otherwise the service
-// would lose its Stellar interface in two cases:
-//   - `stellar compose` runs while the agent is stopped.
-//   - `stellar compose` rewrites the override file for another service.
+// This file preserves container labels that earlier releases generated. When those releases could not convert a Docker
+// network, they attached its services to Stellar through labels such as stellar.io/network. The current release
+// connects the Docker network itself to Stellar, and no longer generates these labels.
+//
+// Until its networks are connected, a service still needs the old labels to get its Stellar interface. They are
+// therefore copied into each new override file. This matters when `stellar compose` generates the file without
+// connecting the service's networks:
+//   - The agent is stopped.
+//   - The command is for another service.
 
 // oldLabels holds the labels that an earlier release used to attach a service to Stellar. They are read from the
 // service's containers or from the saved override file.
@@ -67,7 +71,8 @@ func (o oldLabels) generatedFor(project *compose.Project, service string) map[st
 	return generated
 }
 
-// isLabelledFor reports whether old labels attach the service to the given Stellar network.
+// isLabelledFor reports whether the service is attached to the given Stellar network through the label
+// stellar.io/network. Earlier releases generated that label (see oldLabels).
 func (c *Compose) isLabelledFor(service, network string) bool {
 	return slices.Contains(strings.Split(c.oldLabels[service].values[labels.Network], ","), network)
 }

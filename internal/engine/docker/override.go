@@ -61,7 +61,8 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	// Disable the services that this machine does not run, in two cases:
 	//   - The project spans several machines.
-	//   - An external network is missing. Compose tolerates that if no enabled service uses the network.
+	//   - An external network is missing. Compose fails if any enabled service uses that network, even a service that
+	//     is not meant to run here.
 	here := slices.Concat(local.Here(), services)
 	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(local.Split() || c.lacksExternal(project), here))); err != nil {
 		return err
@@ -70,7 +71,7 @@ func (c *Compose) up(ctx context.Context) error {
 		if len(services) == 0 && len(c.line.Args) == 0 {
 			return c.cluster.UpWithoutServices(ctx, cl)
 		}
-		if err := c.nameServices(ctx, services, here); err != nil {
+		if err := c.restrictToLocalServices(ctx, services, here); err != nil {
 			return engine.PassOn(err, c.env.Stderr)
 		}
 	}
@@ -157,9 +158,12 @@ func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err er
 	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
-// withoutAbsentNetworks returns a copy of the project for generating the override file. That file will omit any
-// Stellar-managed network that is missing from Docker, so compose can create the network. Networks can be missing in a
-// dry run or after `down`.
+// withoutAbsentNetworks returns a copy of the project to pass to override. In the copy, each Stellar-managed network
+// that is missing from Docker is marked so that override skips it. Networks can be missing in a dry run or after
+// `down`.
+//
+// The override file normally declares managed networks as external, and compose fails if an external network is
+// missing. A skipped network keeps its definition from the user's compose file, so compose can create it.
 func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Project {
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)

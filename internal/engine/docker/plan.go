@@ -11,11 +11,12 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// newPlan computes the networks of a project's services, and the few labels that they need. It leaves all other
-// settings to Docker. The run argument is nil except for `compose run`.
+// newPlan works out which networks and container labels each service needs. It leaves all other settings to Docker. The
+// run argument is nil except for `compose run`.
 //
-// The plan adds no network labels except KeptLabels, because the agent reads networks and aliases from Docker. A plain
-// `docker compose up` therefore sees no change and does not recreate the containers.
+// A container needs no label to select its networks and aliases, because the agent reads both from Docker. The plan
+// omits such labels, so that a plain `docker compose up` sees the same configuration and does not recreate the
+// container. The exception is KeptLabels, the labels that an earlier release has already given the service.
 func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
@@ -56,8 +57,10 @@ func override(p *compose.Project, run *compose.OneOff, managed map[string]string
 // every service in db's profile.
 const elsewhereProfile = "elsewhere-"
 
-// selection returns a callback that makes override() disable all services except the listed ones. Dependencies on
-// disabled services become optional. If split is false, the callback does nothing.
+// selection returns a function that generates a service's YAML lines for the override file. The lines disable the
+// service unless it is listed in here. They also make its dependencies on disabled services optional.
+//
+// split says whether this machine is limited to part of the project. If it is false, no lines are generated.
 func selection(split bool, here []string) func(*compose.Service) []string {
 	return func(s *compose.Service) (lines []string) {
 		if !split {
@@ -79,8 +82,8 @@ func selection(split bool, here []string) func(*compose.Service) []string {
 	}
 }
 
-// withoutDependencies returns the override lines that clear a service's depends_on, so that `down SERVICE` does not
-// also remove the dependent services.
+// withoutDependencies returns the override lines that clear a service's depends_on. If web depends on db, compose's
+// `down db` removes web too. Clearing web's depends_on prevents that.
 func withoutDependencies(s *compose.Service) []string {
 	if len(s.Config.DependsOn) == 0 {
 		return nil

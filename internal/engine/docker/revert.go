@@ -29,8 +29,10 @@ type Reversion struct {
 	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
 }
 
-// RemoteServices lists the services that a project runs on one other machine. Node and Services are empty if the
-// project was split across machines, but the agent has no record of the other machines.
+// RemoteServices lists the services that a project runs on another machine. There is one value per project and machine.
+//
+// The agent may know that a project was split across machines without knowing which machines. Only Project is set in
+// that case.
 type RemoteServices struct {
 	Project  string   `json:"project"`
 	Node     string   `json:"node,omitempty"`

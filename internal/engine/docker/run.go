@@ -8,8 +8,11 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// NormalizeRun rewrites `--network stellar` to `--network true`, which selects Stellar's default network. Unlike
-// nerdctl, Docker has no CNI network called stellar.
+// NormalizeRun makes `--network stellar` work with Docker. With nerdctl, that flag selects the CNI network called
+// stellar, but Docker has no such network.
+//
+// NormalizeRun therefore replaces "stellar" with "true". RunArgs later moves the value into the label
+// stellar.io/network, where "true" means Stellar's default network.
 func NormalizeRun(r runline.Line) runline.Line {
 	r.Flags = slices.Clone(r.Flags)
 	for i, f := range r.Flags {

@@ -20,7 +20,8 @@ import (
 // This file saves Stellar's settings in a compose override file, so that a plain `docker compose` behaves like
 // `stellar compose`.
 
-// saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
+// saveOverride implements `stellar compose override`. It writes the override to a file, or to standard output for `-o
+// -`. It first creates the project's Stellar networks, because a plain `docker compose up` cannot do that later.
 func (c *Compose) saveOverride(ctx context.Context) error {
 	if err := c.load(ctx); err != nil {
 		return engine.PassOn(err, c.env.Stderr)
@@ -86,19 +87,20 @@ func (c *Compose) savedDisablesServices() bool {
 // needsOverride reports whether Stellar must save an override file for a plain `docker compose up`. Without the file,
 // that command could start other machines' services or drop the label stellar.io/links.
 func (c *Compose) needsOverride(project *compose.Project) bool {
-	return c.selects(project) || c.linksToOtherProfile(project)
+	return c.mustRestrictServices(project) || c.linksToOtherProfile(project)
 }
 
-// selects reports whether the override file must restrict a plain `docker compose up` to this machine's services. That
-// is always the case for a multi-machine project.
-func (c *Compose) selects(project *compose.Project) bool {
+// mustRestrictServices reports whether the override file must restrict a plain `docker compose up` to this machine's
+// services. That is always the case for a multi-machine project.
+func (c *Compose) mustRestrictServices(project *compose.Project) bool {
 	local := c.cluster.Local
 	for name, s := range project.Services {
 		userHasChosen := len(local.Here()) > 0 || c.line.Verb == "down"
 		wouldStartUnasked := len(s.Profiles) == 0 && !slices.Contains(local.Here(), name)
 		if !c.alone && userHasChosen && wouldStartUnasked {
-			// The user runs only part of the project here, so another machine may start the rest at any time. That
-			// machine cannot edit the local override file, so restrict `up` now.
+			// The user runs only part of the project here, so another machine may start the rest at any time. A plain
+			// `docker compose up` here would then start those services a second time. Disable them in advance, because
+			// nothing updates this machine's override file when the other machine starts them.
 			return true
 		}
 	}
@@ -116,7 +118,7 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 			here = append(here, name)
 		}
 	}
-	return override(project, nil, c.managed, selection(c.selects(project), here))
+	return override(project, nil, c.managed, selection(c.mustRestrictServices(project), here))
 }
 
 // leavesSelectionToProfiles reports whether the user's compose profiles alone decide which services run on this
@@ -128,10 +130,11 @@ func (c *Compose) leavesSelectionToProfiles() bool {
 	return c.cluster.Local.ByProfiles() && !mustCoverAllProfiles
 }
 
-// labelsOverride returns an override file that only adds Stellar's labels to this machine's services. That is enough
-// when compose profiles assign the services to machines.
+// labelsOverride returns the override file for a project that uses compose profiles to assign services to machines. The
+// profiles already disable the other machines' services, so the file only has to add Stellar's labels to the local
+// ones.
 //
-// The result is usually emptyOverride, because only services with `links` need labels.
+// Normally only services with `links` need a label. If no service needs one, the result equals emptyOverride.
 func (c *Compose) labelsOverride(project *compose.Project) []byte {
 	local := *project
 	local.Services = maps.Clone(project.Services)

@@ -73,8 +73,8 @@ func (s setting) covers(subnet netip.Prefix) bool {
 	return slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
 }
 
-// namesPartOf reports whether the setting contains an address or a range within the subnet.
-func (s setting) namesPartOf(subnet netip.Prefix) bool {
+// hasRangeWithin reports whether any of the setting's addresses or ranges lies entirely inside the subnet.
+func (s setting) hasRangeWithin(subnet netip.Prefix) bool {
 	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, rangeOf(subnet).contains)
 }
 
@@ -86,11 +86,12 @@ func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	if s.covers(n.OldRange) {
 		return true
 	}
-	// The setting may contain just part of the old range, such as the gateway address. That counts only if the network
-	// already exists (FormerSubnet is valid).
-	//
-	// A new network has no old addresses, so OldRange holds Docker's whole address pool. An address from that pool
-	// belongs to some other network.
+	// The setting may still refer to part of OldRange, such as the gateway address. What that means depends on the
+	// network:
+	//   - For an existing network (FormerSubnet is valid), OldRange is its current subnet. The setting refers to this
+	//     network, and will stop matching.
+	//   - For a network that does not exist yet, OldRange is Docker's whole address pool. An address from the pool
+	//     belongs to some other network, so the setting is not affected.
 	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, rangeOf(n.OldRange).overlaps)
 }
 

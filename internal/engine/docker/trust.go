@@ -94,8 +94,9 @@ func oldAddressWarnings(settings []setting, networks []api.DockerNetworkOutcome)
 		missed := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetworkOutcome) bool { return !s.misses(n) })
 		remark := ""
 		if i := slices.IndexFunc(networks, func(n api.DockerNetworkOutcome) bool { return s.covers(n.Subnet) }); i >= 0 {
-			// The user probably wrote this setting for networks[i], because it covers that network's new subnet. So
-			// warn only about existing networks, and skip the networks that are about to be created.
+			// The setting covers the new subnet of networks[i], so the user probably wrote it for that network. Do not
+			// warn about networks that are yet to be created, because nothing can rely on the setting there. Keep the
+			// warning for existing networks, where a working setup could break.
 			missed = slices.DeleteFunc(missed, func(n api.DockerNetworkOutcome) bool { return !n.FormerSubnet.IsValid() })
 			remark = "; it still covers the network " + networks[i].Name
 		}
@@ -142,8 +143,8 @@ func proxyRangeCommand(spec api.DockerNetworkSpec, inStellar []api.Network) stri
 	// The --docker flag also creates a Docker network with the Stellar network's name. Avoid the flag if the project
 	// expects a different name in Docker.
 	if spec.Name != spec.Network {
-		// "--allow-from none" blocks traffic from plain Docker networks on other machines. Without --docker, the
-		// default is "private", which admits that traffic.
+		// A network created with --docker refuses traffic from plain Docker networks on other machines. Pass
+		// "--allow-from none" to keep that isolation, because the default, "private", would admit the traffic.
 		flags = "--subnet-prefix 24 --allow-from none"
 	}
 	return fmt.Sprintf("stellar network create %s %s --subnet %s", spec.Network, flags, proxyRange)
