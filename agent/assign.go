@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// An interface keeps its name when the container joins or leaves other networks. Renaming the interface would change
-// its address, because the name is part of the lease's owner.
+// An interface keeps its name when the container joins or leaves other networks, because its IP address depends on that
+// name. Each address is leased to an ipam.Owner, which identifies a container and an interface name. If eth1 were
+// renamed to eth0, it would count as a different owner and get a different address.
 //
 // The agent needs no extra state to remember the names: each lease records both the interface and its network.
 
@@ -85,7 +86,7 @@ func (s *assigner) keptMemberships(refused *labels.RejectError) (list []membersh
 		listed := slices.ContainsFunc(list, func(m membership) bool { return m.network == lease.Network })
 		keepsLease := leased && s.c.isOwn(r) && !r.dropped
 		if keepsLease && !listed {
-			list = append(list, membership{network: lease.Network, refused: refused, request: s.c.requested.about(lease.Network, lease.Network)})
+			list = append(list, membership{network: lease.Network, refused: refused, request: s.c.requested.forNetwork(lease.Network, lease.Network)})
 		}
 	}
 	return list
@@ -98,8 +99,10 @@ func (a *Agent) networkOfRecord(r *record) string {
 	return cmp.Or(lease.Network, r.shared.network)
 }
 
-// recordIn returns the container's record in a network, or nil. It prefers the current record. Among former records, it
-// prefers a record that still has an endpoint.
+// recordIn returns the container's record for a network, or nil.
+//
+// Several records can match, because the record of a replaced interface stays until it has been cleaned up. recordIn
+// chooses the record that is in use. If all matches await cleanup, it prefers one that still has an endpoint.
 func (s *assigner) recordIn(network string) (found *record) {
 	if network == "" {
 		return nil
@@ -139,7 +142,9 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 			if isWanted(name) || usedByOther || s.c.foreignIfnames[name] {
 				continue
 			}
-			// A rejected network must not reuse the interface name of a network that is still being removed.
+			// A rejected network gets no interface, but its record still needs a name. In a container with several
+			// networks, give it a name without a lease, because a leased name may belong to a network that the
+			// container is still leaving.
 			if a.refused == nil || len(all) == 1 || !s.hasLease(name) {
 				return name
 			}
@@ -197,16 +202,17 @@ func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 	}
 	name := a.had.owner.Interface
 	nameIsTaken := c.ownNetwork && name == defaultIfname || c.foreignIfnames[name]
-	if a.had.endpoint == nil || nameIsTaken || a.wantsOtherIfname() {
+	if a.had.endpoint == nil || nameIsTaken || a.mustReplaceNow() {
 		return false
 	}
 	return c.nsByPath || !a.had.taskOver(now)
 }
 
-// wantsOtherIfname reports whether the interface must be replaced immediately instead of at the container's next start.
-// That is necessary if a waiting client has requested a different name, or if Docker has moved the container to another
-// bridge.
-func (a *assignment) wantsOtherIfname() bool {
+// mustReplaceNow reports whether the existing interface has the wrong name and must be replaced immediately. Normally,
+// a new name takes effect at the container's next start. There are two exceptions:
+//   - An attach request specifies the new name, so a client is waiting for that interface.
+//   - The container has moved to or from a Docker bridge. Its record uses the bridge's name as the interface name.
+func (a *assignment) mustReplaceNow() bool {
 	if a.had == nil {
 		return false
 	}
@@ -240,10 +246,11 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	retired := map[*record]*record{}
 	for _, r := range s.c.current() {
 		if !slices.Contains(next, r) {
-			// An endpoint is misplaced if it belongs to an earlier container with the same ID, but the present task
-			// uses it. That happens when the agent attributes an event to the wrong container.
+			// A container can be deleted and recreated with the same ID. If the agent attributes the new container's
+			// task event to the old container, it creates the old container's endpoint in the new container's
+			// namespace. Such an endpoint is called misplaced.
 			misplaced := r.alive() && r.proc.PID() == livePID(c.Task) && !s.c.isOwn(r)
-			renamed := slices.ContainsFunc(all, func(a assignment) bool { return a.had == r && a.wantsOtherIfname() })
+			renamed := slices.ContainsFunc(all, func(a assignment) bool { return a.had == r && a.mustReplaceNow() })
 			retired[r] = s.retire(r, misplaced || renamed)
 		}
 	}
@@ -268,8 +275,11 @@ func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	s.c.shared.records, s.c.shared.more = next, len(all)-1
 }
 
-// retire converts a current record into a former record. The agent keeps a former record only until it has removed the
-// record's lease and endpoint. If misplaced is true, the endpoint must be removed from the running task's namespace.
+// retire stops watching r's process and returns a reduced copy of r for cleanup. The agent keeps this copy, called a
+// former record, until it has removed the lease and the endpoint.
+//
+// Cleanup normally waits until no process uses the endpoint's namespace. Set misplaced to remove the endpoint even
+// though a task is running there.
 func (s *assigner) retire(r *record, misplaced bool) *record {
 	r.closeProc()
 	return &record{
@@ -278,11 +288,11 @@ func (s *assigner) retire(r *record, misplaced bool) *record {
 	}
 }
 
-// swapOwner replaces the current record rec with the former record that owns endpoint e, and retires rec. It returns
-// false if there is no such former record.
+// swapOwner puts the retired record of endpoint e back into use, and retires rec in its place. It returns false unless
+// e belongs to a retired record with the same container and network as rec.
 //
-// The swap is needed when an earlier agent has left a container with several endpoints in the same network. Of those
-// endpoints, the agent must keep the one that the running task uses.
+// After a restart, the agent may find that a container has several endpoints in one network. It keeps one record and
+// retires the others before it knows which endpoint the running task uses. swapOwner corrects a wrong choice.
 func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
 	i := slices.IndexFunc(s.c.former(), func(r *record) bool { return r.owner == e.Owner && r.endpoint != nil && rec.replaceable(r) })
 	if i < 0 {

@@ -116,8 +116,12 @@ func (p *pass) updateRoutes(ctx context.Context) (err error) {
 // then inspected again.
 var errInspectAgain = errors.New("the network namespace changed during the attach")
 
-// attachSpec creates the endpoint that spec describes. It returns errInspectAgain if the namespace turns out to have
-// another network already. The next pass then uses the secondary interface name, which also changes the lease's owner.
+// attachSpec creates the endpoint that spec describes. If the container already has a default route, the endpoint is
+// created without one.
+//
+// The interface name may turn out to be taken, for example because a CNI plugin has created eth0. If the conflict can
+// be resolved, attachSpec returns errInspectAgain so that the next pass can start over, in this example with stellar0.
+// It cannot simply try another name itself, because the address is leased for one specific interface name.
 func (p *pass) attachSpec(ctx context.Context, rec *record, spec netsetup.Spec) (netsetup.Endpoint, netsetup.Timing, error) {
 	e, timing, err := p.task.ns.Attach(ctx, spec)
 	switch {
@@ -183,15 +187,19 @@ func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.S
 	return errInspectAgain
 }
 
-// keepsHandle reports whether rec already holds a handle for the process that this pass has opened.
+// keepsHandle reports whether rec.proc and the newly opened p.task.ns are handles for the same live process and
+// namespace. If so, the caller must keep rec.proc open instead of replacing it.
 //
-// A repeated attach must not close that handle, because NameFiles still calls the handle's Exited method. On a closed
-// handle, Exited would wrongly return true.
+// When the agent mounted resolv.conf and hosts, it passed rec.proc.Exited to Config.NameFiles as a callback. If the
+// handle were closed, that callback would wrongly report that the process has exited.
 func (p *pass) keepsHandle(rec *record) bool {
 	return rec.watches(p.task.ns.PID()) && rec.proc.ID() == p.task.ns.ID()
 }
 
-// settle records that the endpoint is up, and watches its process.
+// settle does the bookkeeping after a successful attach. It stores endpoint e in rec, and reports the endpoint if it is
+// new. It also watches the container's init process, so that the container is reconciled when that process exits.
+//
+// adopted is true if the endpoint already existed. parked is true if the container's program has not started yet.
 func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, adopted, parked bool) {
 	first := rec.grade == ""                                      // This is the first attach since the agent started or since the last detach.
 	again := rec.proc != nil && rec.proc.PID() != p.task.ns.PID() // The container has a new task.
@@ -246,9 +254,11 @@ type arrival struct {
 	phases  []Phase
 }
 
-// finishArrivals completes the attach of a container with several networks. If all endpoints are ready, it allows the
-// container's program to start. It then reports the new endpoints. Reporting comes last because an endpoint's readiness
-// grade depends on whether the agent held back the program's start.
+// finishArrivals completes the attach of a container with several networks. If all endpoints are ready, it lets the
+// container's program start. It then reports the new endpoints.
+//
+// Each report includes a Grade, which says whether the network was ready before the program started. Reporting comes
+// last because only Hold.Release reveals whether the program was still paused.
 func (p *pass) finishArrivals(ctx context.Context) {
 	if len(p.arrived) == 0 {
 		return

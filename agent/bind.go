@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// preferTimeout limits how long a container waits for its previous address to be released. It is half of
-	// strictTimeout, so that a strict container still has time to attach.
+	// preferTimeout limits how long a container waits for its previous address to be released. A container with
+	// stellar.io/strict=true is killed if it has no network after strictTimeout. The wait takes only half of that time,
+	// so that the other half remains for the attach.
 	preferTimeout  = time.Second
 	preferInterval = 10 * time.Millisecond
 )
@@ -49,8 +50,9 @@ func (l addressList) Contains(a netip.Addr) bool {
 	return strings.Contains(","+string(l)+",", ","+a.String()+",")
 }
 
-// bindPreferring allocates an address. It prefers the address that the same identity had last, and waits briefly if
-// that address is being released.
+// bindPreferring allocates an address, and tries to give a recreated container its previous address. id is the
+// container's key in the address history, and stays the same when the container is recreated. If the previous address
+// is still being released, bindPreferring waits up to preferTimeout for it.
 func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id identity) (holder.Lease, error) {
 	last := p.agent.history.last(id)
 	if r.Want.IsValid() || !last.Addr.IsValid() {
@@ -106,7 +108,9 @@ func bindError(err error, want netip.Addr) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, holder.ErrUnresolved):
-		// The previous owner has released the address, so a retry will soon succeed.
+		// An earlier operation on the address, such as its release, is still unconfirmed. The address may be free soon,
+		// so return an ordinary error, which causes a retry.
+
 	case errors.Is(err, holder.ErrOwnerElsewhere):
 		return labels.Reject("address", "%v; if this machine is a clone of that node, recreate the container", err)
 	case errors.Is(err, ipam.ErrOutOfSubnet):

@@ -49,10 +49,11 @@ type HostEntry struct {
 	Name string
 }
 
-// chosen reads the settings for resolv.conf and hosts from a container's metadata.
+// chosen returns the settings that the user has chosen for a container's resolv.conf and hosts, such as --dns and
+// --add-host. It reads them from nerdctl's labels or from Docker's metadata.
 func chosen(c *events.Container) choice {
 	if c.Docker != nil {
-		return chosenInDocker(c)
+		return dockerChoice(c)
 	}
 	// nerdctl overwrites any value that an image has for these labels, so they can be trusted even if the image has
 	// been removed. A malformed label is ignored.
@@ -86,9 +87,11 @@ func chosen(c *events.Container) choice {
 	return ch
 }
 
-// chosenInDocker reads the settings for resolv.conf and hosts from a Docker container. A container on a Docker network
-// keeps Docker's hosts file, because Docker appends to that file after it has created the task.
-func chosenInDocker(c *events.Container) choice {
+// dockerChoice returns the settings that affect a Docker container's resolv.conf and hosts files.
+//
+// If the container is on a Docker network, Docker appends to the hosts file after it has created the task. dockerChoice
+// leaves ClientHosts false in that case, so that the agent does not replace the file.
+func dockerChoice(c *events.Container) choice {
 	d := c.Docker
 	ch := choice{
 		Docker: d, UserRoot: c.UserRoot, OwnResolver: d.OwnServers || len(d.Servers) > 0, networkOf: d.NetworkOf,

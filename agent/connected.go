@@ -30,8 +30,8 @@ func (a *Agent) seemsConnected(c *events.Container) bool {
 	return slices.ContainsFunc(c.Docker.Networks, func(name string) bool { return connections[name] != "" })
 }
 
-// connectedLink describes a container's membership in one of its Docker networks. The field Network is empty unless
-// that Docker network is connected.
+// connectedLink returns the DockerLink for container c in the named Docker network. If that Docker network is connected
+// to a Stellar network, link.Network is the Stellar network's name. Otherwise link.Network is empty.
 func (a *Agent) connectedLink(ctx context.Context, c *events.Container, name string) (link DockerLink, err error) {
 	lookup, ok := a.cfg.Networks.(connectedLookup)
 	if !ok {
@@ -43,7 +43,8 @@ func (a *Agent) connectedLink(ctx context.Context, c *events.Container, name str
 	return link, err
 }
 
-// connection returns the container's connected Docker network for a Stellar network, or the zero DockerLink.
+// connection finds out which of the container's Docker networks is connected to the given Stellar network. It returns
+// that Docker network's link, or the zero DockerLink if there is none.
 func (c *container) connection(network string) DockerLink {
 	if i := slices.IndexFunc(c.dockerLinks, func(l DockerLink) bool { return l.Connected && l.Network == network }); i >= 0 {
 		return c.dockerLinks[i]
@@ -51,9 +52,12 @@ func (c *container) connection(network string) DockerLink {
 	return DockerLink{}
 }
 
-// followsDocker reports whether the record's existing endpoint depends on a Docker network. Every inspection must
-// attach such an endpoint again, because Docker may have changed the container's link or address. The result is still
-// true for the first inspection after the Docker network was disconnected.
+// followsDocker reports whether the configuration of r's endpoint depends on a Docker network. r must have an endpoint.
+// Docker can change a container's link or address at any time, so the agent repeats the attach at every inspection to
+// keep such an endpoint up to date.
+//
+// After `stellar docker disconnect`, the endpoint needs one last update. The check of r.endpoint.Connected covers that
+// case.
 func (c *container) followsDocker(r *record) bool {
 	return r.onDockerBridge() || r.endpoint.Connected || c.connection(r.shared.network).Connected
 }

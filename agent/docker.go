@@ -27,7 +27,10 @@ type dockerLookup interface {
 	DockerNetwork(ctx context.Context, name string) (string, error)
 }
 
-// DockerLink describes a container's membership in a Docker network that belongs to a Stellar network.
+// DockerLink records that a container is in a Stellar network because it has joined a Docker network. Two kinds of
+// Docker networks have this effect. A managed network was created by the agent and uses the Stellar network's
+// addresses. A connected network is an ordinary Docker network whose containers get an additional interface from
+// Stellar.
 type DockerLink struct {
 	Network, DockerNetwork string
 	Lease, Addr            netip.Addr // Stellar assigned Lease, and Docker assigned Addr.
@@ -61,9 +64,12 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 	return links, nil
 }
 
-// useDockerLinks applies Docker's settings to each membership in list whose network appears in links. It adds the
-// container's Docker names and aliases. In a managed Docker network, it also selects Docker's interface, unless the
-// container requests a setting that only a Stellar interface supports.
+// useDockerLinks merges a container's Docker settings, such as its DNS aliases, into its Stellar configuration. list
+// has one entry for each of the container's Stellar networks. Only the networks that also appear in links are changed.
+//
+// In a managed Docker network, the container's endpoint normally reuses the interface that Docker has created. The
+// container gets a separate Stellar interface only if it requests published ports, a MAC address, an MTU or an
+// interface name from Stellar.
 func useDockerLinks(list []membership, links []DockerLink, c *events.Container) {
 	for i := range list {
 		m := &list[i]
@@ -93,7 +99,8 @@ func useDockerLinks(list []membership, links []DockerLink, c *events.Container) 
 			}
 			continue
 		}
-		// If the container also has a network outside Docker, that network publishes the ports.
+		// Publishing ports requires a Stellar interface. This network has to provide one only if the container joined
+		// all its Stellar networks through Docker. Otherwise, another network already has such an interface.
 		publishes := len(w.Publish) > 0 && len(links) >= len(list)
 		configuresInterface := w.MAC != nil || w.Ifname != "" || w.MTU != 0
 		if !publishes && !configuresInterface {
@@ -134,9 +141,12 @@ type dockerChecker interface {
 	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
 }
 
-// dockerUnchanged reports whether the container's state in Docker is unchanged. If so, the agent can skip inspecting
-// the container when it lists all containers. The agent has to poll for such changes, because containerd sends no event
-// when Docker changes names or networks. The caller holds the agent's lock.
+// dockerUnchanged reports whether the agent may skip the container when it polls for changes in Docker. The agent polls
+// each time it lists all containers, because containerd sends no event when Docker changes a container's names or
+// networks.
+//
+// revision is the current version of Docker's metadata for the container. Even at the same revision, the result is
+// false if a mount or an endpoint may need repair. The caller holds the agent's lock.
 func (c *container) dockerUnchanged(revision uint64) bool {
 	if c.shared.docker == nil {
 		return true
@@ -156,8 +166,11 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	})
 }
 
-// recordLabelsMatch reports whether the container's labels are unchanged since the last inspection. record holds the
-// labels from containerd. Docker's labels are merged in before the comparison. The caller holds the agent's lock.
+// recordLabelsMatch reports whether the labels in containerd's container record are unchanged since the last
+// inspection.
+//
+// That inspection saved containerd's labels and Docker's labels in a single map. To compare like with like,
+// recordLabelsMatch first adds the saved Docker labels to a copy of its argument. The caller holds the agent's lock.
 func (c *container) recordLabelsMatch(record map[string]string) bool {
 	if c.shared.docker == nil || len(c.shared.docker.Labels) == 0 {
 		return maps.Equal(c.shared.labels, record)
@@ -174,8 +187,9 @@ type bridgedEndpoint struct {
 	pid   int
 }
 
-// queueDisturbed queues each container on a Docker bridge whose link or default route has changed. It skips the
-// containers in due, which will be inspected anyway.
+// queueDisturbed checks the containers that use a Docker bridge. If a container's link or default route has changed, it
+// queues the container for repair. The argument is the set of containers that will be inspected anyway and therefore
+// need no check.
 func (a *Agent) queueDisturbed(due map[subject]bool) {
 	bridged := map[subject]bridgedEndpoint{}
 	a.mu.Lock()

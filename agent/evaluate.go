@@ -15,7 +15,7 @@ import (
 func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	first := !in.c.known || !in.c.shared.created.Equal(c.Created)
 	if first {
-		in.reset(c)
+		in.initContainer(c)
 	}
 	if c.ImageKnown && !in.c.initial.imageKnown {
 		in.c.initial.imageKnown, in.c.initial.imageLabels = true, maps.Clone(c.ImageLabels)
@@ -76,11 +76,14 @@ func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 	return list.sorted()
 }
 
-// reset initializes the state of a container that this agent has not seen before. It draws two conclusions from any
-// lease that the container already has. First, the container's labels can be trusted, because an earlier agent has
-// checked them against the image. Second, the interface name in the lease shows whether the container also has a
-// network outside Stellar.
-func (in *inspector) reset(c *events.Container) {
+// initContainer initializes the agent's state for a container at its first inspection.
+//
+// The container may still have leases from before the agent restarted. initContainer recovers two facts from them:
+//   - The labels can be trusted, because the agent grants a lease only after checking that they do not come from the
+//     image. A lease obtained through a Docker network does not count, because it needs no label.
+//   - An interface name such as stellar0 means that the container also has a network outside Stellar, because the agent
+//     would otherwise have used eth0. A name that the user chose does not count.
+func (in *inspector) initContainer(c *events.Container) {
 	in.c.initial = initialState{copies: labels.Copies(c)}
 	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}
 	for _, r := range in.c.shared.records {
@@ -105,7 +108,7 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
 	in.notePID(c, seen)
 	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
-	in.c.choice.Stray = in.placeService(c, list)
+	in.c.choice.Stray = in.hideIfStray(c, list)
 	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
 	in.c.restart.inspected(c)
 	in.remember(c, found)
@@ -116,12 +119,14 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	in.assigner.assignRoles()
 }
 
-// notePID records the task's PID together with a time at which the task certainly had that PID. The agent uses this
-// time to detect PID reuse.
+// notePID records the task's PID, and a time at which the task is known to have had it. The agent uses this time to
+// detect PID reuse: a process that started later cannot be the task.
 //
-// The time comes from the task's create event, or else from containerd's first report of the PID. Later inspections do
-// not advance the time, because containerd may still report a task that has exited. After an exit event, the same PID
-// counts as a new task. If the task's status is unknown, the recorded values stay.
+// The time comes from the task's create event if there is one, or else from the first inspection that saw the PID.
+// Later inspections do not advance it, because containerd may still report a task that has exited.
+//
+// A restarted task can get the same PID again, so an exit event makes notePID record the time afresh. Without such an
+// event, nothing changes while the task's status is unknown.
 func (in *inspector) notePID(c *events.Container, seen time.Time) {
 	pid, same := livePID(c.Task), in.c.shared.created.Equal(c.Created)
 	if same && stateOf(c.Task) == taskUnknown && in.hint.exited != in.c.pid {
@@ -145,8 +150,9 @@ func (c *container) byCNI() bool {
 	return slices.ContainsFunc(c.requested, func(r Request) bool { return r.Source == SourceCNI })
 }
 
-// initialState holds the decisions that the agent makes only once for each container, so that removing or replacing the
-// image later has no effect.
+// initialState caches facts that the agent determines only once for each container. Most of them serve to distinguish
+// the user's labels from labels inherited from the image. They are cached because the image can be removed or replaced
+// while the container exists.
 type initialState struct {
 	prior       bool            // an earlier agent trusted the labels
 	cni         bool            // the container also has a CNI network

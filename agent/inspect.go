@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// inspector gathers the facts from which the function decide plans its steps. The facts come from containerd, the
-// leases and the kernel. An inspector updates the container's records and the task state of the pass, but never
-// modifies a lease or the kernel.
+// inspector reads the actual state of a container from containerd, the leases and the kernel. It returns that state as
+// a facts value, which is the input for planning (see decide). An inspector updates the agent's in-memory view of the
+// container and its task, but never modifies a lease or the kernel.
 type inspector struct {
 	agent    *Agent
 	c        *container
@@ -28,10 +28,11 @@ type inspector struct {
 	occupant *record // a former record whose endpoint has to leave the task's namespace
 }
 
-// inspect gathers the facts about rec, the first record that the pass handles.
+// inspect begins the reconciliation of a container. It queries containerd, and returns the facts about the container's
+// first interface, rec. Use inspectNext for the remaining interfaces, so that containerd is queried only once.
 //
-// It takes a shortcut if the task is new and the container's configuration is already known. In that case it skips the
-// query to containerd, and queues a full inspection for later.
+// If the task is new and the container's configuration is already known, inspect skips the query to save time. It then
+// queues a full inspection for later.
 func (in *inspector) inspect(ctx context.Context, rec *record) (facts, error) {
 	if in.hint.repair {
 		for _, r := range in.c.current() {
@@ -62,7 +63,8 @@ func (in *inspector) inspect(ctx context.Context, rec *record) (facts, error) {
 	return in.inspectPresent(ctx, &c, in.agent.now())
 }
 
-// inspectNext gathers the facts of another record of the same container, without querying containerd again.
+// inspectNext gathers the facts about rec without querying containerd again. Call it after inspect, and pass the result
+// of that call as first.
 func (in *inspector) inspectNext(ctx context.Context, rec *record, first facts) (facts, error) {
 	if first.containerd == answerGone {
 		return in.inspectGone(ctx, rec)
@@ -72,15 +74,18 @@ func (in *inspector) inspectNext(ctx context.Context, rec *record, first facts) 
 
 // queryContainerd asks containerd about the container and its task.
 //
-// While a client waits for the agent during the task's creation or deletion, containerd blocks queries about the task
-// (for two seconds in containerd 2.x). queryContainerd then reads only the container's metadata. For the same reason, a
-// running query is canceled when a client begins to wait.
+// A client such as the CNI plugin calls the agent in the middle of creating or deleting a task, and waits for the
+// answer. containerd blocks queries about the task during these operations (for two seconds in containerd 2.x), so the
+// agent and the client would wait for each other. To avoid that, queryContainerd reads only the container's metadata
+// while a client is waiting. If a client arrives during a full query, that query is canceled.
 func (in *inspector) queryContainerd(ctx context.Context, rec *record) (events.Container, error) {
 	full, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer in.agent.endedByClient(in.c.subject, cancel)()
 	briefly := func() bool {
-		// If the task is known to be running under another PID, the client cannot be in the middle of creating it.
+		// A waiting client usually means that containerd is busy with the task. The exception is a client that names
+		// one PID while the task is already running with a different PID. That client cannot be creating the task, so a
+		// full query is safe.
 		w, waits := in.agent.waiting(in.c.subject)
 		if !waits {
 			return false
@@ -97,7 +102,8 @@ func (in *inspector) queryContainerd(ctx context.Context, rec *record) (events.C
 	return in.agent.cfg.Containers.LookRecord(ctx, in.c.Key)
 }
 
-// inspectError is returned when containerd could not be queried. The agent then changes only routes.
+// inspectError is returned when a query to containerd or Docker has failed. Because the container's state is unknown,
+// the agent leaves its leases and interfaces alone. It still updates the routes, which needs no such query.
 type inspectError struct{ err error }
 
 func (e *inspectError) Error() string { return "inspect container: " + e.err.Error() }
@@ -133,7 +139,7 @@ func (in *inspector) inspectNewTask(ctx context.Context, rec *record) (facts, bo
 		return facts{}, false
 	}
 	f := facts{containerd: answerPresent, wanted: true, lease: true, task: taskLive}
-	err := in.place(ctx, rec, &f)
+	err := in.locateEndpoint(ctx, rec, &f)
 	return f, err == nil && !f.foreign && f.endpoint != placeHere
 }
 
@@ -146,31 +152,34 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 		in.c.shared.gone = true
 		in.agent.mu.Unlock()
 	}
-	f.absence = in.absence(rec)
+	f.absence = in.remainingGrace(rec)
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
-// absence returns how much longer a container must stay missing from containerd before the agent considers it gone. The
-// result is stored in facts.absence.
-func (in *inspector) absence(rec *record) time.Duration {
+// remainingGrace returns how much longer the agent must wait before it treats a missing container as deleted. The grace
+// period exists because containerd may have only just started.
+func (in *inspector) remainingGrace(rec *record) time.Duration {
 	if in.c.deleted || in.c.isAttachment() || in.agent.isReclaiming(rec.owner) {
 		return 0
 	}
 	return in.agent.absence(in.c.absent)
 }
 
-// inspectFormer gathers the facts about a former (retired) record. The agent normally waits a while before it considers
-// a missing container gone. No wait is needed if containerd still has the container, because the record's owner has
-// then certainly been replaced.
+// inspectFormer gathers the facts about a retired record, whose lease and endpoint await cleanup. present holds the
+// facts about the container that has the same ID now.
+//
+// If containerd has no container with that ID, cleanup waits for the usual grace period in case the container
+// reappears. Otherwise no grace period applies, because containerd's answer has shown that the record is obsolete.
 func (in *inspector) inspectFormer(ctx context.Context, rec *record, present facts) (facts, error) {
 	f := facts{containerd: answerGone}
 	if present.containerd == answerGone {
-		f.absence = in.absence(rec)
+		f.absence = in.remainingGrace(rec)
 	}
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	err := in.inspectEndpoint(ctx, rec, &f)
-	// A misplaced endpoint is in the new container's namespace, so the processes there do not count as users of the endpoint.
+	// An endpoint normally stays while processes run in its namespace. A misplaced endpoint does not belong in that
+	// namespace (see replaceRecords), so ignore the processes and let it be removed.
 	f.inhabited = f.inhabited && !(rec.misplaced && present.containerd == answerPresent)
 	// If the container has left the network, remove the link even though the container is still running.
 	if present.containerd == answerPresent && rec.dropped {
@@ -210,7 +219,8 @@ func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts,
 	return f, nil
 }
 
-// inspectEndpoint sets f.endpoint and f.inhabited for a container that has no usable task.
+// inspectEndpoint checks whether rec has an endpoint, and whether any process still runs in the endpoint's namespace.
+// It stores the answers in f.endpoint and f.inhabited. It is used when there is no task to attach.
 func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts) (err error) {
 	if rec.endpoint == nil {
 		return nil
@@ -235,7 +245,8 @@ func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, se
 	in.c.dockerLinks = links
 	in.update(c, seen)
 	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {
-		// Hold the start before allocating an address, because the runtime may be ready to start the program at any moment.
+		// Keep the container's program from starting until its network is ready. Do so before allocating an address,
+		// because the runtime could start the program at any moment.
 		in.hold.arm()
 	}
 	in.task.pid, in.task.state, in.task.since = livePID(c.Task), stateOf(c.Task), in.c.pidSeen
@@ -261,9 +272,9 @@ func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, 
 	err := in.task.open(in.task.since)
 	switch refused, isRefused := asRejection(err); {
 	case err == nil && f.rejected:
-		return f, in.placeRejected(ctx, rec, &f)
+		return f, in.locateRejectedEndpoint(ctx, rec, &f)
 	case err == nil:
-		return f, in.place(ctx, rec, &f)
+		return f, in.locateEndpoint(ctx, rec, &f)
 	case isRefused:
 		rec.refused, f.rejected = cmp.Or(rec.refused, refused), true
 		if rec.endpoint != nil && !rec.watches(in.task.pid) {
@@ -278,8 +289,9 @@ func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, 
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
-// placeRejected records in f whether a rejected container's endpoint is in the task's namespace.
-func (in *inspector) placeRejected(ctx context.Context, rec *record, f *facts) error {
+// locateRejectedEndpoint checks whether a rejected container still has its endpoint in the running task's namespace. It
+// stores the answer in f.
+func (in *inspector) locateRejectedEndpoint(ctx context.Context, rec *record, f *facts) error {
 	defer in.task.closeNS()
 	all, err := endpointsIn(ctx, in.task.ns)
 	if err != nil {

@@ -22,8 +22,8 @@ func (a *Agent) describeIPv6(e *Endpoint, o ipam.Owner) {
 	}
 }
 
-// IPv6Changed queues the containers that use the owner's endpoint. Call it when the endpoint's IPv6 state changes, or
-// when the endpoint must be attached again to get its IPv6 address.
+// IPv6Changed schedules a reconciliation for every container that owns or shares the endpoint identified by o. Call it
+// when the endpoint's IPv6 state changes, or when the endpoint must be attached again to get its IPv6 address.
 func (a *Agent) IPv6Changed(o ipam.Owner) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -42,8 +42,9 @@ func (l requestList) base() *Request {
 	return nil
 }
 
-// added returns the networks that are requested in addition to the base request.
-func (l requestList) added() (networks []string) {
+// extraNetworks returns the networks that the requests add to the container. It leaves out the request that substitutes
+// for the label stellar.io/network (see requestList.base).
+func (l requestList) extraNetworks() (networks []string) {
 	base := l.base()
 	for i := range l {
 		if r := &l[i]; r != base && !r.off() {
@@ -53,16 +54,18 @@ func (l requestList) added() (networks []string) {
 	return networks
 }
 
-// about returns the request that applies to the given network, or nil. first is the name of the container's first
-// network. If the base request specifies no network, it applies to that first network.
-func (l requestList) about(network, first string) *Request {
+// forNetwork returns the request that applies to the given network, or nil.
+//
+// A request may omit the network, as in `stellar endpoint attach` without --network. It then applies to the container's
+// first network, which the caller passes as firstNetwork.
+func (l requestList) forNetwork(network, firstNetwork string) *Request {
 	base := l.base()
 	for i := range l {
 		if r := &l[i]; r != base && r.network() == network {
 			return r
 		}
 	}
-	if base.off() || base != nil && cmp.Or(base.Realm, first) == network {
+	if base.off() || base != nil && cmp.Or(base.Realm, firstNetwork) == network {
 		return base
 	}
 	return nil
@@ -71,7 +74,7 @@ func (l requestList) about(network, first string) *Request {
 // parse combines a container's labels and attach requests into its requested configuration. It returns nil if the
 // container requests no network. The ports and the host name in any request apply to the whole container.
 func (l requestList) parse(c *events.Container, t labels.Trust, networks []string) (*labels.Wish, error) {
-	t.Added = slices.Concat(t.Added, l.added())
+	t.Added = slices.Concat(t.Added, l.extraNetworks())
 	switch base := l.base(); {
 	case base.off() && len(t.Added) == 0:
 		return nil, nil
@@ -98,7 +101,7 @@ func (a *Agent) memberships(namespace string, config *labels.Wish, requests requ
 		return nil
 	}
 	for _, network := range config.Networks() {
-		m := membership{network: network, config: config.In(network), request: requests.about(network, config.Network)}
+		m := membership{network: network, config: config.In(network), request: requests.forNetwork(network, config.Network)}
 		switch {
 		case m.request.off():
 			continue
@@ -121,8 +124,9 @@ func (a *Agent) memberships(namespace string, config *labels.Wish, requests requ
 	return list
 }
 
-// fatalRefusal returns a rejection if all the container's networks were refused, or if any network of a strict
-// container was refused. Otherwise it returns nil.
+// fatalRefusal decides whether errors in individual networks make the whole container fail. Normally, that happens only
+// if the container can join none of its networks. With stellar.io/strict=true, one rejected network is enough.
+// fatalRefusal returns the first rejection if the container fails, and nil otherwise.
 func fatalRefusal(list []membership) *labels.RejectError {
 	var first *labels.RejectError
 	all := true

@@ -47,8 +47,11 @@ func (m *mounter) mountCurrent(ctx context.Context, rec *record) (done bool) {
 	return true
 }
 
-// mountFor mounts resolv.conf and hosts for the owner's endpoint in proc. It returns false if the runtime has not yet
-// switched the process to the container's root. The caller must then keep holding the container's start.
+// mountFor mounts Stellar's resolv.conf and hosts in the container that runs proc. owner and addr identify the endpoint
+// that the container uses.
+//
+// It returns false if it is too early to mount, because the runtime has not yet switched proc to the container's root
+// file system. In that case the caller must not let the container's program start.
 func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner ipam.Owner, addr netip.Addr) (done bool) {
 	if m.agent.cfg.NameFiles == nil || m.c.isAttachment() || rec.config == nil {
 		return true
@@ -89,9 +92,10 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	n.PID, n.Exited = now.pid, proc.Exited
 	conf, err := mountAndReport(ctx, m.agent.cfg.NameFiles, n)
 	if conf.State == "" && err != nil {
-		// Try again later if the runtime may still be setting up the root file system. That is possible in two cases: a
-		// client is waiting for the agent while it creates the task, or neither an event nor the start hold has
-		// reported the task yet.
+		// The mount may have failed only because the runtime is still setting up the root file system. If so, try again
+		// later. The setup may be unfinished if the program has not started and one of these is true:
+		//   - A client, such as the CNI plugin, is calling the agent as part of creating this task.
+		//   - The task has not been announced yet, either by a containerd event or by Agent.Held.
 		if client, _ := m.agent.waiting(m.c.subject); proc.Parked() && (client.pid == now.pid || m.hint.pid != now.pid) {
 			return false
 		}
@@ -114,15 +118,17 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	return true
 }
 
-// noteTimeout records whether the mount has timed out. After a timeout, the agent retries the container the next time
-// it lists all containers.
+// noteTimeout records whether mounting resolv.conf and hosts has timed out. For a Docker container, a timeout makes the
+// agent retry the mount when it next lists all containers (see dockerUnchanged).
 func (m *mounter) noteTimeout(timedOut bool) {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()
 	m.c.shared.mountTimedOut = timedOut
 }
 
-// noteFiles publishes the state of the container's files, and queues the containers that share them.
+// noteFiles stores the result of mounting resolv.conf and hosts, so that other workers and the endpoint's status can
+// use it. files is nil if nothing is mounted. Otherwise noteFiles also queues the container's sidecars, because they
+// need the same files.
 func (m *mounter) noteFiles(files *mountedFiles, conf ResolvConf) {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()

@@ -78,8 +78,8 @@ var errUnknown = errors.New("not known yet")
 // maxRounds limits how many times one pass reconciles a container's records.
 const maxRounds = 3
 
-// converge inspects the container once, and then reconciles each of its records. If a record fails, converge reports
-// the failure on its endpoint and continues.
+// converge inspects the container once, and then reconciles each of its interfaces. If one interface cannot be
+// reconciled, converge shows the error in that interface's status and continues with the others.
 func (p *pass) converge(ctx context.Context) error {
 	first, err := p.inspector.inspect(ctx, p.c.order[0])
 	if _, unanswered := errors.AsType[*inspectError](err); unanswered {
@@ -109,14 +109,17 @@ func (p *pass) converge(ctx context.Context) error {
 	return errUnknown
 }
 
-// convergeRound reconciles each current record once. complete is false if it stopped early. first holds the facts that
-// were already gathered about the first record. If firstRound is true, that record is not inspected again.
-func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, formerErr error) (complete bool, result error) {
+// convergeRound reconciles each of the container's requested interfaces once. It stops early, with complete set to
+// false, if the container has to be inspected again.
+//
+// initial is the result of inspector.inspect, and describes p.c.order[0]. The first round uses these facts as they are.
+// Later rounds gather them again.
+func (p *pass) convergeRound(ctx context.Context, initial facts, firstRound bool, formerErr error) (complete bool, result error) {
 	for i, rec := range p.c.order {
-		f, err := first, error(nil)
+		f, err := initial, error(nil)
 		if i > 0 || !firstRound {
 			p.clock.phases = nil
-			f, err = p.inspector.inspectNext(ctx, rec, first)
+			f, err = p.inspector.inspectNext(ctx, rec, initial)
 		}
 		if err == nil {
 			err = p.convergeCurrent(ctx, rec, f)
@@ -134,14 +137,16 @@ func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, 
 	return true, result
 }
 
-// convergeCurrent reconciles a current record and publishes the endpoint's new state. The caller reports any returned error.
+// convergeCurrent plans and runs the steps that bring one interface into its requested state. It then updates the
+// status that users see. A rejection becomes part of that status. Any other error is returned for the caller to report.
 func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error {
 	rec.addPortFacts(&f)
 	p.addReclaimFacts(rec, &f)
 	next := decide(f)
 	err := p.runPlan(ctx, rec, next)
-	// No step was skipped, because allocating the address is the last step for a stopped container.
-	if errors.Is(err, errYields) {
+	// A stopped container can do without an address until it starts again, so show it as pending instead of failed. The
+	// rest of its plan has already run, because allocating the address is the last step.
+	if errors.Is(err, errAddressDeferred) {
 		rec.yields, next, err = true, plan{state: StatePending, reason: reasonReclaimed}, nil
 	}
 	if !next.backoff {
@@ -162,7 +167,9 @@ func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error 
 	return nil
 }
 
-// convergeFormer reconciles the records of former owners. It continues after a failure and returns all errors.
+// convergeFormer cleans up leases and endpoints that the container no longer needs. They are left over when the
+// container leaves a network, changes an interface name, or is recreated with the same ID. convergeFormer continues
+// after a failure and returns all errors.
 func (p *pass) convergeFormer(ctx context.Context, present facts) error {
 	var errs []error
 	for _, rec := range slices.Clone(p.c.former()) {
@@ -213,8 +220,9 @@ func (p *pass) failAll(ctx context.Context, err error) error {
 	return err
 }
 
-// retryInspect queues the container for an immediate retry and returns nil if err is errInspectAgain. It does not retry
-// twice in a row. In all other cases it returns err unchanged.
+// retryInspect handles errInspectAgain by queuing the container for an immediate retry and returning nil. Other errors
+// are returned unchanged. A second errInspectAgain in a row is returned too, so that the queue backs off instead of
+// spinning.
 func (p *pass) retryInspect(err error) error {
 	if !errors.Is(err, errInspectAgain) || p.c.reinspecting {
 		return err

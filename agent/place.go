@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// place records in f whether the endpoint is in the task's namespace, and whether that namespace contains another
-// container's endpoint.
-func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
+// locateEndpoint checks whether rec's endpoint is in the task's network namespace. It also checks whether another
+// container already has an endpoint there. It stores the answers in f.
+func (in *inspector) locateEndpoint(ctx context.Context, rec *record, f *facts) error {
 	switch {
 	case rec.endpoint == nil:
 		f.endpoint = placeNone
@@ -44,9 +44,10 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	inherited := rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) && !in.hint.repair
 	mayHaveOtherEndpoint := in.c.nsByPath || rec.sharesNS || left
 	if inherited && !mayHaveOtherEndpoint && !in.ifnamesDiffer(rec) {
-		// An earlier agent created the endpoint. Assume that it is in this namespace, because checking would mean
-		// listing all links for each adopted endpoint. A wrong guess is detected later: if the namespace contains
-		// another container's endpoint, the attach fails because the interface name is taken.
+		// The endpoint dates from before the agent restarted. Skip the search for other containers' endpoints, because
+		// it would list the links of every container after each restart. Skipping is safe because all containers use
+		// the same interface name. If another container does have an endpoint here, attaching rec fails with a name
+		// conflict, and the next pass does the search.
 		return nil
 	}
 	all, err := endpointsIn(ctx, in.task.ns)
@@ -62,8 +63,9 @@ func (in *inspector) place(ctx context.Context, rec *record, f *facts) error {
 	return nil
 }
 
-// ownsNamespace reports whether the task's namespace is known to contain an endpoint of this container. Such a
-// namespace cannot contain another container's endpoint, so the caller need not list its links.
+// ownsNamespace reports whether the inspected container is known to have an endpoint in its running task's network
+// namespace. Only one container can have endpoints in a namespace. If the result is true, the caller therefore need not
+// search for endpoints of other containers.
 func (in *inspector) ownsNamespace(ctx context.Context, rec *record) (bool, error) {
 	if in.hint.repair || slices.ContainsFunc(in.c.former(), func(r *record) bool { return r.endpoint != nil }) {
 		return false, nil
@@ -77,8 +79,11 @@ func (in *inspector) ownsNamespace(ctx context.Context, rec *record) (bool, erro
 	return false, nil
 }
 
-// foreignEndpoint returns an endpoint from the list that belongs to another container, or nil. It prefers an endpoint
-// in the record's network. If it finds a misplaced endpoint, it sets in.occupant.
+// foreignEndpoint is given all endpoints in the task's namespace, and returns one that another container owns, or nil.
+// It prefers an endpoint in rec's network.
+//
+// An endpoint that is marked for removal from this namespace (record.misplaced) does not count. foreignEndpoint stores
+// its record in in.occupant, so that the attach waits for the removal.
 func (in *inspector) foreignEndpoint(rec *record, all []netsetup.Endpoint) (found *netsetup.Endpoint) {
 	for _, e := range all {
 		var former *record
@@ -90,7 +95,8 @@ func (in *inspector) foreignEndpoint(rec *record, all []netsetup.Endpoint) (foun
 		case former != nil && former.misplaced:
 			in.occupant = former // This endpoint is removed before any new endpoint is created.
 		case former != nil && in.c.isOwn(former) && !rec.replaceable(former):
-			// The endpoint belongs to another network of this container.
+			// Ignore this leftover endpoint, because it is the container's own.
+
 		case found == nil || lease.Network == rec.shared.network:
 			found = &e
 		}

@@ -22,9 +22,11 @@ import (
 // portPicker remembers the host ports that the agent has picked for dynamic mappings. A container keeps its ports as
 // long as it requests the mappings, even while it is stopped. The zero value is ready to use.
 type portPicker struct {
-	// turn guards the other fields. It serves as a single lock, so callers always pass the zero subject. A worker
-	// acquires the lock before it picks a port, and releases it after the port is published and saved. Containers
-	// without dynamic mappings do not need the lock.
+	// turn guards the other fields. It is used as a mutex whose wait can be canceled. Its type offers one lock per key,
+	// so all callers pass the same key, subject{}.
+	//
+	// A worker acquires the lock before it picks a port, and releases it after the port is published and saved.
+	// Containers without dynamic mappings do not need the lock.
 	turn    subjectLocks
 	picks   map[subject]portPick // nil until the file has been read
 	unsaved bool

@@ -24,14 +24,16 @@ const (
 	// minFinished is how long a container must have been stopped before its address can be reclaimed. The delay lets a
 	// restarting container keep its address.
 	minFinished = 3 * time.Second
-	// reclaimTimeout bounds the wait for other workers. The queue then retries the container.
+	// reclaimTimeout limits how long an allocation waits for other containers' addresses to be released. After a
+	// timeout, the allocation fails and is retried later.
 	reclaimTimeout = 5 * time.Second
 
 	reasonReclaimed = "the subnet was full: the container gets an address when it starts"
 )
 
-// errYields is returned when a finished container gets no address because the subnet is full.
-var errYields = errors.New(reasonReclaimed)
+// errAddressDeferred is returned when a container has exited, has no address, and finds the subnet full. Stopped
+// containers normally hold an address for their next start. This container gets one only when it starts.
+var errAddressDeferred = errors.New(reasonReclaimed)
 
 // addReclaimFacts records when the container finished, and sets f.yields if the container must give up its address.
 func (p *pass) addReclaimFacts(rec *record, f *facts) {
@@ -68,7 +70,7 @@ func (r *record) longFinished(now time.Time) bool {
 func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindRequest) (holder.Lease, error) {
 	lease, err := p.bindPreferring(ctx, r, p.identityOf(rec))
 	if errors.Is(err, ipam.ErrNoAvailableIP) && !rec.shared.finished.IsZero() {
-		return lease, errYields
+		return lease, errAddressDeferred
 	}
 	wait, cancel := p.agent.waits.WithTimeout(ctx, reclaimTimeout)
 	defer cancel()
@@ -114,11 +116,11 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 	return found, ok
 }
 
-// reclaimable reports whether lease l may be reclaimed for another container. want is the address that the other
-// container requests, or zero if any address will do.
+// reclaimable reports whether lease l may be taken from its owner to satisfy a new allocation. want is the requested
+// address, or zero if any address will do.
 //
-// finished is the time at which the lease's container finished. It is zero if that container may be missing from
-// containerd. The caller holds the agent's lock.
+// finished is the time at which the owner exited. It is zero if the agent has never seen the owner in containerd, so
+// that such leases are reclaimed first. The caller holds the agent's lock.
 func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (finished time.Time, ok bool) {
 	c := a.containers[subjectOf(l.Owner)]
 	if c == nil || c.isAttachment() {

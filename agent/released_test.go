@@ -80,7 +80,7 @@ func TestReleasedOwnServers(t *testing.T) {
 		{OwnServers: true}:                true,
 		{Servers: []string{"192.0.2.53"}}: true,
 	} {
-		if got := chosenInDocker(&events.Container{Docker: docker}).OwnResolver; got != want {
+		if got := dockerChoice(&events.Container{Docker: docker}).OwnResolver; got != want {
 			t.Errorf("%+v: OwnResolver = %t, want %t", docker, got, want)
 		}
 	}

@@ -23,7 +23,8 @@ const (
 	restartTimeout = 10 * time.Minute
 )
 
-// sidecarRestarter is an optional interface of Containers.
+// sidecarRestarter restarts a sidecar in its main container's network namespace. If Config.Containers does not
+// implement this interface, the agent restarts no sidecars.
 type sidecarRestarter interface {
 	RestartSidecar(ctx context.Context, r events.SidecarRestart) error
 }
@@ -106,8 +107,10 @@ func (r *restarter) endedForRestart() bool {
 	return s.ended && s.failed && hasRetriesLeft
 }
 
-// start restarts the sidecar in a separate goroutine. The restart must not block a worker, because the new task is held
-// at its start until a worker releases it.
+// start launches a goroutine that restarts the sidecar.
+//
+// The new task is paused until a worker has reconciled the sidecar. Only one worker handles a container at a time, so a
+// worker that ran the restart itself would block the reconciliation that the task is waiting for.
 func (r *restarter) start(ctx context.Context, runtime sidecarRestarter, request events.SidecarRestart) {
 	r.agent.mu.Lock()
 	r.c.shared.restarting = true

@@ -46,9 +46,10 @@ func (s *assigner) assignRoles() (changed bool) {
 	return changed
 }
 
-// choosePrimary returns the index of the primary record, which carries the default route and the published ports. Once
-// the container has an endpoint, only a record with an endpoint can become the new primary. Any other record might
-// still fail to attach.
+// choosePrimary returns the index of the primary record, which carries the default route and the published ports.
+//
+// If the container already has a working endpoint, the role never moves to a network that has yet to be attached. That
+// attach could fail and leave the container without a default route.
 func (s *assigner) choosePrimary(records []*record) int {
 	if len(records) == 1 {
 		return 0

@@ -15,12 +15,12 @@ type servicePlacer interface {
 	PlaceService(workload.Container) workload.Verdict
 }
 
-// placeService reports whether the container is a stray copy of another node's compose service. An example is a second
-// database with its own empty volume.
+// hideIfStray removes the container's DNS names if the container is a stray copy, and reports whether it is one. The
+// names are cleared in list, which holds the container's configuration for each network.
 //
-// Clients must not reach a stray copy through DNS or a forwarded port. placeService therefore clears the copy's DNS
-// names in every element of list.
-func (in *inspector) placeService(c *events.Container, list []membership) (stray bool) {
+// A stray copy duplicates a compose service that is assigned to another node. An example is a second database with its
+// own empty volume. Clients must not reach such a copy through DNS or a forwarded port.
+func (in *inspector) hideIfStray(c *events.Container, list []membership) (stray bool) {
 	placer, ok := in.agent.cfg.Networks.(servicePlacer)
 	project, service := composeServiceOf(c, labels.Trust{Prior: in.c.initial.prior})
 	if !ok || project == "" || service == "" {
@@ -32,8 +32,8 @@ func (in *inspector) placeService(c *events.Container, list []membership) (stray
 	for _, m := range list {
 		w.Networks = append(w.Networks, m.network)
 	}
-	// The service may move to another node while PlaceService runs. Mark the container first, so that such a move
-	// triggers another inspection through Agent.NetworksChanged.
+	// Agent.NetworksChanged queues every container that has the unplaced flag. Set the flag before calling
+	// PlaceService, so that the container is inspected again if the service moves to another node during the call.
 	in.setUnplaced(true)
 	verdict := placer.PlaceService(w)
 	in.setUnplaced(verdict != workload.Placed)

@@ -12,8 +12,9 @@ import (
 
 // shimChecker is an optional interface of Network.
 type shimChecker interface {
-	// childOfShim reports whether the parent of process pid is the container's containerd shim. It can return false for
-	// a genuine task, because the containers of a pod share one shim.
+	// childOfShim reports whether the parent of process pid is the container's containerd shim. It recognizes the shim
+	// by the container ID on its command line. The containers of a pod share one shim, which shows only one ID, so the
+	// result can be false even though the process belongs to the container.
 	childOfShim(pid int, key events.Key) bool
 }
 

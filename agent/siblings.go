@@ -62,15 +62,17 @@ func (a *Agent) attachmentRole(r Request) (_ role, ports string) {
 	return role{position: position, multihomed: true, primary: position == primary}, ports
 }
 
-// updateSiblings reconciles each sibling of r once and waits for the result. Call it after adding or removing r. If a
-// sibling fails, the queue retries it.
+// updateSiblings reconciles the other CNI attachments in r's network namespace, and waits until each has been handled
+// once. Call it after adding or removing r, because that can change which attachment has the default route. The queue
+// retries any attachment that fails.
 func (a *Agent) updateSiblings(ctx context.Context, r Request) {
 	for _, s := range a.otherSiblings(r) {
 		_, _ = a.workUntil(ctx, s, recordChanged, firstEndpoint, once) // the sibling may be gone by now
 	}
 }
 
-// handOver queues the siblings of an attachment that has given up the default route in this pass.
+// handOver checks whether a CNI attachment has just lost the default route. If so, it queues the other attachments in
+// the same namespace, so that one of them takes over the route.
 func (p *pass) handOver(rec *record, before Endpoint) {
 	lostDefaultRoute := before.DefaultRoute && !rec.shared.shown.DefaultRoute
 	if p.c.isAttachment() && rec.shared.request != nil && lostDefaultRoute {
@@ -80,7 +82,7 @@ func (p *pass) handOver(rec *record, before Endpoint) {
 	}
 }
 
-// isSibling reports whether o is another attachment with the same container id.
+// isSibling reports whether c and o both stand for CNI attachments and have the same container ID.
 func (c *container) isSibling(o ipam.Owner) bool {
 	return c.isAttachment() && o.Kind == ipam.OwnerCNI && o.ID == c.ID
 }

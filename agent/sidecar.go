@@ -41,8 +41,9 @@ func (a *Agent) networkOwner(c *container) *container {
 	return a.containers[subject{Key: events.Key{Namespace: c.Namespace, ID: c.shared.networkOf}}]
 }
 
-// sharedWithdrawal returns how the agent changed the resolv.conf and hosts of this sidecar's main container when that
-// container lost its last endpoint.
+// sharedWithdrawal returns what must be undone in this sidecar's resolv.conf and hosts. When the main container loses
+// its last endpoint, the agent withdraws Stellar's settings from that container's files. The sidecar needs the same
+// change, because it shares the network.
 func (m *mounter) sharedWithdrawal() withdrawal {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()

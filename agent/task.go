@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// task holds the state of a container's task during one pass.
+// task holds what a worker knows about a container's init process. Each reconciliation of the container starts with a
+// new task value.
 type task struct {
 	agent *Agent
 	c     *container
@@ -70,7 +71,8 @@ func (t *task) claimNS() bool {
 	return true
 }
 
-// closeNS closes the opened namespace and releases its claim.
+// closeNS closes the handle for the task's network namespace. If claimNS has reserved the namespace for this container,
+// closeNS also ends that reservation.
 func (t *task) closeNS() {
 	t.agent.mu.Lock()
 	if t.agent.attaching[t.claimed] == t.c.subject {

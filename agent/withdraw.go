@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// nameFilesWithdrawer is an optional interface of NameFiles.
+// nameFilesWithdrawer removes Stellar's settings from resolv.conf and hosts when a running container loses its last
+// endpoint. If Config.NameFiles does not implement this interface, the files stay unchanged.
 type nameFilesWithdrawer interface {
 	// Withdraw removes the container's own entry from its hosts file. If unmount is true, it also restores the
 	// container's original resolv.conf. Withdraw is idempotent and blocks for a few seconds at most.
@@ -22,8 +23,9 @@ const (
 	// withdrawOwnLine removes the container's own entry from hosts, because another container may get the address.
 	// resolv.conf stays mounted for a later endpoint, because some programs read it only once.
 	withdrawOwnLine
-	// withdrawResolvConf also unmounts resolv.conf. It applies to a container that still has a network outside Stellar,
-	// because Stellar's DNS server does not answer queries from that network.
+	// withdrawResolvConf removes the container's own entry from hosts, and restores the original resolv.conf. The agent
+	// does this if the container still has a network outside Stellar, because Stellar's DNS server does not answer
+	// queries from that network.
 	withdrawResolvConf
 )
 
@@ -47,8 +49,9 @@ func (m *mounter) beforeDetach(ctx context.Context, rec *record) {
 	m.queueSidecars()
 }
 
-// withdraw applies a withdrawal to the running task, and reports whether it made the attempt. It only logs a failure,
-// because a failure must not prevent the detach.
+// withdraw removes the running container's own entry from its hosts file. With withdrawResolvConf, it also restores the
+// original resolv.conf. It reports whether it tried to change the files. A failure is only logged, because it must not
+// prevent the detach.
 func (m *mounter) withdraw(ctx context.Context, what withdrawal) bool {
 	files, ok := m.agent.cfg.NameFiles.(nameFilesWithdrawer)
 	if !ok || what == withdrawNothing || m.task.pid == 0 {

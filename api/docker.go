@@ -18,12 +18,13 @@ type DockerNetworkSpec struct {
 
 // DockerNetworkStatus is the answer to a DockerNetworkSpec.
 type DockerNetworkStatus struct {
-	// Obstacle says why Stellar cannot manage the Docker network, in which case the containers need labels. It is empty
-	// if the network is or will be managed.
+	// Obstacle is the reason why Stellar cannot manage the Docker network. It is empty if the network is or will be
+	// managed. Containers in a managed network join the Stellar network automatically. If there is an obstacle, they
+	// need the label stellar.io/network instead.
 	Obstacle string
 	// Outdated means that the caller must remove the existing Docker network with this name, and then repeat the call.
 	Outdated bool
-	// Changed means that the call has created the Docker network or recorded a different obstacle.
+	// Changed is true if the agent has created the Docker network, or has updated its stored value of Obstacle.
 	Changed bool
 	Subnet  netip.Prefix // the Docker network's subnet, if there is no obstacle
 }

@@ -6,9 +6,11 @@ type DockerNetworkState string
 const (
 	// DockerPlain is the state of a Docker network that belongs to no Stellar network.
 	DockerPlain DockerNetworkState = "plain"
-	// DockerConnected means that each container of the network has a Stellar interface beside Docker's interface.
+	// DockerConnected is the state of an ordinary Docker network that is connected to a Stellar network. Each of its
+	// containers has two interfaces: one from Docker and one from Stellar.
 	DockerConnected DockerNetworkState = "connected"
-	// DockerManaged means that the agent has created the network with the addresses of a Stellar network.
+	// DockerManaged is the state of a Docker network that the agent has created. Its containers get their addresses
+	// from a Stellar network's range.
 	DockerManaged DockerNetworkState = "managed"
 )
 
@@ -40,19 +42,24 @@ type DockerConnection struct {
 	DryRun        bool
 	// Join permits connecting a network whose compose project also runs on other nodes.
 	Join bool
-	// ForCompose is true if the call prepares the start of a compose project. The caller then creates the Stellar
-	// networks itself, and compose creates any missing Docker networks afterwards.
-	//
-	// With ForCompose, a dry run also accepts a managed network, because the caller is about to convert it to an
-	// ordinary Docker network.
+	// ForCompose is true if the caller is about to start a compose project. The agent then allows for the steps that
+	// the caller or compose will take:
+	//   - It creates no Stellar networks, because the caller does that.
+	//   - It accepts a missing Docker network, because compose will create it.
+	//   - It tolerates a rejected container, because compose may replace it.
+	//   - In a dry run, it accepts a managed Docker network, which normally cannot be connected. The caller will first
+	//     convert that network to an ordinary one.
 	ForCompose bool
 }
 
 // DockerDisconnection is a request to disconnect Docker networks on the agent's node from their Stellar networks.
 type DockerDisconnection struct {
-	// Networks lists the networks. An empty list means all connected networks. Only the fields Name and Network are used.
-	// Network is optional, and matters only for a retry. If an earlier call found no leader, the node is still in the
-	// Stellar network, and the retry needs that network's name to leave it.
+	// Networks selects the Docker networks to disconnect, by their Name field. An empty list selects all connected
+	// networks.
+	//
+	// The only other field that is used is Network, which is optional and matters for retries. Without a cluster
+	// leader, a request disconnects the Docker network but cannot take the node out of the Stellar network. To finish
+	// that step, the retry must give the Stellar network's name in Network.
 	Networks []DockerNetworkSpec
 	// HostNetworkID and DryRun have the same meaning as in DockerConversion.
 	HostNetworkID string
@@ -66,8 +73,8 @@ type DockerConnectionResult struct {
 	Notices []string `json:"notices,omitempty"`
 }
 
-// DockerConnectionOutcome describes one Docker network after the call. After a disconnection, the field Network names
-// the former Stellar network.
+// DockerConnectionOutcome describes one Docker network after a request to connect or disconnect it. After a
+// disconnection, DockerNetwork.Network still holds the name of the Stellar network that it was connected to.
 type DockerConnectionOutcome struct {
 	DockerNetwork
 	// Changed means that the call has connected or disconnected the network.

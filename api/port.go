@@ -53,7 +53,8 @@ type PortForwardSpec struct {
 
 // PortForwardQuery selects the checks to run when listing forwarded ports.
 type PortForwardQuery struct {
-	// Probe tests each port with a TCP connection. The target's program does not see that connection.
+	// Probe tests whether each TCP port is reachable. The probe never completes the TCP handshake, so the program
+	// behind the port sees no connection.
 	Probe bool
 	// Client is an optional client address. A port that would refuse this client is reported with a Problem.
 	Client netip.Addr

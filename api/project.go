@@ -94,8 +94,9 @@ type PlacementChange struct {
 	Project string
 	Replace bool // clear the recorded services before applying Add
 	Joined  bool // mark the project as joined; false leaves the mark unchanged
-	// Add lists the services to add. Named and Volumes are subsets of Add. Their services are also added to the
-	// Placement field of the same name.
+	// Add lists the services to assign to this node. Named lists those of them that the user named explicitly, and
+	// Volumes lists those that keep data in a volume. The three lists are added to Placement.Services, Placement.Named
+	// and Placement.Volumes respectively.
 	Add, Named, Volumes []string
 	Remove              []string
 	Uses                []string       // projects to add to Placement.Uses

@@ -32,7 +32,7 @@ const (
 // on node B is a copy. The value is empty for a container that is not a copy. An unassigned service has no copies.
 type ServiceCopy string
 
-// The kinds of copies.
+// The values of ServiceCopy.
 const (
 	// CopyReplica is a copy that keeps no data. It receives a share of the service's traffic.
 	CopyReplica ServiceCopy = "replica"

@@ -38,7 +38,10 @@ func (c *Client) createTask(ctx context.Context, r *containersapi.Container, req
 	return nil
 }
 
-// startTask starts a created task. If refusal is non-nil or the start fails, it deletes the task and returns the error.
+// startTask starts a task that createTask has created. If the start fails, it deletes the task.
+//
+// A caller may find at the last moment that the task should no longer run, and pass the reason as refusal. startTask
+// then deletes the task without starting it, and returns an error that wraps refusal.
 func (c *Client) startTask(ctx context.Context, id string, refusal error) error {
 	err := refusal
 	if err == nil {

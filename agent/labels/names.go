@@ -46,8 +46,10 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 	// nerdctl's default host name is the short ID. A sidecar inherits the host name of the container whose network it shares.
 	hostname := OfUser(c, t, nerdctlstate.Hostname)
 	if _, nerdctl := c.Labels[nerdctlstate.Networks]; !nerdctl && c.NetNS == events.NetNSNew {
-		// This host name comes from `ctr run --hostname`, so an image cannot have set it. ctr users name a container by
-		// its ID, so add the ID first.
+		// Without nerdctl's labels, assume that ctr created the container, and use the value of `ctr run --hostname`.
+		// Unlike a label, that value cannot come from the image, so it needs no trust check.
+		//
+		// In ctr, the ID serves as the container's name. Make it a DNS name too, ahead of the host name.
 		if hostname = c.Hostname; hostname != "" {
 			w.addName(c.ID)
 		}

@@ -15,8 +15,10 @@ func Name(c *events.Container, t Trust) string {
 	return OfUser(c, t, nerdctlstate.Name)
 }
 
-// addNerdctl takes the IP address, MAC address and host name from nerdctl's labels, unless Stellar's labels have set
-// them. It ignores annotations, malformed values and labels that come from the image.
+// addNerdctl fills in w.IP, w.MAC and w.Hostname from the labels in which nerdctl records its flags. It applies only to
+// a container that was created with --network none. A field that is already set keeps its value.
+//
+// Labels inherited from the image are ignored, as are malformed values and all annotations.
 func (w *Wish) addNerdctl(c *events.Container, t Trust) {
 	users := func(key string) string { return OfUser(c, t, key) }
 	if users(nerdctlstate.Networks) != nerdctlstate.NoNetwork {

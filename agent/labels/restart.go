@@ -32,7 +32,8 @@ func RestartedByContainerd(c *events.Container) bool {
 	return shouldRun && policy != "no" && !completed
 }
 
-// RestartPolicy is the value of SidecarRestart.
+// RestartPolicy says when the agent restarts a sidecar. It is the parsed form of the SidecarRestart label, for example
+// "always" or "on-failure:3".
 type RestartPolicy struct {
 	Active     bool // the container has a policy, and was started and not stopped
 	OnFailure  bool

@@ -10,17 +10,24 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// Trust describes the origin of a container's labels and annotations. The agent determines it once for each container,
-// so removing the image later has no effect.
+// Trust holds the context for deciding which labels and annotations of a container to obey.
+//
+// A container inherits the labels of its image, but only the user may configure its network. Labels are therefore
+// compared with the image before they are trusted. The agent remembers its first findings, so that removing the image
+// later has no effect.
 type Trust struct {
-	// Prior is true if an earlier agent trusted the container's labels. An existing lease is the evidence for that.
-	// Even if Prior is true, annotations take precedence over labels when the image cannot be read.
+	// Prior is true if the labels were already accepted in a prior run of the agent. The agent assumes so if the
+	// container has a lease.
+	//
+	// Prior keeps the labels trusted when the image can no longer be read. Such unverified labels never override an
+	// annotation, though.
 	Prior bool
 	// Copies holds the keys that were set both as an annotation and as a label when the container was first seen. If
 	// the label is removed later, the annotation is ignored too.
 	Copies map[string]bool
-	// Asked is the source of the container's attach request, or "" if there is no request. If there is a request,
-	// labels that come from the image are ignored.
+	// Asked says who requested the network through the agent's API: "cni" for the CNI plugin, or "manual" for `stellar
+	// endpoint attach`. It is empty if there is no such request. A request never activates labels that come from the
+	// image.
 	Asked string
 	// AskedNetwork is the network that the attach request names, if any.
 	AskedNetwork string
@@ -65,8 +72,10 @@ func isOurs(key string) bool {
 
 // trustedSettings merges a container's labels and annotations. A label that the user set overrides an annotation.
 //
-// Labels inherited from the image are never applied. If the container requests a network, trustedSettings either drops
-// the inherited labels or rejects the container.
+// A label is untrusted if it comes from the image, or if it cannot be checked because the image is unreadable. If the
+// settings request a network, an untrusted label causes a rejection, with two exceptions that are explained below. If
+// they request no network, untrusted labels are returned with the source sourceImage, and the caller must not apply
+// them.
 func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	out := settings{}
 	for key, value := range c.Annotations {
@@ -82,7 +91,9 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 		switch {
 		case !isOurs(key):
 		case blind && annotated:
-			// The label may come from the unreadable image, so the annotation wins.
+			// Keep the annotation and ignore the label. The image is unreadable, so there is no way to tell whether the
+			// user set the label.
+
 		case !unread && (!inImage || imageValue != value):
 			out[key] = setting{value, "label"}
 		case !annotated:
@@ -92,9 +103,10 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	if !out.wantNetwork() {
 		return out, nil
 	}
-	// In two cases, drop the untrusted labels instead of rejecting the container. One is an unreadable image, against
-	// which the labels cannot be checked. The other is a Docker container, which earlier releases attached despite such
-	// labels.
+	// If the user requested the network, drop the untrusted labels instead of rejecting the container in two cases:
+	//   - The image is unreadable, so the origin of the labels is merely unknown.
+	//   - Docker created the container. Earlier versions of Stellar accepted such containers, and they must keep
+	//     working.
 	if (unread || c.Docker != nil) && out[Network].source != sourceImage {
 		out.dropImage()
 		return out, nil
@@ -112,7 +124,8 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	return out, nil
 }
 
-// Copies returns the keys of the annotations of c that duplicate a label.
+// Copies finds the Stellar settings that c has both as a label and as an annotation, with the same value. It returns
+// their keys, for use as Trust.Copies.
 func Copies(c *events.Container) map[string]bool {
 	var copies map[string]bool
 	for key, value := range c.Annotations {

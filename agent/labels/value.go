@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	// maxValue is the maximum length of a label's value, in bytes. containerd allows 4,096 bytes for key and value
-	// together, which is far more than most of Stellar's labels need.
+	// maxValue is the default limit for the length of a label's value, in bytes. It is far below containerd's limit
+	// (4,096 bytes for key and value together), because most of Stellar's labels hold only a name, an address or a
+	// number.
 	maxValue = 256
-	// maxPublish is the maximum length of a list of ports or links, in bytes. containerd's limit for labels does not
-	// apply to annotations.
+	// maxPublish is the maximum length of a list of ports or links, in bytes. containerd has a similar limit for
+	// labels. Stellar needs its own check because the list can also come from an annotation, where containerd's limit
+	// does not apply.
 	maxPublish = 4096
 	// MinMTU is the datagram size that every IPv4 host must accept (RFC 791). MaxMTU is the limit of a veth device.
 	MinMTU, MaxMTU = 576, 65535

@@ -8,7 +8,8 @@ func GrantOf(role string, raft bool, procedure string) Grant {
 	return Caller{Role: role, Raft: raft}.grant(procedure)
 }
 
-// Allowed reports whether GrantOf permits the procedure at all.
+// Allowed reports whether a member with the given role may call the procedure. The result is also true if the member
+// may call it only for its own node. The arguments are the same as for GrantOf.
 //
 // Deprecated: Handler authorizes each request. Use CheckOwn to check a Caller.
 func Allowed(role string, raft bool, procedure string) bool {

@@ -26,8 +26,10 @@ type Backups interface {
 
 // Resetter is an optional interface of a Backend that also implements Backups.
 type Resetter interface {
-	// ResetNode deletes the node's cluster state and restarts the node, even if it was not removed. The node's
-	// containers lose their networks. It fails on a member of a working cluster with several nodes.
+	// ResetNode deletes the node's cluster state and restarts the node. The node's containers lose their networks.
+	//
+	// Unlike Backups.ResetRemoved, ResetNode also works on a node that is still a cluster member. However, it refuses
+	// to reset a member of a working multi-node cluster.
 	ResetNode(ctx context.Context) error
 }
 

@@ -67,8 +67,9 @@ func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksD
 type Placements interface {
 	// Placements returns the placements of all nodes, sorted by project and node. It needs no leader.
 	Placements(ctx context.Context) ([]api.Placement, error)
-	// ChangePlacement returns when the change is on this node's disk. The other nodes learn of it
-	// as soon as there is a leader. It is idempotent.
+	// ChangePlacement changes which services of a compose project are assigned to this node. The call is idempotent,
+	// and returns once the change is on this node's disk. The change reaches the other nodes as soon as there is a
+	// leader.
 	ChangePlacement(ctx context.Context, c api.PlacementChange) error
 }
 

@@ -105,8 +105,9 @@ func setConfig(path, key, value string) error {
 // checkConfigChange returns an error if the change would prevent this machine's agent from starting, or would change
 // the node's identity.
 //
-// It skips these checks for a file at a custom path, unless the file sets a custom data-dir. Such a file may be meant
-// for another machine, or the agent's flags may override its settings.
+// These checks need to know the agent's data directory. They therefore run only for the default configuration file, or
+// for a file that sets a custom data-dir. Any other file only has to parse, because it may be meant for another
+// machine, or the agent's flags may override it.
 func checkConfigChange(oldText, newText []byte, defaultFile bool) error {
 	defaults := config.DefaultConfig()
 	old, next := config.DefaultConfig(), config.DefaultConfig()

@@ -96,8 +96,8 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	}
 }
 
-// stillStarting returns an error that describes what a starting agent is doing. It returns nil if the agent has reached
-// the stage, or is not running.
+// stillStarting checks whether the agent has yet to reach the given stage of its startup. If so, it returns an error
+// that describes the agent's progress. It returns nil if the agent has reached that stage, or is not running at all.
 func stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
 	var err error
 	if need == stageNode {

@@ -37,8 +37,11 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	addresses := []string{address}
 	if address == "" {
 		// Try the SSH host name first, because it also works if the server is behind a NAT or changes its address.
-		_, port, _ := net.SplitHostPort(node.Address) // Without a port, guessedAddress returns "", which is skipped.
-		addresses = []string{guessedAddress(server.HostName(ctx), port), node.Address, guessedAddress(addrCell(server.Server), port)}
+		//
+		// An error from SplitHostPort is harmless. With an empty port, candidateAddress returns "", and tryAddresses skips
+		// empty addresses.
+		_, port, _ := net.SplitHostPort(node.Address)
+		addresses = []string{candidateAddress(server.HostName(ctx), port), node.Address, candidateAddress(addrCell(server.Server), port)}
 	}
 	joined, err := c.joinWithNewToken(ctx, cl, server, addresses)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable && e.Hint == "" {
@@ -58,8 +61,8 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	return c.finish(ctx, cl, stdout, joined, node.Name)
 }
 
-// inspectServer returns the node that runs on the remote machine. It fails if the local node, whose status is given in
-// own, cannot join the cluster through the remote node.
+// inspectServer returns the node that runs on the remote machine. It fails if the local node cannot join the cluster
+// through that node. The last argument is the local node's status.
 //
 // It uses sudo only if the remote user has no access to the agent's socket.
 func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machine, own api.StatusReport) (node api.Node, err error) {

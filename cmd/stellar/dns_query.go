@@ -66,7 +66,8 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 		if reply, err = c.ask(ctx, cl, question); err != nil {
 			return err
 		}
-		// Single-label names exist only in the cluster, so do not ask the upstream servers.
+		// For a single-label name such as "web", end the search at the cluster's domain. The next attempt would send
+		// the bare name to the upstream servers, but such names exist only in the cluster.
 		isLastDomain := isSingleLabel && domain+"." == zone.Domain
 		if reply.Rcode != dns.RcodeNameError || isLastDomain {
 			break
@@ -118,7 +119,7 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 func (c *dnsQuery) explainMissing(ctx context.Context, cl *control.Client, typed string) error {
 	switch other := c.otherNetwork(ctx, cl, typed); {
 	case other == "":
-		return c.misspelt(ctx, cl, typed)
+		return c.suggestName(ctx, cl, typed)
 	case c.container != "":
 		return api.Errorf(api.CodeNotFound, "no name %q for container %s, which is in %s", typed, c.container, strings.Join(c.asker.Networks, ", ")).
 			WithHint("the name exists in network " + other)
@@ -128,8 +129,9 @@ func (c *dnsQuery) explainMissing(ctx context.Context, cl *control.Client, typed
 	}
 }
 
-// misspelt returns an error that suggests a similar name, or nil if the cluster has no such name.
-func (c *dnsQuery) misspelt(ctx context.Context, cl *control.Client, typed string) error {
+// suggestName looks for a DNS name in the cluster that resembles what the user typed. It returns a not-found error with
+// that name as a hint, or nil if no name is similar.
+func (c *dnsQuery) suggestName(ctx context.Context, cl *control.Client, typed string) error {
 	entries, _ := cl.Entries(ctx) // Without the entries, the caller gives a general hint.
 	var names []string
 	for _, e := range entries {

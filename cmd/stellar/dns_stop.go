@@ -70,7 +70,8 @@ func dnsServersOf(zone string) (pids []int) {
 		if !isDNSServer || args[5] != "--state" || args[6] != zone {
 			continue
 		}
-		// Compare the directories, because a process in a container sees a different directory at the same path.
+		// A matching path is not enough, because a DNS server in a container can use the same path for a different
+		// directory. Check that the process sees the same state directory as this command does.
 		proc := filepath.Dir(file)
 		theirs, errTheirs := os.Stat(filepath.Join(proc, "root", filepath.Dir(zone)))
 		ours, errOurs := os.Stat(filepath.Dir(zone))

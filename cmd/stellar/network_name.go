@@ -16,7 +16,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// networkLookupTimeout bounds the lookup of a network's name, because some commands also work without the agent.
+// networkLookupTimeout limits how long the CLI waits for the agent to list the networks. Some commands also work
+// without the agent, and an unresponsive agent must not make them hang.
 const networkLookupTimeout = 3 * time.Second
 
 var dockerNetworkName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
@@ -76,7 +77,9 @@ func withoutUnderscores(typed string) string {
 	return typed
 }
 
-// suggestNetwork replaces the hint of err if the command has failed because one of the names is misspelt.
+// suggestNetwork improves a command's error if the user has misspelt a network. names holds the network names from the
+// command line. If err mentions one of them and a network with a similar name exists, the returned error suggests that
+// network in its hint. Otherwise err is returned unchanged.
 func (a *app) suggestNetwork(ctx context.Context, err error, names ...string) error {
 	failure, ok := errors.AsType[*api.Error](err)
 	if !ok || !slices.Contains([]api.Code{api.CodeNotFound, api.CodeInvalid}, failure.Code) {

@@ -225,7 +225,8 @@ func (c *nodeAdd) install(ctx context.Context) error {
 // join adds the remote machine to the cluster. It creates a join token for this purpose, and revokes the token
 // afterwards. A machine that is already a member joins again, because joining renews an expired certificate.
 func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, error) {
-	// Ignore Ctrl-C during this call, because the token's ID is needed to revoke the token.
+	// Let CreateToken finish even after Ctrl-C. An interrupted call might create the token without returning its ID,
+	// and the token could then not be revoked.
 	uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	token, err := cl.CreateToken(uninterrupted, api.TokenSpec{Role: c.role, TTL: provision.TokenTTL})
@@ -260,8 +261,8 @@ func (c *nodeAdd) addresses() []string {
 	if c.server != "" {
 		return []string{c.server}
 	}
-	_, port, _ := net.SplitHostPort(c.self.Address) // Without a port, guessedAddress returns "", which is skipped.
-	all := []string{c.self.Address, guessedAddress(addrCell(c.machine.Client), port), guessedAddress(addrCell(c.self.Link), port)}
+	_, port, _ := net.SplitHostPort(c.self.Address) // After an error, the candidates are "", and tryAddresses skips them.
+	all := []string{c.self.Address, candidateAddress(addrCell(c.machine.Client), port), candidateAddress(addrCell(c.self.Link), port)}
 	for _, n := range c.nodes {
 		if isServer(n) && n.Status == api.NodeReady {
 			all = append(all, n.Address)

@@ -82,8 +82,9 @@ func probePath(ctx context.Context, cl *client.Client, peer string, since time.T
 		subnet.Mode = ipam.ModeRouted
 	}
 	target := reach.HostAddress(subnet).String()
-	// In routed mode, a node uses its subnet address only for tunnels. On a direct path, ping the node's LAN address
-	// instead. The agents have already verified that container traffic passes there.
+	// The default target is the peer's own address in its container subnet. In routed mode, the peer uses that address
+	// only for tunnels, so ping its LAN address if the path is direct. That ping does not test container addresses, but
+	// the agents have already verified that the direct path carries them.
 	if subnet.Mode == ipam.ModeRouted && routes[i].Via.IsValid() && n.Link.IsValid() {
 		target = n.Link.String()
 	}

@@ -135,9 +135,9 @@ func (j *sshJoin) tryAddresses(ctx context.Context, addresses []string, token ap
 	return joined, api.Errorf(api.CodeUnreachable, "%s", strings.Join(failures, "; "))
 }
 
-// guessedAddress returns HOST:PORT. It returns "" if the address is invalid, or is not usable from another machine,
-// like localhost.
-func guessedAddress(host, port string) string {
+// candidateAddress returns HOST:PORT as an address to try when joining a cluster. It returns "" if the host or the port
+// is invalid. It also returns "" for hosts such as localhost, because other machines cannot reach them.
+func candidateAddress(host, port string) string {
 	ip, err := netip.ParseAddr(host)
 	if err == nil && !ip.IsGlobalUnicast() || host == "localhost" {
 		return ""

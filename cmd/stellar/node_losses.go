@@ -124,7 +124,8 @@ func (d departure) lostServices(in inventory) (lines []string) {
 }
 
 // owns reports whether the subnet belongs to the departing node. Comparing names is not enough, because a new node can
-// reuse the name of a removed node. The subnet's state tells the two nodes apart.
+// reuse the name of a removed node. owns therefore also checks the subnet's state, which is SubnetQuarantined for a
+// removed node and SubnetHeld for a current member.
 func (d departure) owns(s api.Subnet) bool {
 	state := api.SubnetHeld
 	if d.isTombstone() {
@@ -162,7 +163,7 @@ func (d departure) lostSubnets(in inventory) (lines []string) {
 func (d departure) lostNetworks(in inventory) (lines []string) {
 	var lost []string
 	for _, n := range in.networks {
-		if n.Project != "" && !d.leavesSubnetIn(in, n.Name) && !d.leavesSplitProject(in, n.Project) {
+		if n.Project != "" && !d.leavesSubnetIn(in, n.Name) && !d.projectKeepsNetworks(in, n.Project) {
 			lost = append(lost, n.Name)
 			lines = append(lines, fmt.Sprintf("the network %s of project %s, with its settings and reservations", n.Name, n.Project))
 		}
@@ -185,9 +186,9 @@ func (d departure) leavesSubnetIn(in inventory, network string) bool {
 	})
 }
 
-// leavesSplitProject reports whether the project spans several nodes and is still up on at least one node after the
-// removal. Such a project keeps all its networks.
-func (d departure) leavesSplitProject(in inventory, name string) bool {
+// projectKeepsNetworks reports whether the named compose project keeps all its networks once the departing node is
+// gone. That is the case if the project has been spread over several nodes and is still up on a remaining node.
+func (d departure) projectKeepsNetworks(in inventory, name string) bool {
 	departs := func(p api.Placement) bool { return p.Node == d.node.Name && !d.isTombstone() }
 	return project.KeepsNetworks(name, slices.DeleteFunc(slices.Clone(in.placements), departs))
 }

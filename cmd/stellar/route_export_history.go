@@ -51,8 +51,11 @@ func (a *app) stateDir() (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// updateHistory adds the current routes to the history file, and returns the file's outdated routes. Outdated routes
-// stay in the file, because the user may never apply this export to the router.
+// updateHistory adds the current routes to the history file. It returns the routes that were exported earlier but are
+// no longer valid.
+//
+// These outdated routes stay in the file, so that later exports report them again. That is necessary because Stellar
+// cannot know whether the user has applied an export to the router.
 func updateHistory(path string, current []exported) (outdated []exported, err error) {
 	var history []exported
 	if err := atomicfile.ReadJSON(path, &history); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -134,7 +134,9 @@ func signalReady(stdout io.Writer) {
 	}
 }
 
-// watchForeground returns when the container has its networks, has ended, or is cleaned up.
+// watchForeground monitors the start of a foreground container, and prints an error if the container does not get its
+// networks. It returns once the container is attached or has exited. After a failure, it returns when the cleanup is
+// done.
 func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile) {
 	exited := make(chan struct{})
 	go func() { // This goroutine runs until the engine or the watcher exits.

@@ -128,7 +128,8 @@ func (a *app) warnOfServices(stderr io.Writer, list api.ServiceList) {
 	a.printProblems(stderr, problems)
 }
 
-// noteUnknownProject explains an empty table, and suggests a project with a similar name.
+// noteUnknownProject tells the user on stderr that no node knows the project, and suggests a similar name. `stellar
+// service ls PROJECT` calls it when there are no services to list.
 func (a *app) noteUnknownProject(ctx context.Context, cl *client.Client, project string) {
 	if a.output == formatJSON || a.output == formatName {
 		return

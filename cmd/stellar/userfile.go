@@ -20,7 +20,8 @@ func (a *app) createForUser(path string) (*atomicfile.File, error) {
 	return f, err
 }
 
-// writeForUser atomically replaces the file at path with data. The new file has mode 0600.
+// writeForUser atomically replaces the file at path with data. The new file has mode 0600. Under sudo, it belongs to
+// the user who ran sudo, so that this user can read it.
 func (a *app) writeForUser(path string, data []byte) error {
 	f, err := a.createForUser(path)
 	if err != nil {

@@ -119,8 +119,8 @@ func fixRule(direction string, containers netip.Prefix, first uint32) string {
 	return fmt.Sprintf("ip rule add %s %s lookup main pref %d; repeat that at each boot", direction, containers, min(usual, max(first, 1)-1))
 }
 
-// FixNotAdjacent returns the fix for a node that is behind a router. The address is zero if the node has published no
-// address, or if the path to the node needs a tunnel.
+// FixNotAdjacent returns the fix for a node that is behind a router. The argument is that node's IP address. Pass the
+// zero Addr if the node has published no address, or if it can only be reached through a tunnel.
 func FixNotAdjacent(node netip.Addr) string {
 	if !node.IsValid() {
 		return "stellar check --all-nodes shows which node lacks an address or WireGuard"
@@ -177,8 +177,9 @@ func FixDNS(serverFails bool) string {
 	return "look for a rule that drops or redirects port 53: nft list ruleset"
 }
 
-// FixDockerNames returns the fix for a Docker container that gets no answer for the cluster's names. If the DNS server works, the
-// container has lost the nftables rules that redirect its queries, and a restart restores them.
+// FixDockerNames returns the fix for a Docker container that cannot resolve the cluster's DNS names. serverFails says
+// whether Stellar's DNS server is at fault. If it is not, the remaining explanation is that the container has lost the
+// nftables rules that redirect its queries. Restarting the container restores these rules.
 func FixDockerNames(container string, serverFails bool) string {
 	if serverFails {
 		return fixDNSServer

@@ -60,7 +60,8 @@ func OnTick(now time.Time, d time.Duration) time.Time {
 	return end.Add(-time.Duration(end.Nanosecond()))
 }
 
-// TickWithin is like time.After, but rounds the deadline with OnTick.
+// TickWithin is like time.After, but rounds the deadline down to a whole second, so that several timers share one
+// wake-up. It may therefore fire up to a second early. A duration below two seconds is not rounded.
 func TickWithin(d time.Duration) <-chan time.Time {
 	return time.After(time.Until(OnTick(time.Now(), d)))
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Unknown replaces a fix whose command cannot be completed.
+// Unknown is the text that users see instead of a suggested command with a missing argument.
 const Unknown = "the exact command is not known; `stellar status` and `journalctl -u stellar -n 50` show more"
 
 // alternative separates the alternatives within one suggested fix.
@@ -23,8 +23,10 @@ var (
 	emptyWord = regexp.MustCompile("\\S  +\\S|[^;,.] $| [:;,]( |$)| `($|[ ;,])|conf\\.\\.")
 )
 
-// Checked returns text unchanged unless it contains an invalid address or an empty name. Otherwise it drops the faulty
-// alternative and all later alternatives, which may depend on it. If nothing remains, it returns Unknown.
+// Checked removes suggestions with a missing argument, such as an invalid address or an empty name, from a hint.
+//
+// A hint can offer several alternatives, separated by "; or ". Checked cuts the text before the first faulty
+// alternative, because the later ones may depend on it. If nothing remains, it returns Unknown.
 func Checked(text string) string {
 	alternatives := strings.Split(text, alternative)
 	switch i := slices.IndexFunc(alternatives, incomplete); i {

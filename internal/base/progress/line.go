@@ -67,7 +67,7 @@ func (l *Line) Text() string {
 	return l.text
 }
 
-// Set changes the activity. An empty text is the same as Clear.
+// Set changes the text that the progress line shows. Setting an empty text is the same as calling Clear.
 func (l *Line) Set(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

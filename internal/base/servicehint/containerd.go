@@ -5,8 +5,11 @@ import (
 	"strings"
 )
 
-// DockersContainerd returns the fix for an unreachable containerd on a host where dockerd starts its own containerd. On
-// other hosts it returns "". watched is the containerd socket that the agent uses, and docker is dockerd's socket.
+// DockersContainerd returns a hint to show when the agent cannot reach containerd. watched is the containerd socket
+// that the agent uses, and docker is dockerd's socket.
+//
+// On some hosts, dockerd starts a private containerd. If the agent already uses that instance, the hint is to restart
+// Docker. Otherwise the hint is to point the agent at that instance. On all other hosts, the result is "".
 func DockersContainerd(watched, docker string) string {
 	// Try dockerd's default exec-root and the exec-root of Ubuntu's snap. Both are in the directory of dockerd's socket.
 	for _, execRoot := range []string{"/docker", "/snap.docker"} {

@@ -60,8 +60,11 @@ func namesSystemd(text string) bool {
 	return strings.Contains(text, "systemctl ") || strings.Contains(text, "journalctl ")
 }
 
-// ForOtherNodes is like ForHost, but rewrites only the commands that are meant to be run on another node. Use it if
-// another host may already have applied ForHost to the text.
+// ForOtherNodes rewrites only the commands that follow a phrase such as "on node b: ", so that they suit any service
+// manager.
+//
+// Use it instead of ForHost for a hint that may have come from a remote agent. That agent has already adapted the
+// remaining commands to its own host, and ForHost would wrongly adapt them to this host.
 func ForOtherNodes(text string) string { return Systemd.Rewrite(text) }
 
 // These patterns are compiled on demand to save start-up time, because the CNI plugins and the runc wrapper run for
@@ -72,10 +75,11 @@ const (
 	quotedPattern    = "(type )?`([^`]+)`"
 )
 
-// Rewrite replaces the systemctl and journalctl commands in a text. It is idempotent.
+// Rewrite replaces the systemctl and journalctl commands in text with their equivalents for m. For OpenRC, for example,
+// "systemctl restart stellar" becomes "rc-service stellar restart". Rewrite is idempotent.
 //
-// Words such as "on node b: " and "there: " send the reader to another machine, whose service manager is not known. The
-// text after them is rewritten for Unknown.
+// Commands after a phrase such as "on node b: " or "there: " are meant for another machine. Its service manager is not
+// known, so they get a neutral form such as "restart the service stellar".
 func (m Manager) Rewrite(text string) string {
 	if !namesSystemd(text) {
 		return text
@@ -119,8 +123,8 @@ func (m Manager) rewriteAll(text string) string {
 }
 
 const (
-	// showLog is the verb that represents a journalctl command. It is empty because commandPattern captures no verb for
-	// journalctl.
+	// showLog identifies a journalctl command. commandPattern captures the verb of a systemctl command, such as
+	// "restart". When it matches journalctl instead, that capture group is empty.
 	showLog = ""
 	// dnsService exists only under systemd. Elsewhere the agent starts the DNS server.
 	dnsService = "stellar-dns"
