@@ -41,8 +41,9 @@ func (c cookie) echo(id, seq uint16, size int) *icmp.Echo {
 	return &icmp.Echo{ID: int(id), Seq: int(seq), Data: data}
 }
 
-// starts reports whether a reply's payload starts with the cookie, or is too short to contain it.
-func (c cookie) starts(payload []byte) bool {
+// matchesPayload reports whether an echo reply's payload begins with the cookie. A payload that is shorter than the
+// cookie always matches, because very small requests have no room for the whole cookie.
+func (c cookie) matchesPayload(payload []byte) bool {
 	return len(payload) < len(c) || bytes.HasPrefix(payload, c[:])
 }
 
@@ -85,7 +86,7 @@ func parse(b []byte, target netip.Addr, id uint16, c cookie) (answer, bool) {
 	case *icmp.Echo:
 		a.seq = uint16(body.Seq)
 		isReply := p.message.Type == ipv4.ICMPTypeEchoReply && body.ID == int(id) && p.src == target
-		return a, isReply && Checksum(p.raw) == 0 && c.starts(body.Data)
+		return a, isReply && Checksum(p.raw) == 0 && c.matchesPayload(body.Data)
 	case *icmp.DstUnreach:
 		quoted, a.problem = body.Data, unreachable[p.message.Code]
 		if a.problem == "" {

@@ -36,7 +36,7 @@ func parse6(b []byte, from, target netip.Addr, id uint16, c cookie) (answer, boo
 	case *icmp.Echo:
 		a.seq = uint16(body.Seq)
 		isReplyFromTarget := m.Type == ipv6.ICMPTypeEchoReply && from == target
-		return a, isReplyFromTarget && body.ID == int(id) && c.starts(body.Data)
+		return a, isReplyFromTarget && body.ID == int(id) && c.matchesPayload(body.Data)
 	case *icmp.DstUnreach:
 		if quoted, a.problem = body.Data, unreachable6[m.Code]; a.problem == "" {
 			a.problem = fmt.Sprintf("destination unreachable, code %d", m.Code)

@@ -44,7 +44,8 @@ func OpenSizer(source netip.Addr, target netip.AddrPort) (*Sizer, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A raw socket that is not connected gets a copy of every packet of its protocol.
+	// Connect the raw socket, so that it receives only the target's packets. Otherwise it would get a copy of every
+	// incoming packet of its protocol.
 	connect := func(fd int) error { return unix.Connect(fd, &unix.SockaddrInet4{Addr: target.Addr().As4()}) }
 	if err := errors.Join(s.Bind(source), s.control(connect)); err != nil {
 		return nil, errors.Join(fmt.Errorf("probe %s from %s: %w", target.Addr(), source, err), s.Close())

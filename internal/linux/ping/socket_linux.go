@@ -122,8 +122,9 @@ func (s *Socket) control(call func(fd int) error) (err error) {
 	return err
 }
 
-// receive waits for a reply or an ICMP error for a request to target. It returns os.ErrDeadlineExceeded if the deadline
-// passes.
+// receive waits until one of the socket's echo requests is answered, by either a reply or an ICMP error. Only requests
+// that were sent to the address target count. It returns the answer and its arrival time, or os.ErrDeadlineExceeded if
+// the deadline passes.
 func (s *Socket) receive(target netip.Addr, deadline time.Time) (answer, time.Time, error) {
 	if s.ipv6 {
 		return s.receive6(target, deadline)

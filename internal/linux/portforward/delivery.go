@@ -10,11 +10,12 @@ import (
 type Delivery struct {
 	Addr  netip.Addr `json:"addr"`  // the container's address to which the packets are translated
 	Lease netip.Addr `json:"lease"` // the container's Stellar address; identifies the container in later rule updates
-	// Bridge is the container's bridge, and BridgePort is the container's host-side interface. Both are set if another
-	// program, such as Docker, assigned Addr.
+	// Bridge is the container's bridge, and BridgePort is the container's host-side interface. They are set only if
+	// another program, such as Docker, assigned Addr.
 	//
-	// Docker may give Addr to another container at any time, but each container start gets a new interface name.
-	// Packets are therefore dropped unless they leave through BridgePort.
+	// Docker may give Addr to another container at any time, and that container must not receive the forwarded packets.
+	// The interface name tells the two apart, because each container start gets a new name. The firewall therefore
+	// drops the packets unless they leave through BridgePort.
 	Bridge     string `json:"bridge,omitempty"`
 	BridgePort string `json:"bridgePort,omitempty"`
 	// Masquerade replaces each client's address by an address of the host. The container needs that if its default

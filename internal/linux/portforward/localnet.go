@@ -18,8 +18,9 @@ func (s Spec) LoopbackLeadsTo(addr netip.Addr) bool {
 	})
 }
 
-// LoopbackLinks returns the names of the uplinks, tunnel and Docker bridges through which new connections from a
-// loopback address leave the host. It omits the links of Stellar's own endpoints.
+// LoopbackLinks returns the names of the interfaces that carry forwarded loopback connections. For example, a new
+// connection to 127.0.0.1:8080 may be forwarded through an uplink, the tunnel or a Docker bridge. The interfaces of
+// Stellar's own endpoints are not included.
 func (h Host) LoopbackLinks(s Spec) (names []string) {
 	for _, l := range s.Listeners {
 		switch {

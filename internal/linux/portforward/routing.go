@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// MaxListeners is the maximum number of nodes that can forward ports to one node. Each listener gets a slot, which
-	// selects a conntrack label, a packet mark and a routing table.
+	// MaxListeners is the maximum number of listeners, that is, nodes that forward ports to this node. Each listener
+	// needs its own conntrack label, packet mark and routing table, and Stellar reserves this many of each.
 	MaxListeners = 16
 
 	firstLabel = publish.TargetLabel - MaxListeners
@@ -42,9 +42,11 @@ func ReplyRoutes(s Spec, h Host) []ReplyRoute {
 	return slices.SortedFunc(maps.Values(ReplyRoutesByListener(s, h)), func(a, b ReplyRoute) int { return cmp.Compare(a.Table, b.Table) })
 }
 
-// ReplyRoutesByListener returns the reply routes, keyed by the listener's transit address. A listener's slot is a hash
-// of that address. Unless two hashes collide, open connections therefore keep their route when other listeners or the
-// path change.
+// ReplyRoutesByListener returns the route back to each reachable listener, keyed by the listener's transit address.
+//
+// Open connections find their route by its conntrack label, packet mark and table number, so these numbers should be
+// stable. They are therefore derived from a hash of the transit address. They stay the same when the path to the
+// listener changes. Adding or removing another listener affects them only if two hashes collide.
 func ReplyRoutesByListener(s Spec, h Host) map[netip.Addr]ReplyRoute {
 	routes, seen := map[netip.Addr]ReplyRoute{}, map[netip.Addr]bool{}
 	var used [MaxListeners]bool
@@ -78,8 +80,10 @@ func (r ReplyRoute) Route() nlx.TableRoute {
 }
 
 // PolicyRules returns the routing rules that select a reply route by packet mark. They precede the host's own rules,
-// because a VPN's rule would otherwise capture the replies. Requests carry the mark too, for the reverse path filter, so
-// an extra rule sends them to the main table:
+// because a VPN's rule would otherwise capture the replies.
+//
+// Incoming requests carry the same mark, so that they pass the reverse path filter. But requests must not take the
+// reply route, so an extra rule sends them to the main table first:
 //
 //	32762: fwmark 0x92000000 iif stellar-wg lookup main
 //	32763: fwmark 0x92000000 lookup 1470000

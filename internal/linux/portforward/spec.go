@@ -33,12 +33,14 @@ type Spec struct {
 
 // Destination is where the connections to a range of ports go.
 type Destination struct {
-	// Ports has the ports before and after the translation.
+	// Ports is the port mapping. Connections arrive at the range that starts at Ports.HostPort, and are translated to
+	// the range that starts at Ports.Container.
 	Ports publish.Range `json:"ports"`
 	Addr  netip.Addr    `json:"addr,omitzero"` // zero if no container serves the ports
 	// Delivery is set if Addr belongs to a container of this node.
 	Delivery Delivery `json:"delivery,omitzero"`
-	// Others lists the other replicas. They get no new connections, but their open TCP connections continue.
+	// Others lists the service's replicas other than Addr. They get no new connections, but their open TCP connections
+	// continue.
 	Others []netip.AddrPort `json:"others,omitempty"`
 }
 
@@ -54,9 +56,11 @@ type Listener struct {
 // Target is a range of transit ports through which another node reaches a local container.
 type Target struct {
 	Destination
-	// From lists the listener's own source addresses, beginning with its transit address.
+	// From lists the source addresses that the listening node uses for its own connections to the container. The first
+	// is always that node's transit address; see TransitAddress.
 	From []netip.Addr `json:"from"`
-	// HostOnly is true if the listener's port is bound to a loopback address. Only the sources in From are then admitted.
+	// HostOnly is true if the listening node binds the port to a loopback address. All valid connections then come from
+	// that node itself, so only the source addresses in From are admitted.
 	HostOnly bool `json:"hostOnly,omitempty"`
 	// Via is the listener's address if the path is unencrypted. It is zero if the path uses the tunnel.
 	Via netip.Addr `json:"via,omitzero"`
@@ -71,7 +75,7 @@ type Host struct {
 	Group   []byte     // the interface group of the containers' links
 	Tunnel  NextHop    // zero if the node does not use WireGuard
 	Uplinks []string
-	// DockerBridges is the prefix of the names of Docker's bridges that belong to networks of the cluster.
+	// DockerBridges is an interface name prefix. It identifies the Docker bridges that serve the cluster's networks.
 	DockerBridges string
 	Cluster       []netip.Prefix // the ranges of all networks
 	LAN           []netip.Prefix // the prefixes that the host reaches without its default route
@@ -114,8 +118,11 @@ func (s Spec) Remotes() (addrs []netip.Addr) {
 	return slices.Compact(addrs)
 }
 
-// TunnelListener returns the transit address of the listener that forwards outside clients through the tunnel, or the
-// zero address. There is at most one such listener, because WireGuard assigns each source address to a single peer.
+// TunnelListener returns the transit address of the node that forwards external traffic to this node through the
+// tunnel. It returns the zero address if no node does.
+//
+// External clients keep their source addresses, so that node's allowed IPs must cover all external addresses. There is
+// at most one such node, because WireGuard assigns each allowed IP to a single peer.
 func (s Spec) TunnelListener() netip.Addr {
 	if i := slices.IndexFunc(s.Targets, func(t Target) bool { return !t.Via.IsValid() && !t.HostOnly }); i >= 0 {
 		return s.Targets[i].From[0]
@@ -132,7 +139,8 @@ func (h Host) hop(t Target) (hop NextHop, ok bool) {
 	return hop, hop.Index != 0 && (!hop.Ethernet || hop.MAC != nil)
 }
 
-// Reaches reports whether the host has a reply route to a target's listener. A target without that route admits no clients.
+// Reaches reports whether this host can route replies back to the node that forwards t's ports. If it cannot, t admits
+// no clients.
 func (h Host) Reaches(s Spec, t Target) bool {
 	_, ok := ReplyRoutesByListener(s, h)[t.From[0]]
 	return ok
@@ -143,7 +151,7 @@ func (h Host) RouteError(s Spec, t Target) error {
 	return h.RouteErrors[ReplyRoutesByListener(s, h)[t.From[0]].Table]
 }
 
-// Admits reports whether the container's node accepts a client's address for a target.
+// Admits reports whether this host lets the given client address connect to the ports of t.
 func (h Host) Admits(s Spec, t Target, client netip.Addr) bool {
 	hop, _ := h.hop(t)
 	in := func(p netip.Prefix) bool { return p.Contains(client) }

@@ -24,7 +24,8 @@ func (m managed) comment() string {
 	return strings.TrimSpace(managedPrefix+" "+m.server+" "+m.domain) + "\n"
 }
 
-// record inserts the comment with the managed values after the header line of a resolv.conf.
+// record returns the resolv.conf text with an added comment line that lists m's name server and search domain. The
+// comment goes right after Stellar's header line.
 func (m managed) record(text []byte) []byte {
 	return bytes.Replace(text, []byte(head), []byte(head+m.comment()), 1)
 }
@@ -36,7 +37,7 @@ func (c Container) updateConf(text []byte) []byte {
 	lines := slices.Collect(strings.Lines(string(text)))
 	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, managedPrefix) })
 	if at < 0 {
-		if recorded := want.ofEarlierRelease(text).record(text); !bytes.Equal(recorded, text) {
+		if recorded := want.guessFromFile(text).record(text); !bytes.Equal(recorded, text) {
 			return c.updateConf(recorded)
 		}
 		return text
@@ -63,8 +64,11 @@ func (c Container) updateConf(text []byte) []byte {
 	return []byte(strings.Join(lines, ""))
 }
 
-// preferBareNames updates a resolv.conf that was written before c.Fallback was set. It removes the network's domain
-// from the search list, and replaces the default ndots option with the one in c.Options.
+// preferBareNames edits the lines of a resolv.conf so that a name such as "db" is first looked up without a search
+// domain. It removes domain from the search list, and replaces the default ndots option with the one in c.Options.
+//
+// An existing file needs this edit when Docker's DNS server is added as c.Fallback, because Docker does not know
+// Stellar's domain.
 func (c Container) preferBareNames(lines []string, domain string) {
 	ndots := slices.IndexFunc(c.Options, isNdots)
 	for i, line := range lines {
@@ -78,11 +82,13 @@ func (c Container) preferBareNames(lines []string, domain string) {
 	}
 }
 
-// ofEarlierRelease guesses which values Stellar wrote to an old resolv.conf that has no comment recording them.
+// guessFromFile guesses which name server and search domain Stellar wrote to a resolv.conf. It is needed for files from
+// earlier releases, which did not record these values in a comment.
 //
-// If the search list lacks m.domain, the container may have changed networks. The first search domain is then assumed
-// to be Stellar's, provided that it has the same parent domain as m.domain.
-func (m managed) ofEarlierRelease(text []byte) managed {
+// The guess is normally m, the values that Stellar would write now. But if the file lacks m's domain, the container may
+// have changed networks. The guess then uses the file's first search domain, provided that only its first label
+// differs. An example is old.stellar.internal instead of new.stellar.internal.
+func (m managed) guessFromFile(text []byte) managed {
 	if file, err := parse(text); err == nil && len(file.Search) > 0 && !slices.Contains(file.Search, m.domain) {
 		_, zone, _ := strings.Cut(m.domain, ".")
 		if _, parent, ok := strings.Cut(file.Search[0], "."); ok && parent == zone {

@@ -119,8 +119,8 @@ func (c Container) resolvConf() []byte {
 	return c.managed().record(conf(servers, slices.Concat([]string{c.Domain}, c.Search, c.HostSearch), c.Options))
 }
 
-// reportSearch calls OnSearch with the search domains of the planned file, or of the present file if no mount is
-// planned.
+// reportSearch passes the container's DNS search domains to c.OnSearch. It reads them from planned, the resolv.conf
+// that is about to be mounted. If planned is nil, it reads them from present, the container's current resolv.conf.
 func (c Container) reportSearch(planned, present []byte) {
 	if planned == nil {
 		planned = present
@@ -153,8 +153,8 @@ func (r root) planHosts(t *task, c Container) error {
 	return r.cover(t, f, hosts(f.text, c))
 }
 
-// cover fills in t so that a file containing text will be mounted over f. It does nothing if f already contains exactly
-// that text.
+// cover prepares to mount a new file over the container's file f. It opens the mount point, and stores the descriptor
+// and the new contents in the task t. It does nothing if f already has those contents.
 func (r root) cover(t *task, f found, text []byte) (err error) {
 	if bytes.Equal(f.text, text) {
 		return nil
@@ -208,7 +208,7 @@ func (r root) attachOne(t *task, create bool) (err error) {
 	if err := write(t.sheet.file, t.text); err != nil {
 		return err
 	}
-	r.dress(t.sheet.mount)
+	r.setMountAttrs(t.sheet.mount)
 	err = unix.MoveMount(t.sheet.mount, "", t.over, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	if err != nil {
 		return fmt.Errorf("move_mount: %w", err)
@@ -216,9 +216,13 @@ func (r root) attachOne(t *task, create bool) (err error) {
 	return nil
 }
 
-// dress maps the file's owner to the container's root user, and makes the mount read-only if the container's root file
-// system is. Errors are ignored, because the read-only flag needs Linux 5.12 and the ID mapping needs Linux 6.3.
-func (r root) dress(mount int) {
+// setMountAttrs adapts a new resolv.conf or hosts mount to the container. If the container has a read-only root file
+// system, the mount becomes read-only too. If the container remaps user IDs, the mount gets the same mapping, so that
+// the container's root user owns the file.
+//
+// Errors are ignored, because older kernels lack these features. The read-only flag needs Linux 5.12, and the ID
+// mapping needs Linux 6.3.
+func (r root) setMountAttrs(mount int) {
 	var fs unix.Statfs_t
 	if unix.Fstatfs(r.dir, &fs) == nil && fs.Flags&unix.ST_RDONLY != 0 {
 		_ = unix.MountSetattr(mount, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})

@@ -76,7 +76,8 @@ const localhost = `127.0.0.1 localhost
 ::1 localhost ip6-localhost ip6-loopback
 `
 
-// nerdctl keeps localhost, --add-host and the peers of a container between these lines.
+// clientBegin and clientEnd delimit the block that nerdctl writes to a container's /etc/hosts. The block has entries
+// for localhost and for other containers, and any entries added with --add-host.
 const clientBegin, clientEnd = "# <nerdctl>", "# </nerdctl>"
 
 // hosts returns the hosts file with Stellar's line for the container added or replaced. It removes nerdctl's list of

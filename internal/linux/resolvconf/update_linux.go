@@ -23,7 +23,7 @@ func (r root) rewrite(f *found, text []byte) error {
 	}
 	fd, err := reopenForWriting(f.fd)
 	if errors.Is(err, unix.EROFS) {
-		fd, err = r.openReadOnlyMount(f.fd)
+		fd, err = r.openThroughWritableClone(f.fd)
 	}
 	if err != nil {
 		return fmt.Errorf("open the mounted file: %w", err)
@@ -42,9 +42,9 @@ func reopenForWriting(fd int) (int, error) {
 	return unix.Open(fmt.Sprintf("/proc/self/fd/%d", fd), unix.O_WRONLY|unix.O_CLOEXEC, 0)
 }
 
-// openReadOnlyMount opens a file for writing through a detached clone of its mount. For the
-// container the file stays read-only.
-func (r root) openReadOnlyMount(file int) (int, error) {
+// openThroughWritableClone opens a file for writing even though it is mounted read-only. It clones the mount and makes
+// only the detached clone writable, so the container still sees a read-only file.
+func (r root) openThroughWritableClone(file int) (int, error) {
 	var clone int
 	err := among(r.mounts, func() (err error) {
 		clone, err = unix.OpenTree(file, "", unix.AT_EMPTY_PATH|unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)

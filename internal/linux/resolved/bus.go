@@ -144,8 +144,9 @@ func (b *bus) linkState(ctx context.Context, index int) (s linkState, err error)
 	return s, nil
 }
 
-// routes reports whether the queries for domain, and no others, go to server.
-func (s linkState) routes(domain string, server netip.Addr) bool {
+// routesOnly reports whether the link is already configured to send domain's queries to server. It returns false if the
+// link has any other domain or server, or is a default route for DNS.
+func (s linkState) routesOnly(domain string, server netip.Addr) bool {
 	return !s.defaultRoute && slices.Equal(s.domains, []linkDomain{{domain, true}}) &&
 		len(s.servers) == 1 && slices.Equal(s.servers[0].Address, server.AsSlice())
 }

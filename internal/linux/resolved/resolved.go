@@ -26,8 +26,9 @@ const (
 
 	syncInterval = 2 * time.Second
 	syncTimeout  = 10 * time.Second
-	// resolved learns of a new link and its carrier asynchronously. A failed sync is therefore
-	// retried after retryInterval, and reported after maxRetries.
+	// A sync can fail right after the link is created, because systemd-resolved takes a moment to notice the link and
+	// its carrier. A failed sync is therefore retried every retryInterval, and is reported only after maxRetries
+	// retries.
 	retryInterval = 200 * time.Millisecond
 	maxRetries    = 10
 )
@@ -103,7 +104,8 @@ func (r *Registrar) sync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Update the link even if systemd-resolved is stopped, because the old address may now belong to another node.
+	// An existing link may still carry a previous address of the DNS server. That address may now belong to another
+	// node, so update the link first, whether or not systemd-resolved is running.
 	if index != 0 {
 		if index, err = ensureLink(r.cfg.Server); err != nil {
 			return err
@@ -127,7 +129,7 @@ func (r *Registrar) sync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if pid == r.pid && state.routes(r.cfg.Domain, r.cfg.Server) {
+	if pid == r.pid && state.routesOnly(r.cfg.Domain, r.cfg.Server) {
 		return state.checkActive()
 	}
 	if err := r.bus.register(ctx, index, r.cfg.Domain, r.cfg.Server); err != nil {

@@ -38,7 +38,8 @@ func record(build func(*nftables.Conn) error) (batch []netlink.Message, err erro
 	return batch, err
 }
 
-// commitBatch sends a batch from record, and returns the kernel's first error.
+// commitBatch sends an nftables transaction to the kernel, and returns the kernel's first error. messages must be a
+// complete batch, as returned by the record function.
 func (c *lastingConn) commitBatch(messages []netlink.Message) error {
 	var batch []byte
 	for _, m := range messages {

@@ -15,10 +15,13 @@ import (
 )
 
 // When IPv6 is on, each rule is compiled a second time to produce its IPv6 counterpart. Each IPv4 address in rules and
-// set elements is mapped into the cluster's IPv6 prefix. The result depends on the table's family:
+// set elements is mapped into the cluster's IPv6 prefix.
 //
-//	IPv4          a table of the family IPv6 is added. It replaces one that the section names itself.
-//	Bridge, INet  a rule that depends on the IP version is followed by its counterpart.
+// For a table of the family IPv4, the counterparts go into a generated IPv6 table. If the caller has also supplied an
+// IPv6 table, the generated table takes its place.
+//
+// A table of the family Bridge or INet handles both IP versions, so each counterpart directly follows its original
+// rule. In these tables, only rules that depend on the IP version get a counterpart.
 //
 // A rule applies to both IP versions unless it uses Only, is in a table with IPv4Only, or contains an IPv6 address.
 // Compilation fails if a rule cannot be translated.
@@ -54,7 +57,7 @@ func (b *builder) run(e Expr) {
 	}
 }
 
-// pick returns the argument for the builder's IP version.
+// pick returns v6 if b is compiling for IPv6, and v4 otherwise. It also notes that the rule depends on the IP version.
 func pick[T any](b *builder, v4, v6 T) T {
 	if b.specific = true; b.ipv6 {
 		return v6
@@ -64,7 +67,8 @@ func pick[T any](b *builder, v4, v6 T) T {
 
 func (b *builder) needIPv4() { b.err = pick(b, nil, errNoCounterpart) }
 
-// addr converts an address to the builder's IP version. An IPv6 address instead restricts the rule to IPv6.
+// addr returns the address to use in the rule that b is compiling. When b compiles for IPv6, an IPv4 address is mapped
+// into the cluster's IPv6 prefix. An IPv6 address is returned unchanged, and marks the rule as IPv6-only.
 func (b *builder) addr(a netip.Addr) netip.Addr {
 	if a.Is6() {
 		b.run(Only(IPv6))
@@ -82,9 +86,10 @@ func (b *builder) subnet(p netip.Prefix) netip.Prefix {
 	return pick(b, p, b.prefix.Subnet(p))
 }
 
-// set returns a set's name for the builder's IP version. If a table handles both versions, they share the sets that
-// contain no addresses.
-func (b *builder) set(name string) string {
+// setName returns the name by which the compiled rule refers to a set. An IPv6 rule normally uses the set's IPv6
+// counterpart, such as "peers6" for "peers". In a Bridge or INet table, a set without addresses serves both IP versions
+// and keeps its name.
+func (b *builder) setName(name string) string {
 	i := slices.IndexFunc(b.table.Sets, func(s Set) bool { return s.Name == name })
 	if i < 0 || b.table.Family != IPv4 && !slices.Contains(slices.Concat(b.table.Sets[i].Key, b.table.Sets[i].Value), IPv4Addr) {
 		return name
@@ -116,8 +121,13 @@ func compile(tables []Table, prefix ula.Prefix) (out []Table, err error) {
 	return out, err
 }
 
-// compileTable compiles t for one family. It emits the original rules if family equals t.Family, and their IPv6
-// counterparts if prefix is valid. It omits a base chain if none of the chain's rules applies.
+// compileTable compiles t into one kernel table of the given family. There are three cases:
+//
+//	family == t.Family, zero prefix:   only the original rules
+//	family == t.Family, valid prefix:  the original rules and their IPv6 counterparts
+//	family != t.Family, valid prefix:  only the IPv6 counterparts
+//
+// A base chain is omitted if all of its rules are left out.
 func compileTable(t Table, family Family, prefix ula.Prefix) (Table, error) {
 	out, own := Table{Family: family}, family == t.Family
 	used := map[string]bool{}
@@ -168,7 +178,8 @@ func compileTable(t Table, family Family, prefix ula.Prefix) (Table, error) {
 	return out, nil
 }
 
-// requireProbed returns errNotProbed if featureOf does not know an instruction of the compiled rules.
+// requireProbed checks that the compiled rules use only kernel features that Keeper.Probe tests, and returns
+// errNotProbed otherwise. Without this check, a kernel could pass the probe and still refuse the rules.
 func requireProbed(family Family, compiled []Rule) error {
 	for _, rule := range compiled {
 		for _, instruction := range rule.code {
@@ -190,7 +201,7 @@ func ipv6Types(types []Type) []Type {
 	return types
 }
 
-// findSet returns a set of the tables, and the family of its table.
+// findSet looks up a set by name in the given tables. It also returns the family of the table that declares the set.
 func findSet(tables []Table, name string) (_ Set, _ Family, found bool) {
 	for _, t := range tables {
 		if i := slices.IndexFunc(t.Sets, func(s Set) bool { return s.Name == name }); i >= 0 {

@@ -13,7 +13,8 @@ import (
 // Expr is a part of a rule. It consists of conditions that must all match, or of actions.
 type Expr []term
 
-// term appends its instructions for the builder's IP version.
+// term is one step of an Expr, such as a comparison or a verdict. Calling it appends nftables instructions to the rule
+// that the builder is compiling. The instructions may differ between IPv4 and IPv6.
 type term func(*builder)
 
 // fixed returns an expression that emits the same instructions for IPv4 and IPv6.
@@ -24,8 +25,9 @@ func byFamily(v4, v6 Expr) Expr {
 	return Expr{func(b *builder) { b.run(pick(b, v4, v6)) }}
 }
 
-// Only makes the compiler emit a rule only for IPv4 or only for IPv6. It does not test packets, so a rule in the family
-// Bridge or INet also needs CarriesIP or IsIP.
+// Only returns an expression that restricts a rule to the IP version f, which is IPv4 or IPv6. The compiler then skips
+// the rule for the other version. The expression does not test packets, so a rule in a Bridge or INet table also needs
+// CarriesIP or IsIP.
 func Only(f Family) Expr {
 	return Expr{func(b *builder) { b.omit = b.omit || f != pick(b, IPv4, IPv6) }}
 }
@@ -100,8 +102,10 @@ const (
 	StatusTranslated = 1 << 5                 // IPS_DST_NAT: the connection has destination NAT
 )
 
-// These values are header fields. If a rule compares Source or Destination with an IPv4 address or prefix, its IPv6
-// counterpart uses the mapped address. A comparison with an IPv6 address restricts the rule to IPv6.
+// These values are header fields.
+//
+// A rule may compare Source or Destination with an IPv4 address or prefix. When that rule is compiled for IPv6, it uses
+// the corresponding address in the cluster's IPv6 prefix. A comparison with an IPv6 address makes the rule IPv6-only.
 var (
 	Source      = address(sourceOffset, 8)
 	Destination = address(destinationOffset, 24)
@@ -121,7 +125,8 @@ const ifnameLen = 16
 // The offsets of the addresses in the IPv4 header.
 const sourceOffset, destinationOffset = 12, 16
 
-// loadedBy returns a value of a fixed size.
+// loadedBy returns a Value that is loaded by a single nftables instruction. The callback builds that instruction for a
+// given destination register. size is the value's length in bytes.
 func loadedBy(size uint32, instruction func(register uint32) expr.Any) Value {
 	return Value{load: func(b *builder, r uint32) uint32 {
 		b.emit(instruction(r))
@@ -142,7 +147,8 @@ func EthernetHeader(offset, size uint32) Value {
 	return header(expr.PayloadBaseLLHeader, offset, size)
 }
 
-// NetworkHeader is size bytes at an offset of the IPv4 or ARP packet. It has no IPv6 counterpart.
+// NetworkHeader returns a field of the IPv4 or ARP header, given the field's offset and size in bytes. A rule that uses
+// the field cannot be compiled for IPv6.
 func NetworkHeader(offset, size uint32) Value {
 	return Value{load: func(b *builder, r uint32) uint32 {
 		b.needIPv4()
@@ -185,8 +191,8 @@ func (v Value) And(mask, xor []byte) Value {
 	}}
 }
 
-// First and Last return the first and the last address of the prefix that contains v. bits is an IPv4 prefix length,
-// which is adjusted in the IPv6 rule.
+// First and Last return the first and the last address of the subnet that contains v. bits is the subnet's IPv4 prefix
+// length. When a rule is compiled for IPv6, the number of host bits stays the same, so /24 becomes /120.
 func (v Value) First(bits int) Value { return v.prefixEnd(bits, 0) }
 func (v Value) Last(bits int) Value  { return v.prefixEnd(bits, 0xff) }
 
@@ -207,7 +213,7 @@ func (v Value) Has(bits uint32) Expr {
 	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Not(0, 0, 0, 0)
 }
 
-// Lacks matches where none of the bits is set in v.
+// Lacks returns a condition that is true if v&bits == 0.
 func (v Value) Lacks(bits uint32) Expr {
 	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Is(0, 0, 0, 0)
 }
@@ -215,7 +221,8 @@ func (v Value) Lacks(bits uint32) Expr {
 // Is matches if v equals data.
 func (v Value) Is(data ...byte) Expr { return v.compare(expr.CmpOpEq, data) }
 
-// Constant returns an IPv4 address as a value, for a key of a set.
+// Constant returns a Value that is the same IPv4 address for every packet. Use it with Refresh to add a fixed address
+// to a set.
 func Constant(a netip.Addr) Value {
 	return Value{load: func(b *builder, register uint32) uint32 {
 		b.emit(&expr.Immediate{Register: register, Data: a.AsSlice()})
@@ -282,11 +289,11 @@ func In(set string, values ...Value) Expr { return lookup(expr.Lookup{SetName: s
 func Refresh(set string, v Value) Expr {
 	return Expr{func(b *builder) {
 		v.load(b, unix.NFT_REG_1)
-		b.emit(&expr.Dynset{SrcRegKey: unix.NFT_REG_1, SetName: b.set(set), Operation: unix.NFT_DYNSET_OP_UPDATE})
+		b.emit(&expr.Dynset{SrcRegKey: unix.NFT_REG_1, SetName: b.setName(set), Operation: unix.NFT_DYNSET_OP_UPDATE})
 	}}
 }
 
-// HasSocket matches the packets for which this host has an ordinary socket.
+// HasSocket matches packets that belong to a local socket, unless that socket has the option IP_TRANSPARENT.
 func HasSocket() Expr { return socketIs(expr.SocketKeyTransparent, 0) }
 
 // HasWildcardSocket matches packets whose socket is bound to the wildcard address.
@@ -313,7 +320,7 @@ func lookup(l expr.Lookup, values []Value) Expr {
 			words += (v.load(b, registerAt(words)) + 3) / 4
 		}
 		l := l
-		l.SourceRegister, l.SetName = unix.NFT_REG_1, b.set(l.SetName)
+		l.SourceRegister, l.SetName = unix.NFT_REG_1, b.setName(l.SetName)
 		b.emit(&l)
 	}}
 }
@@ -334,7 +341,8 @@ func Name(ifname string) []byte {
 	return b
 }
 
-// Key joins the parts of a concatenation, each padded to whole registers.
+// Key builds the key of an nftables set element from its fields, such as an address and a port. It pads each field with
+// zeros to a multiple of 4 bytes, because that is the size of an nftables register.
 func Key(parts ...[]byte) string {
 	var key []byte
 	for _, p := range parts {

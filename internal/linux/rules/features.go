@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/linux/feature"
 )
 
-// featureOf returns the kernel feature that an instruction requires in the given family. The result known is false if
-// Keeper.Probe has no test for the required module. Such instructions fail to compile, which ensures that Keeper.Probe
-// covers every feature in use.
+// featureOf returns the kernel feature that an instruction requires in the given family. The second result is false if
+// Keeper.Probe has no test for that feature. compileTable rejects such instructions, so that the probe always covers
+// every feature in use.
 func featureOf(family Family, instruction expr.Any) (f feature.Feature, known bool) {
 	switch e := instruction.(type) {
 	case *expr.Counter:
@@ -85,7 +85,8 @@ func featuresOf(tables ...Table) map[feature.Feature]bool {
 	return used
 }
 
-// trial is a table that the kernel accepts only if it has a feature.
+// trial tests whether the kernel supports one nftables feature. Its table uses the feature, so a kernel without support
+// refuses the table.
 type trial struct {
 	feature feature.Feature
 	table   Table
@@ -128,7 +129,8 @@ func trialTable(family Family, expressions ...Expr) Table {
 	return Table{Family: family, Chains: []Chain{chain}}
 }
 
-// coreTable uses the expressions, set types and chain types that belong to the module nf_tables itself.
+// coreTable returns a table that tests the kernel's basic nftables support. The table uses the expressions, set types
+// and chain types that are built into the nf_tables module.
 func coreTable() Table {
 	table := trialTable(INet,
 		slices.Concat(IsIP(), FromEthernet(), NotForHost(), InGroup.Has(1), OutGroup.Has(1), DestPort.Between(1, 2), SetMark(1), Accept()),

@@ -26,7 +26,8 @@ type TableID struct {
 // section.
 func (s *Section) UpdateInPlace(former ...TableID) { s.inPlace, s.former = true, former }
 
-// AllElements is like Elements, but also returns the elements of each former table that the kernel still has.
+// AllElements is like Elements, but also returns the set elements that earlier releases left in the kernel. It reads
+// them from the obsolete tables that were passed to UpdateInPlace.
 func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err error) {
 	s.keeper.mu.Lock()
 	defer s.keeper.mu.Unlock()
@@ -37,11 +38,12 @@ func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err 
 	return have.elements, have.former, nil
 }
 
-// checkRestorable returns an error if d is too large to write in a single transaction. An incremental update might
-// still succeed, but the tables could not be restored after a flush. The caller holds the keeper's lock.
+// checkRestorable returns an error if d's tables would grow too large to restore after `nft flush ruleset`. An in-place
+// update sends only the differences, but a restore sends the complete tables in one transaction. The caller holds the
+// keeper's lock.
 //
-// The limit matters only in unprivileged containers, which cannot enlarge the socket's send buffer. A tenth of the
-// buffer is reserved for elements that are added later.
+// A transaction must fit in the netlink socket's send buffer. This matters only in unprivileged containers, which
+// cannot enlarge the buffer. A tenth of the buffer is reserved for set elements that are added later.
 func (s *Section) checkRestorable(d draft) error {
 	if !s.inPlace || s.left == nil {
 		return nil
@@ -70,10 +72,12 @@ func (d draft) encodedSize() (size int) {
 	return size
 }
 
-// baseline is the kernel's state that an update in place starts from.
+// baseline describes a section's current tables in the kernel. An in-place update compares the desired tables with the
+// baseline, and sends only the differences.
 type baseline struct {
 	*state
-	// tables holds the compiled rules of that state. It is nil if another process has written or changed them.
+	// tables holds the compiled rules that this process last wrote. It is nil if another process may have written or
+	// changed the kernel's rules.
 	tables []Table
 }
 
@@ -88,8 +92,11 @@ func definitionOf(set *nftables.Set) string {
 	return fmt.Sprint(set.KeyType.Name, set.KeyType.Bytes, set.IsMap, set.DataType.Bytes, set.Interval, set.HasTimeout)
 }
 
-// baselineFor returns the state from which d can be written in place, or nil if its tables must be replaced.
-// others is the current result of Keeper.others. k.mu is held.
+// baselineFor returns the current contents of d's section, so that the caller can write only the differences. It
+// returns nil if the section does not use in-place updates. The caller holds k.mu.
+//
+// others counts the nftables transactions of other programs. If the count has changed, the cached contents may be
+// stale, so baselineFor reads them from the kernel again.
 func (k *Keeper) baselineFor(d draft, others uint32) (*baseline, error) {
 	s := d.section
 	if !s.inPlace {

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// ipv6State says how a keeper compiles tables.
+// ipv6State is a keeper's IPv6 configuration. The keeper generates IPv6 rules only while prefix is valid.
 type ipv6State struct {
 	prefix  ula.Prefix
 	failure error // why IPv6 is blocked; prefix is zero then
@@ -29,8 +29,11 @@ func (s *Section) draft(source []Table, elements Elements, prefix ula.Prefix) (d
 	return draft{section: s, source: source, tables: tables, elements: withCounterparts(elements, source, tables, prefix)}, err
 }
 
-// changes expands a change of one set into the changes for that set and its IPv6 counterpart. known reports whether the
-// section declares the set. The counterpart of a PerFamily set counts as declared even while IPv6 is off.
+// changes returns the kernel updates that remove and add the given elements of the named set. If an IPv6 set is
+// generated from that set, the result includes a matching update for the IPv6 set.
+//
+// The second result reports whether the section declares the set. The IPv6 counterpart of a PerFamily set counts as
+// declared even while IPv6 is off.
 func (s *Section) changes(name string, remove []string, add map[string]string) (changes []setChange, known bool) {
 	if _, family, found := findSet(s.tables, name); found {
 		changes = append(changes, setChange{family, name, remove, add})
@@ -87,15 +90,17 @@ func (k *Keeper) SetIPv6(prefix ula.Prefix) error {
 	return nil
 }
 
-// blockIPv6 writes a section without IPv6, after the kernel has refused it with IPv6. k.mu is held.
+// blockIPv6 falls back to IPv4 after the kernel has refused a change to section s. In one transaction, it applies the
+// change, removes the generated IPv6 rules from all sections, and installs the table that blocks IPv6 traffic. The
+// caller holds k.mu.
 func (k *Keeper) blockIPv6(s *Section, tables []Table, elements Elements, cause error) error {
 	next := k.ipv6
 	next.prefix, next.failure = ula.Prefix{}, fmt.Errorf("nftables table %s with IPv6: %w", s.name, cause)
 	return k.switchIPv6(next, &draft{section: s, source: tables, elements: elements})
 }
 
-// switchIPv6 rewrites all sections for a new IPv6 state. If changed is not nil, it replaces the content of its section.
-// k.mu is held.
+// switchIPv6 recompiles and rewrites all sections with a new IPv6 configuration. The optional draft supplies new tables
+// and elements for one section, which are written in the same transaction. The caller holds k.mu.
 func (k *Keeper) switchIPv6(next ipv6State, changed *draft) error {
 	var drafts []draft
 	for _, s := range k.sections {

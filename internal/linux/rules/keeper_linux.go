@@ -14,8 +14,8 @@ type Keeper struct {
 	mu       sync.Mutex // guards everything below, all of the sections, and one exchange with the kernel
 	sections []*Section
 	conn     *lastingConn // nil until the first exchange, and after an error
-	// own counts this keeper's transactions. Every transaction increments the kernel's generation, so the generation minus
-	// own changes only when another program changes rules.
+	// own is the number of transactions that this keeper has committed. The kernel's generation number counts the
+	// transactions of all programs. The difference between the two grows only when another program changes rules.
 	own  uint32
 	ipv6 ipv6State
 	// canRewrite is the answer of CanRewrite, or nil before the kernel has given one.

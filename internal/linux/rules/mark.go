@@ -38,7 +38,7 @@ func SetMarkBit(bit uint32, set bool) Expr {
 	}}
 }
 
-// HasLabel matches packets whose connection has a conntrack label, from 0 to 127.
+// HasLabel matches packets whose connection has the given conntrack label. Labels are numbered from 0 to 127.
 func HasLabel(label int) Expr {
 	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Not(make([]byte, labelsSize)...)
 }

@@ -74,7 +74,8 @@ func SendAs(a netip.Addr) Expr { return translate(expr.NATTypeSourceNAT, a) }
 // evaluation continues with the next rule.
 func SendAsMapped(m string, key ...Value) Expr { return translateMapped(expr.NATTypeSourceNAT, m, key) }
 
-// SendToMapped is SendAsMapped for the destination address.
+// SendToMapped looks up key in the map m, and translates the destination to the resulting address. If the key is
+// missing, evaluation continues with the next rule.
 func SendToMapped(m string, key ...Value) Expr { return translateMapped(expr.NATTypeDestNAT, m, key) }
 
 // KeepSource translates the source to itself, so that later NAT chains of the hook do not see the packet.

@@ -21,15 +21,18 @@ func IsRefusal(err error) bool {
 	return missing || errors.Is(err, ErrRefused)
 }
 
-// Probe tries the wanted features of nftables, and returns each feature that the kernel lacks or refuses. It leaves out
-// a feature that fails because another one is missing. The kernel loads modules, but the ruleset does not change.
+// Probe tests the wanted nftables features, and returns those that the kernel lacks or refuses. If a feature fails
+// because it depends on a missing feature, only the missing feature is returned.
+//
+// The tests are dry runs, so they leave the ruleset unchanged. As a side effect, they may make the kernel load modules.
 func (k *Keeper) Probe(wanted func(feature.Feature) bool) ([]feature.Missing, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.probe(slices.DeleteFunc(trials(), func(t trial) bool { return !wanted(t.feature) }))
 }
 
-// probe runs trials. k.mu is held.
+// probe submits each trial's table to the kernel as a dry run, and returns the features that turn out to be missing.
+// The caller holds k.mu.
 func (k *Keeper) probe(trials []trial) (missing []feature.Missing, err error) {
 	_, err = k.generation()
 	if nftables, ok := errors.AsType[feature.Missing](err); ok {

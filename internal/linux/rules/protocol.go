@@ -14,7 +14,8 @@ func IsIP() Expr { return byFamily(network.Is(unix.NFPROTO_IPV4), IsIPv6()) }
 // IsIPv6 matches IPv6 packets in the family INet, even if the keeper has no IPv6 prefix.
 func IsIPv6() Expr { return network.Is(unix.NFPROTO_IPV6) }
 
-// CarriesIP is IsIP for the family Bridge. It also matches frames with a VLAN tag.
+// CarriesIP matches Ethernet frames that carry IPv4, or IPv6 when the rule is compiled for IPv6. Frames with a VLAN tag
+// match too. Use it instead of IsIP in Bridge tables.
 func CarriesIP() Expr {
 	carries := func(etherType uint16) Expr {
 		return meta(expr.MetaKeyPROTOCOL, 2).Is(binary.BigEndian.AppendUint16(nil, etherType)...)
@@ -22,8 +23,10 @@ func CarriesIP() Expr {
 	return byFamily(carries(unix.ETH_P_IP), carries(unix.ETH_P_IPV6))
 }
 
-// FromEthernet matches packets that came in by an Ethernet interface. Outside the family Bridge it
-// must precede EthernetHeader, or nft(8) lists a rule that it cannot load.
+// FromEthernet matches packets that arrived on an Ethernet interface.
+//
+// Put it before any use of EthernetHeader, except in Bridge tables. Otherwise nft(8) prints the rule in an invalid
+// form, and a saved ruleset cannot be loaded again.
 func FromEthernet() Expr {
 	return meta(expr.MetaKeyIIFTYPE, 2).Is(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...)
 }

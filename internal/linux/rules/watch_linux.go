@@ -51,7 +51,8 @@ type generationReader struct {
 	reply   [128]byte
 }
 
-// read returns the generation, or 0 after an error. The kernel queues the reply before the write returns.
+// read asks the kernel for the ruleset's generation number, and returns 0 after an error. It never has to wait, because
+// the kernel has already queued its reply by the time the request is written.
 func (r *generationReader) read(socket uintptr) uint32 {
 	// The generation is the reply's first attribute.
 	const attribute, value = len(r.request), len(r.request) + unix.NLA_HDRLEN

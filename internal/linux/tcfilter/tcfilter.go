@@ -46,8 +46,11 @@ func DropLoopback() []unix.SockFilter {
 	}
 }
 
-// ReplyMark is the packet mark bit that exempts a packet from DropUnmarkedLoopback. Valid replies need it with
-// br_netfilter, because NAT restores their loopback address before they reach the bridge's tc filter.
+// ReplyMark is the packet mark bit that exempts a packet from DropUnmarkedLoopback.
+//
+// When a connection from 127.0.0.1 is forwarded to a container, NAT changes the replies' destination back to 127.0.0.1.
+// If br_netfilter is active, that happens before the replies reach the bridge's tc filter. Without the mark, the filter
+// would drop these valid replies.
 const ReplyMark = 1 << 27
 
 // DropUnmarkedLoopback is like DropLoopback, but passes packets that have ReplyMark. It also works on links without an

@@ -16,16 +16,19 @@ const dropPriority = 32765
 // TransitPriority is the priority of the rules that exempt traffic from the blackhole rule at dropPriority.
 const TransitPriority = dropPriority - 1
 
-// TransitRules returns routing rules that keep the host from becoming a general router. The interfaces on which
-// Stellar enabled forwarding may forward only to containers and to the WireGuard clients in subnet:
+// TransitRules returns routing rules that keep the host from becoming a general router. An nftables rule does the same
+// job, but the routing rules survive `nft flush ruleset`.
+//
+// opened lists the interfaces on which Stellar has enabled IP forwarding. Their packets may be forwarded only to
+// containers and to the WireGuard clients in subnet:
 //
 //	32764: iif eth1 lookup local
 //	32764: iif eth1 lookup main suppress_ifgroup default
 //	32764: iif eth1 to SUBNET lookup main
 //	32765: iif eth1 blackhole
 //
-// They back up the nftables rule of the same purpose, which `nft flush ruleset` deletes. The first
-// keeps the host reachable if its own rule for the local table is moved to the end, as for VRFs.
+// Some hosts move the kernel's default "lookup local" rule to the end, for example to use VRFs. The first line keeps
+// such a host reachable.
 func TransitRules(opened []string, subnet netip.Prefix) []nlx.PolicyRule {
 	var out []nlx.PolicyRule
 	for _, name := range opened {
@@ -48,8 +51,11 @@ func TransitExceptions(addrs []netip.Prefix) (out []nlx.PolicyRule) {
 	return out
 }
 
-// SourceRules copies the host's source rules, with marks as their selectors. It also adds earlier rules that
-// look up this node's subnets in the main table, because the other tables have no routes to those subnets:
+// SourceRules returns routing rules that make containers' replies follow the host's `ip rule from …` rules. Each of
+// those rules gets a copy that matches a packet mark instead of the source address. SourceRoute explains why.
+//
+// The tables that the copies select have no routes to this node's subnets. Additional rules therefore come first, and
+// look up those subnets in the main table:
 //
 //	 99: to SUBNET lookup main
 //	100: from 192.168.7.1 lookup 7      (the host's)

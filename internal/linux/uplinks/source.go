@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// MaxSourceRoutes is the number of conntrack labels and packet marks that Stellar uses.
+	// MaxSourceRoutes is the maximum number of source routes on a host. Each route needs its own conntrack label and
+	// packet mark, and Stellar reserves this many of each.
 	MaxSourceRoutes = 32
 
 	firstLabel = 128 - MaxSourceRoutes // Use the highest labels, because other programs start at 0.
@@ -46,8 +47,8 @@ func (h Host) Arrivals(uplinks []nlx.Link) []Arrival {
 // SourceRoute is a group of host addresses that match the same `ip rule from …` rules.
 //
 // Those rules do not match a container's replies, because the kernel routes a reply before NAT restores the host's
-// address. Stellar therefore tags the connections with Label, sets Mark on their packets during the route lookup, and
-// installs copies of the rules that match Mark.
+// address. Stellar therefore tags the connections with Label, and sets Mark on their packets during the route lookup.
+// It also installs a copy of each rule. The copy matches Mark instead of the source address.
 type SourceRoute struct {
 	Arrivals []Arrival
 	Rules    []nlx.PolicyRule // the host's original rules
@@ -55,9 +56,11 @@ type SourceRoute struct {
 	Mark     uint32
 }
 
-// SourceRoutes groups the host's addresses by the source rules that match them, and returns at most MaxSourceRoutes
-// groups. Each group's label and mark are derived from its routing table's number, so that open connections keep their
-// route when other groups change.
+// SourceRoutes groups the host's addresses by the `ip rule from …` rules that match them. It returns at most
+// MaxSourceRoutes groups.
+//
+// Each group gets a conntrack label and a packet mark, which open connections use to find their route. Both are derived
+// from the table number in the group's last rule, so that they normally stay the same when other groups change.
 func (h Host) SourceRoutes(uplinks []nlx.Link) []SourceRoute {
 	var out []SourceRoute
 	for _, a := range h.Arrivals(uplinks) {

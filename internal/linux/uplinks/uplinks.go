@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// Opened is the value that Stellar writes to enable a sysctl on a host interface. The kernel treats it like 1. The
-	// unusual value shows that Stellar set the sysctl, even after a rename, a restart or `nft flush ruleset`, and
-	// reveals when another program later writes 1.
+	// Opened is the value that Stellar writes to enable a sysctl on a host interface. The kernel treats it like 1.
+	//
+	// The unusual value records that Stellar enabled the sysctl. This record survives an interface rename, an agent
+	// restart and `nft flush ruleset`. If the value later becomes 1, Stellar knows that another program has set it.
 	Opened = 2
 	// Protocol marks Stellar's routing rules.
 	Protocol = 147

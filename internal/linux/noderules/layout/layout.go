@@ -10,28 +10,32 @@ import (
 
 // These are the names of the tables.
 const (
-	// Table holds a node's ruleset, in the families ip, ip6, arp and bridge. Every release replaces the tables of
-	// this name when it starts, so a downgrade leaves none of these rules behind.
+	// Table is the name of the tables that hold a node's ruleset. There is one table per family: ip, ip6, arp and
+	// bridge. A downgrade leaves none of their rules behind, because every release replaces these tables at startup.
 	Table = "stellar"
-	// PortsTable holds the published ports. It is a separate table because its name is part of the exported API.
+	// PortsTable is the name of the tables that hold the rules for published ports. The exported API promises this name
+	// to other programs, so these rules cannot move into Table.
 	PortsTable = "stellar-ports"
-	// BlockedTable exists in the family ip6 after the kernel has refused an IPv6 rule.
+	// BlockedTable is the name of an ip6 table that drops all IPv6 packets forwarded to containers. Stellar installs it
+	// to keep the containers protected if the kernel refuses one of the regular IPv6 rules.
 	BlockedTable = "stellar-blocked"
 )
 
-// These names are used inside containers.
+// These are the names of tables and chains that Stellar creates in a container's network namespace.
 const (
 	linkTablePrefix = "stellar-link-"
 	// LinkRequests is the chain of a LinkTable that translates incoming requests.
 	LinkRequests = "requests"
-	// Resolver is the chain of a container's Table that translates queries to Docker's DNS address.
+	// Resolver is the name of a NAT chain in a container's Table. When the container queries Docker's DNS address, the
+	// chain redirects the query to another server.
 	Resolver = "dns"
 )
 
 // LinkTable returns the name of the table for a container's interface in a connected network.
 func LinkTable(ifname string) string { return linkTablePrefix + ifname }
 
-// Earlier releases wrote these tables on the host, and also Table in the family inet.
+// These are the names of obsolete tables that earlier releases created on the host. Those releases also created the
+// table "inet stellar", which shares its name with Table.
 const (
 	FormerNetworks  = "stellar-networks"
 	FormerIngress   = "stellar-ingress"
@@ -98,7 +102,9 @@ func Simulated(table, chain string) bool {
 	return table == PortsTable || slices.Contains([]string{OpenedUplinks, Clients, ReplyMarks, ForwardedOut, ForwardedSources, Postrouting}, chain)
 }
 
-// CallsSimulated reports whether a base chain may jump to a chain for which Simulated is true.
+// CallsSimulated reports whether the given chain is a base chain that may jump to a simulated chain. A chain is
+// simulated if `stellar check` and `stellar trace` evaluate it rule by rule. These commands follow such jumps, and
+// ignore the base chain's other rules.
 func CallsSimulated(table, chain string) bool {
 	return table == Table && slices.Contains([]string{Forward, BeforeSNAT, SourceNAT}, chain)
 }

@@ -17,8 +17,9 @@ func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protoc
 	defer cancel()
 	c = newClient(c.path, cancel)
 	defer c.Close()
-	// Ask for the server's protocol version. A replacement server may speak another version, so the client cancels the
-	// feed when this connection closes.
+	// Ask the server which protocol version it speaks. The answer holds only for this server process, because a
+	// replacement may speak another version. That is why the client above cancels the feed as soon as the server closes
+	// a connection.
 	status, err := c.Status(ctx)
 	if err != nil {
 		return err

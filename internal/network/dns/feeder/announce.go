@@ -15,8 +15,8 @@ func (a *Announcer) replicate(ctx context.Context) {
 	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
 	defer retry.Stop()
 	for chans.Wait(ctx, a.announce) {
-		// Propose names and services in separate log entries, because the leader rejects names while any member runs a release
-		// that does not support them.
+		// The leader rejects container names while any member runs a release that is too old for them. Services go into
+		// separate log entries, so that they are not rejected along with the names.
 		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))
 		if err != nil && lastErr == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
@@ -63,7 +63,8 @@ func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 
 func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	stored := s.Service(l)
-	// Until the container's labels have been read, update only the readiness. The service's name and port in the offer may be out of date.
+	// A service's name and port come from the container's labels. Until the labels have been read, o.service holds
+	// remembered values that may be out of date. During that time, propose a change only if it is limited to readiness.
 	changesDefinition := stored.Name != o.service.Name || stored.Port != o.service.Port
 	mayBeStale := !o.Known && changesDefinition
 	if stored == o.service || mayBeStale {

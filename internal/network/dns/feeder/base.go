@@ -64,7 +64,7 @@ func (b base) addrs() iter.Seq[netip.Addr] {
 	}
 }
 
-// addrsIn yields the addresses in subnet k for which b.host may return a host.
+// addrsIn yields the addresses that are in use in subnet k. Some of them may be leases without a DNS entry.
 func (b base) addrsIn(k ipam.SubnetKey) iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
 		if b.saved != nil {

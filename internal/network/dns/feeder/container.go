@@ -60,8 +60,12 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 	return all
 }
 
-// networksOf computes Host.Networks from a container's endpoints. An unattached endpoint is included only if it is about to
-// be attached. That excludes unusable endpoints, and containers that a restarted agent has not inspected yet.
+// networksOf returns the names of a container's networks, given all of its endpoints. It returns nil if there are fewer
+// than two networks.
+//
+// A network counts if its endpoint is attached or is about to be attached. An unattached endpoint is expected to attach
+// soon, unless it is marked unusable. After an agent restart, only attached endpoints count until the container's
+// labels have been read again.
 func networksOf(all []Endpoint) (networks []string) {
 	unread := slices.ContainsFunc(all, func(e Endpoint) bool { return e.Attached && !e.Known })
 	for _, e := range all {

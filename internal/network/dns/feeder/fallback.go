@@ -17,8 +17,11 @@ type fallback struct {
 	resolvers []netip.Addr
 }
 
-// SetFallback sets Host.FallbackNames for the container with the given ID and first address. It also sets Host.Resolvers,
-// unless the container's labels specify resolvers.
+// SetFallback records the names that a container should resolve through its second name server, Docker's embedded
+// resolver. id is the container's ID, and addr is its address in its first network.
+//
+// The optional resolvers answer the container's queries for external names. They are ignored if the container's labels
+// specify resolvers.
 func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, resolvers ...netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -26,8 +29,9 @@ func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, reso
 	a.Changed()
 }
 
-// withFallback returns h with the names and resolvers that SetFallback recorded for the container. If there are none, it
-// uses the values from the saved zone. The caller holds a.refreshing.
+// withFallback returns h with the settings that SetFallback recorded for the container: the names to leave to Docker's
+// resolver, and the resolvers for external names. Until SetFallback is called for the container, as after an agent
+// restart, these settings come from the saved zone. The caller holds a.refreshing.
 func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) zone.Host {
 	var f fallback
 	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {

@@ -30,7 +30,8 @@ type FeederConfig struct {
 	Socket   string
 	Node     ipam.NodeID
 	Settings zone.Settings
-	// Clients returns this node's subnets from the replicated state. If set, it overrides Settings.Clients.
+	// Clients returns the subnets that may query the DNS server, which are this node's own subnets. If Clients is set,
+	// its result overrides Settings.Clients.
 	Clients func(*ipam.State) []netip.Prefix
 	// Forwarded, if set, overrides Settings.Forwarded. It is never called from within Read.
 	Forwarded func() []netip.Prefix
@@ -40,7 +41,7 @@ type FeederConfig struct {
 	Current func() bool
 	// Own reports this node's endpoints. If it is nil, they are taken from the replicated state.
 	Own *Announcer
-	// Fetch calls ServeReport on a peer and returns the result. If it is nil, no reports are fetched.
+	// Fetch calls ServeReport on a peer and returns the encoded report. Leave Fetch nil to disable fetching.
 	Fetch   func(ctx context.Context, id ipam.NodeID, at netip.AddrPort, leaderless bool) ([]byte, error)
 	Version string
 	// Start, if set, starts a DNS server. If Supervised is true, the feeder first gives the service manager time to start the server.

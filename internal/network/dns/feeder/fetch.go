@@ -19,8 +19,9 @@ const (
 	fetchInterval = time.Second
 	maxFetches    = 16
 	fetchTimeout  = 3 * time.Second
-	// overrideTimeout is how long the feeder retains an unreachable peer's possibly stale hosts after a leader is
-	// elected. It is long enough for a node to replicate its journal after an outage.
+	// overrideTimeout is how long a peer may be unreachable before the feeder drops the peer's stale overrides; see
+	// overlay.dropStale. The timeout runs only while the cluster has a leader. It is long enough for a node to
+	// replicate its journal after an outage.
 	overrideTimeout = 10 * time.Second
 	// leaderlessTimeout is how long the feeder remembers that a peer reported having no leader.
 	leaderlessTimeout = 3 * fetchInterval

@@ -13,16 +13,18 @@ func isPlain(h zone.Host, e Endpoint) bool {
 	if !e.Known || e.Unusable || e.Multihomed {
 		return false
 	}
-	// A Docker container never qualifies, because its Host.FallbackNames are unknown until it is attached.
+	// A Docker container's queries must always wait. The answers depend on its Host.FallbackNames, which are unknown
+	// until the container is attached.
 	isDocker := dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace
 	hasDNSSettings := len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) > 0
 	return !isDocker && h.Project == "" && !hasDNSSettings
 }
 
-// pendingSince returns the changes to o.pending since an earlier observation, for use as Update.Plain. A removed entry
-// is returned as false. If earlier is nil, all entries are returned.
+// pendingSince returns the value for Update.Plain, which tells the DNS server about containers that are not attached
+// yet. An address maps to true if the server can already answer that container's queries; see isPlain.
 //
-// o.pending maps the address of each unattached container to the result of isPlain.
+// The result holds only the changes since the earlier observation, or every entry if earlier is nil. An address that
+// has since been attached or released maps to false, to cancel any earlier true.
 func (o *observation) pendingSince(earlier *observation) map[netip.Addr]bool {
 	if earlier == nil {
 		return o.pending

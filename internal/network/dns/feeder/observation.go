@@ -20,7 +20,8 @@ type observation struct {
 	ready    map[target]bool     // the probes' results
 }
 
-// add appends an offer to an observation that is not published yet.
+// add records one endpoint and its DNS data in the snapshot o. Call it only while o is being built, because other
+// goroutines later read o without a lock.
 func (o *observation) add(e *offer) {
 	o.offers = append(o.offers, e)
 	if e.host.Port != 0 {
@@ -34,9 +35,10 @@ func (o *observation) add(e *offer) {
 	}
 }
 
-// follows reports whether the given inputs would produce the same observation again. It returns false if an attached
-// endpoint's labels are unknown, because the result then also depends on the replicated state.
-func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
+// isCurrent reports whether o was built from the same subnets, endpoints and probe results, and so can be reused. It
+// returns false while an attached container's labels are unknown. That container's names then depend on the replicated
+// state, which may have changed.
+func (o *observation) isCurrent(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
 	unchanged := func(was *offer, e Endpoint) bool {
 		awaitsLabels := e.Attached && !e.Known
 		return was.Endpoint == e && !awaitsLabels
@@ -44,7 +46,8 @@ func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, read
 	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) && slices.EqualFunc(o.offers, endpoints, unchanged)
 }
 
-// offer holds an endpoint together with the DNS host and the service to publish for it. Successive observations share unchanged offers.
+// offer holds what this node publishes for one endpoint: a DNS entry and a service. Announcer.refresh reuses the offer
+// as long as the endpoint is unchanged, so several snapshots may share it.
 type offer struct {
 	Endpoint
 	siblings []Endpoint

@@ -22,8 +22,9 @@ const (
 	// offerIdle is the polling interval while the endpoints are idle. Polling slows from offerRetry to offerIdle once
 	// nothing has changed for 2*offerIdle.
 	offerIdle = 4 * time.Second
-	// Refreshes are throttled to 1/refreshDivisor of the elapsed time. Up to refreshBurst of idle time is credited, so that a
-	// short burst of changes is not delayed.
+	// These constants limit the CPU time that Run spends on rereading the endpoints. Run sleeps after each refresh, so
+	// that it is busy for about 1/refreshDivisor of the time. If Run was idle beforehand, it skips up to refreshBurst
+	// of that sleep, so that a short burst of changes is not delayed.
 	refreshDivisor, refreshBurst = 10, 20 * time.Millisecond
 )
 
@@ -215,14 +216,16 @@ func (a *Announcer) resume(hosts map[netip.Addr]zone.Host) {
 	a.Changed()
 }
 
-// refresh reads the endpoints and publishes a new observation. If force is true, it recomputes unchanged endpoints too.
+// refresh reads this node's endpoints, computes their DNS entries and services, and stores this snapshot in a.latest.
+// It reuses the previous results for unchanged endpoints, unless force is true. It returns the snapshot, and a channel
+// that is closed when container labels may have changed.
 func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
 	last := a.latest.Load()
 	a.mu.Lock()
-	if !force && len(a.dirty) == 0 && last.follows(subnets, endpoints, a.ready) {
+	if !force && len(a.dirty) == 0 && last.isCurrent(subnets, endpoints, a.ready) {
 		a.mu.Unlock()
 		return last, changed
 	}

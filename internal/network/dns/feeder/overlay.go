@@ -10,8 +10,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// overlay merges the endpoints that nodes report directly with the replicated or saved zone data. Its mutating methods
-// return the addresses whose hosts may have changed.
+// overlay keeps the zone current when replication lags behind, for example while there is no leader. It holds what this
+// node and its peers report about their own containers. These reports are applied on top of the base, which is the
+// replicated state or the saved zone.
+//
+// Where a method modifies the overlay and returns addresses, the DNS entries at those addresses may have changed.
 type overlay struct {
 	self      ipam.NodeID
 	own       Report
@@ -19,12 +22,14 @@ type overlay struct {
 	overrides map[netip.Addr]override
 }
 
-// override holds a host from a peer's report that differs from the replicated or saved data. It is kept until the replicated
-// state has caught up, which happens some time after a leader is elected.
+// override is a DNS entry that was fetched directly from a peer. It takes precedence over the replicated or saved entry
+// for the same address. It is kept until the replicated state has caught up, which happens some time after a leader is
+// elected.
 type override struct {
 	node ipam.NodeID
 	host zone.Host // zero if the peer has no container at the address
-	// base is the host that this override replaced at the last fetch. It is nil if the override was loaded from the saved zone.
+	// base is a copy of the replicated or saved entry, taken when the peer last answered. dropStale uses the copy to
+	// detect later changes to that entry. base is nil if the override was loaded from the saved zone.
 	base *zone.Host
 }
 
@@ -67,7 +72,8 @@ func (o *overlay) hosts(b base) (all []zone.Host) {
 	return all
 }
 
-// setOwn updates this node's report with the differences between two observations. On the first call, last is nil.
+// setOwn updates the DNS entries of this node's own containers, and returns the addresses whose entries changed. last
+// and next are the previous and the current snapshot of the node's endpoints. On the first call, last is nil.
 func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
 	if last == nil {
 		last, o.own.Hosts = &observation{}, map[netip.Addr]zone.Host{}
@@ -102,8 +108,11 @@ func (o *overlay) setPeers(peers []zone.Peer) (changed []netip.Addr) {
 	})
 }
 
-// setReport merges a peer's report into the overrides. If add is false, it only updates existing overrides. That suffices
-// for a peer that has a leader, because replication delivers new changes faster than polling.
+// setReport compares a peer's report with b, and stores the entries that differ as overrides. It returns the addresses
+// whose entries may have changed.
+//
+// If add is false, existing overrides are updated or removed, but none are created. The caller passes false while both
+// nodes know a leader, because new changes then arrive sooner through replication than through reports.
 func (o *overlay) setReport(b base, p zone.Peer, r Report, add bool) (changed []netip.Addr) {
 	addrs := o.overridden(p.ID)
 	if add {
@@ -133,8 +142,9 @@ func (o *overlay) setReport(b base, p zone.Peer, r Report, add bool) (changed []
 	return changed
 }
 
-// keep turns the saved zone's entry for addr into an override, if addr is in a peer's subnet.
-func (o *overlay) keep(z *savedZone, addr netip.Addr) {
+// overrideFromSaved makes the saved zone's entry for addr take precedence over the replicated state. It does nothing
+// unless addr is in a peer's subnet.
+func (o *overlay) overrideFromSaved(z *savedZone, addr netip.Addr) {
 	for _, p := range o.peers {
 		if _, ok := p.SubnetOf(addr); ok {
 			if h := z.hosts[addr]; h.Name == "" || h.Node == p.ID {
@@ -145,13 +155,16 @@ func (o *overlay) keep(z *savedZone, addr netip.Addr) {
 	}
 }
 
-// keepAll creates an override for each address at which the saved zone differs from b. It skips peers whose reports cannot
-// be fetched, because their overrides could never be verified.
-func (o *overlay) keepAll(b base, z *savedZone) {
+// overrideDifferences makes the saved zone z take precedence wherever it differs from the base data b. It is used after
+// the cluster's state was restored, because the restored state may lack running containers.
+//
+// Each resulting override must later be verified by asking the peer that owns the address. The addresses of peers that
+// cannot be asked are therefore skipped.
+func (o *overlay) overrideDifferences(b base, z *savedZone) {
 	for _, addr := range slices.AppendSeq(slices.Collect(b.addrs()), maps.Keys(z.hosts)) {
 		saved, below := z.hosts[addr], b.host(addr)
 		if len(o.peers[cmp.Or(saved.Node, below.Node)].Addrs) > 0 && !saved.Equal(below) {
-			o.keep(z, addr)
+			o.overrideFromSaved(z, addr)
 		}
 	}
 }
@@ -161,7 +174,9 @@ func (o *overlay) dropReplicated(b base) {
 	o.drop(func(addr netip.Addr, over override) bool { return b.saved == nil && over.host.Equal(b.host(addr)) })
 }
 
-// dropStale drops an unreachable peer's overrides if the replicated data may have changed since they were fetched.
+// dropStale discards possibly outdated DNS entries that were fetched from a peer. It is called when that peer has
+// become unreachable. An entry is discarded if b's entry for the same address has changed since the fetch. Entries that
+// were loaded from the saved zone are always discarded, because there is nothing to compare with.
 func (o *overlay) dropStale(b base, node ipam.NodeID) (changed []netip.Addr) {
 	return o.drop(func(addr netip.Addr, over override) bool {
 		return over.node == node && (over.base == nil || !over.base.Equal(b.host(addr)))
@@ -178,7 +193,6 @@ func (o *overlay) drop(match func(netip.Addr, override) bool) (dropped []netip.A
 	return dropped
 }
 
-// overridden returns the addresses of a peer's overrides.
 func (o *overlay) overridden(node ipam.NodeID) (addrs []netip.Addr) {
 	for addr, over := range o.overrides {
 		if over.node == node {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// probeSoon is the probe interval for a container that is not ready, and probePause for a ready container. probePause thus
-	// bounds how long a service's name resolves to a replica that has closed its port.
+	// probeSoon is the interval between probes while a container is not ready. probePause is the interval once it is
+	// ready. A replica that closes its port stays in DNS answers until the next probe, so for up to probePause.
 	probeSoon, probePause = 100 * time.Millisecond, 250 * time.Millisecond
 	// probeTime is the timeout of a probe. A container becomes unready after probeMisses consecutive timeouts, or after a
 	// single refused connection.

@@ -50,12 +50,13 @@ func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
 	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
 }
 
-// Set makes the DNS server answer a Docker container's queries. The caller need not fill in config.Namespace. pid
-// identifies a process in the container. To guard against PID reuse, exited() must report whether that process has
-// ended.
+// Set registers a Docker container with the DNS server, so that the server answers the container's queries.
 //
-// A stopped server is not an error: the container is registered after the next Resend. If Set returns an error, Run
-// retries in the background.
+// Set finds the container's network namespace through the process pid, and fills in config.Namespace itself. exited
+// must report whether that process has ended, because its PID may then have been reused.
+//
+// The keeper remembers the container even if the registration fails. After an error, k.Run retries in the background.
+// If the DNS server is not running, Set returns nil, and k.Resend triggers the registration once the server is back.
 func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, exited func() bool) error {
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
@@ -86,7 +87,8 @@ func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited 
 		return nil
 	}
 	return dnsrelay.RemoveRules(namespace, func() {
-		// A server that misses this call closes the sockets a few seconds after the container has left the zone.
+		// An error is only logged, because the server also cleans up by itself. It closes a container's sockets a few
+		// seconds after the container's DNS entry is removed.
 		if err := k.client.RemoveRelay(ctx, owner); err != nil {
 			k.log.Debug("cannot unregister a container from the DNS server", "container", owner, "err", err)
 		}
@@ -141,8 +143,8 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 		return err
 	}
 	return k.client.SetRelayTCP(ctx, config, func() ([]int, error) {
-		// Update the container's nftables rules, unless dnsrelay.Open has just written them. Rules from an earlier
-		// release may not redirect TCP queries.
+		// Rewrite the container's nftables rules, because an earlier release might have redirected only UDP queries.
+		// Skip this if dnsrelay.Open has just written the rules.
 		if !rulesWritten {
 			if err := dnsrelay.WriteRules(namespace, config.Failover); err != nil {
 				return nil, err

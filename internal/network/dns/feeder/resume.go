@@ -30,7 +30,7 @@ func (f *Feeder) load(ctx context.Context) error {
 	}
 	for {
 		z, err := f.readZone(ctx, f.cfg.Node)
-		if err == nil && f.needsWhole(z) {
+		if err == nil && f.needsAllHosts(z) {
 			z, err = f.readZone(ctx, "")
 		}
 		if _, gone := errors.AsType[*url.Error](err); gone {
@@ -51,8 +51,9 @@ func (f *Feeder) load(ctx context.Context) error {
 	}
 }
 
-// needsWhole reports whether resume needs the hosts of all nodes.
-func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
+// needsAllHosts reports whether the feeder must load the saved DNS entries of all nodes, instead of only this node's.
+// That is necessary if the replicated state may lack entries, because it is older than z or has just been restored.
+func (f *Feeder) needsAllHosts(z *savedZone) (yes bool) {
 	f.cfg.Read(func(v replica.View) { yes = z.newerThan(v) || restoredSince(v.State, z.Origin.Position) })
 	return yes
 }
@@ -88,10 +89,10 @@ func (f *Feeder) resume(z *savedZone) {
 		f.loaded, f.position = true, b.position()
 		f.overlay.setPeers(b.peers(f.cfg.Node))
 		for _, addr := range z.Origin.Fetched {
-			f.overlay.keep(z, addr)
+			f.overlay.overrideFromSaved(z, addr)
 		}
 		if restoredSince(v.State, z.Origin.Position) {
-			f.overlay.keepAll(b, z)
+			f.overlay.overrideDifferences(b, z)
 		}
 	})
 }

@@ -42,7 +42,7 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 			return
 		}
 		u := f.update(b, &c)
-		u.Records, u.ChangedRecords = f.recordChanges(b, &c, protocol)
+		u.Records, u.ChangedRecords = f.recordsToSend(b, &c, protocol)
 		u.Current = &current
 		settingsChanged := c.all || c.rest || len(c.subnets) > 0
 		if settingsChanged || !same {
@@ -78,7 +78,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	f.observed = latest
 }
 
-// update builds a zone update from c. Static records are left to recordChanges. The caller holds zoneMu.
+// update builds a zone update from c. Static records are left to recordsToSend. The caller holds zoneMu.
 func (f *Feeder) update(b base, c *changes) zone.Update {
 	f.position = b.position()
 	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
@@ -120,8 +120,9 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	return u
 }
 
-// recordChanges returns Update.Records and Update.ChangedRecords. The caller holds zoneMu.
-func (f *Feeder) recordChanges(b base, c *changes, protocol int) (all []zone.Record, changed map[string][]zone.Record) {
+// recordsToSend returns the static DNS records for the next update. It returns either the complete list, or only the
+// records of the names that changed. Both results are nil if there is nothing to send. The caller holds zoneMu.
+func (f *Feeder) recordsToSend(b base, c *changes, protocol int) (all []zone.Record, changed map[string][]zone.Record) {
 	if !c.all && (len(c.records) == 0 || b.saved != nil) {
 		return nil, nil
 	}
@@ -149,7 +150,8 @@ func isIrregular(key string) bool {
 	return err == nil && name != key
 }
 
-// chunks splits the whole zone into several updates, and leaves other updates as they are.
+// chunks returns the messages in which u is sent. An incremental update is sent as a single message. An update that
+// carries the whole zone is split, to limit the number of hosts per message.
 func chunks(u zone.Update) []zone.Update {
 	if !u.Whole {
 		return []zone.Update{u}
@@ -181,7 +183,8 @@ func (f *Feeder) settings(v replica.View) *zone.Settings {
 	return &out
 }
 
-// setForwarded fills in s.Forwarded. It does nothing if s is nil.
+// setForwarded sets s.Forwarded to the subnets whose queries may be forwarded to the host's resolver. It does nothing
+// if s is nil.
 func (f *Feeder) setForwarded(s *zone.Settings) {
 	if s != nil && f.cfg.Forwarded != nil {
 		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // The server treats nil as "unknown".

@@ -66,7 +66,8 @@ func (j *journal) append(u zone.Update) (err error) {
 	return atomicfile.SyncDir(filepath.Dir(j.stateFile))
 }
 
-// snapshotInPlace reports whether the state file is still the journal's snapshot.
+// snapshotInPlace reports whether the state file is unchanged since this process wrote it. During an upgrade, another
+// server process may replace the file, and this journal's entries would then never be replayed.
 func (j *journal) snapshotInPlace() bool {
 	now, err := os.Stat(j.stateFile)
 	if err != nil || j.snapshot == nil {

@@ -30,9 +30,9 @@ type stateFile struct {
 	// Snapshot is a random ID that ties journal entries to this file. Earlier releases do not write it.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Monitor  monitor.Saved `json:"monitor"`
-	// Silent holds the list of dead machines in files from earlier releases. Monitor.Dead replaces it. Silent is never
-	// written: after a downgrade, the older server would load the list and never notice that a machine behind NAT has
-	// recovered.
+	// Silent is where earlier releases saved the list of dead machines. It is still read, but the list is now saved
+	// only in Monitor.Dead, so that an older server cannot load it after a downgrade. An older server probes the
+	// agent's port, which a machine behind NAT never answers. It would therefore consider such a machine dead forever.
 	Silent []ipam.NodeID `json:"silent,omitempty"`
 }
 

@@ -28,8 +28,9 @@ const (
 
 // policyOf decides whether a client's queries may go to the host's resolver.
 func (s *Server) policyOf(client netip.Addr) policy {
-	// Settings.Forwarded is always current: it arrives in the same update that lets a new subnet query the server. The
-	// zone alone is not enough, because it can lag behind and mistake a new network for the default network.
+	// Base the decision on Settings.Forwarded, because that list is always current. The update that gives a new subnet
+	// access to the server also carries the new list. The zone alone is not enough, because it can lag behind and
+	// mistake a new network for the default network.
 	subnets := s.settings.Load().Forwarded
 	if s.zone.HasOutboundNetwork(client, subnets) {
 		return forwarded

@@ -93,8 +93,10 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 	}
 }
 
-// reply sends an answer from the zone to the container. Without TCP sockets it clears the TC bit, because a retry over TCP
-// would reach Docker.
+// reply sends an answer from the zone to the container.
+//
+// If this relay does not serve TCP, reply clears the TC (truncated) bit. The client would otherwise retry over TCP and
+// reach Docker's DNS server, which does not know the cluster's names.
 func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	r.server.served.Add(1)
 	message := q.pack(q.reply(a))
@@ -107,9 +109,11 @@ func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	}
 }
 
-// askDocker forwards a query to Docker's DNS server. It assigns a random ID, because programs in the container may use the
-// same IDs. The source address changes every second, so that a stale conntrack entry cannot keep sending queries to the old
-// port of a restarted Docker daemon.
+// askDocker forwards a query to Docker's DNS server. It gives the query a new random ID, because replies are matched by
+// ID, and two programs in the container may have picked the same one.
+//
+// Docker's server gets a new port when the daemon restarts, but an existing conntrack entry keeps sending queries to
+// the old port. To avoid such entries, askDocker sends from a different loopback address every second.
 func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
 	now := time.Now()
 	r.mu.Lock()

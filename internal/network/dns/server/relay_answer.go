@@ -44,16 +44,17 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	}
 	dockerHas := r.DockerHas(name)
 	unknownToDocker := func(addr netip.Addr) bool {
-		// The client's list of Docker names may be older than the container at addr. Check that container's list too.
+		// r.DockerNames lists the names that Docker resolves, but it may have been built before the container at addr
+		// started. So also look for the name in that container's own list.
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil {
 			return !dockerHas && !peer.DockerHas(name)
 		}
 		if !dockerHas {
 			return true
 		}
-		// A query such as db.NETWORK is only about NETWORK, so ignore addresses in other networks. Such addresses can
-		// appear when NETWORK is the client's first network. The zone then prefers the db of the client's own compose
-		// project.
+		// A query such as db.NETWORK asks only about NETWORK. But if NETWORK is the client's first network, the zone
+		// treats the name like a plain "db". It then prefers the db in the client's compose project, which may be in
+		// another network. Ignore such addresses.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
 		return inAskedNetwork && isDockerNetwork(found)
@@ -66,11 +67,13 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	return s.withDockerAddrs(a, r), true
 }
 
-// lacksDockerAddrs reports whether the server is missing a Docker-assigned address that it needs for an answer. It returns
-// true only if all the leases belong to local containers that share a connected Docker network with the client.
+// lacksDockerAddrs reports whether Docker must answer a query because this server does not know a container's
+// Docker-assigned address. leases holds the Stellar addresses that the name resolves to.
 //
-// That is the case for a moment while a network is connected or disconnected. Docker must answer then, because a
-// connection to the lease would break when the lease is removed.
+// The address is briefly unknown while an existing Docker network joins or leaves the cluster. Answering with the
+// Stellar address would be unsafe, because the client's connections would break when that address is removed.
+//
+// The result is true only if all the containers run on this node and share such a network with the client.
 func (s *Server) lacksDockerAddrs(leases []netip.Addr, r *control.Relay) (lacks bool) {
 	for _, lease := range leases {
 		h := s.zone.Host(lease)
@@ -141,8 +144,10 @@ func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zo
 }
 
 // withDockerAddrs rewrites the A records of containers that share a Docker bridge with the client. It replaces each
-// such container's Stellar address with the address that Docker assigned on the bridge. A container that has lost
-// that address keeps its Stellar address, which leads to no other container.
+// such container's Stellar address with the address that Docker assigned on the bridge.
+//
+// A record stays unchanged if the container no longer has its Docker address, for example because it has stopped.
+// Docker may have reassigned the address, so the client could reach the wrong container.
 func (s *Server) withDockerAddrs(a zone.Answer, r *control.Relay) zone.Answer {
 	for _, rr := range slices.Concat(a.RRs, a.Extra) {
 		if record, ok := rr.(*dns.A); ok {

@@ -16,8 +16,12 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// The server has no privileges, so the agent opens each relay's socket and passes it on. A server passes the UDP
-// sockets to its successor. The successor gets new TCP sockets from the agent, because two processes cannot share a dialer.
+// This file receives the sockets on which the server answers Docker containers. The server lacks the privileges to open
+// sockets inside a container, so the agent opens them and sends them to the server.
+//
+// During an upgrade, the new server inherits the UDP sockets from the old server, but gets new TCP sockets from the
+// agent. Two processes cannot share an outgoing TCP socket, because it is reused for one connection after another; see
+// dnsrelay.Dialer.
 
 const (
 	maxRelayJSON = 1 << 20
@@ -57,7 +61,8 @@ func (s *Server) takeRelayTCP(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// readRelay decodes the body of a request, or answers it with an error.
+// readRelay decodes a relay's configuration from the JSON request body. On failure, it responds with status 400 and
+// returns false.
 func readRelay(w http.ResponseWriter, r *http.Request) (config *control.Relay, ok bool) {
 	config = new(control.Relay)
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRelayJSON))

@@ -13,8 +13,9 @@ import (
 // service is elsewhere. Stellar's zone omits such a container, but the local Docker still resolves its names. The
 // server therefore removes the container's addresses from Docker's answers.
 
-// strayAddrs returns the Docker-assigned addresses to hide from the client. They belong to containers that run on the
-// wrong machine, away from their service's data. The client's own addresses are never hidden.
+// strayAddrs returns the Docker-assigned addresses to hide from the client. They belong to stray containers, which run
+// here although their compose service keeps its data on another machine. A client that connected to such a container
+// would not see the service's data. The client's own addresses are never hidden.
 func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
 	s.relays.mu.RLock()
 	strays := slices.Clone(s.relays.strays)

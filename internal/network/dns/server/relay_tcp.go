@@ -21,8 +21,9 @@ const maxRelayConns = 256
 type relayTCP struct {
 	listener net.Listener
 	dialers  []*os.File
-	// These two pools hold idle sockets for connecting to Docker's DNS server. Any query may use forAll, so an
-	// unresponsive upstream resolver can exhaust that pool. forContainers is reserved for looking up containers.
+	// These two pools hold idle sockets for connecting to Docker's DNS server. All queries share the forAll pool.
+	// Docker forwards external names to an upstream resolver, so a hanging resolver can tie up that whole pool. The
+	// forContainers pool is reserved for container names, so that they still resolve in that case.
 	forContainers, forAll chan dnsrelay.Dialer
 }
 

@@ -23,7 +23,8 @@ const (
 	// relayGrace is how long the server keeps the DNS sockets of a container that is missing from the zone. A new
 	// container's socket may arrive shortly before the zone update that adds the container.
 	relayGrace = 3 * time.Second
-	// relaySweepInterval is the minimum time between two scans for the sockets of containers that have left the zone.
+	// relaySweepInterval is the minimum time between two sweeps. A sweep closes the sockets of containers that are no
+	// longer in the zone.
 	relaySweepInterval = time.Second
 	// drainTimeout bounds the wait for Docker's answers before a relay is removed. drainInterval is the polling interval.
 	drainTimeout, drainInterval = 700 * time.Millisecond, 50 * time.Millisecond
@@ -40,9 +41,9 @@ type relays struct {
 	strays  []*control.Relay              // the containers whose addresses (StrayAddrs) are hidden from DNS answers
 }
 
-// neighbor looks up the local Docker container whose Stellar address is `lease`. It returns the container's
-// configuration and its address in the corresponding Docker network. The result is nil unless the client is on that
-// Docker network too.
+// neighbor finds a local container that shares a Docker network with the client. lease is the container's Stellar
+// address in that network. neighbor returns the container's configuration and its Docker-assigned address in the same
+// network, or nil if there is no such container.
 func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Relay, netip.Addr) {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
@@ -67,7 +68,9 @@ func (rs *relays) hasLostAddr(owner string, addr netip.Addr) (lost bool) {
 	if r == nil || !addr.Is4() {
 		return false
 	}
-	// The kernel accepts only a local address for this option. It has no other effect, because the relay sends no multicast.
+	// Test the address by setting IP_MULTICAST_IF on the relay's socket, which is in the container's namespace. The
+	// call fails with EADDRNOTAVAIL if the address is not local there. Setting the option is harmless, because the
+	// relay sends no multicast.
 	_ = r.raw.Control(func(fd uintptr) { // Control fails only if the relay has just been closed.
 		lost = errors.Is(unix.SetsockoptInet4Addr(int(fd), unix.IPPROTO_IP, unix.IP_MULTICAST_IF, addr.As4()), unix.EADDRNOTAVAIL)
 	})

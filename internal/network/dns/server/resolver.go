@@ -62,8 +62,9 @@ func newResolver(path string, own func(netip.Addr) bool) *resolver {
 	}
 }
 
-// step returns a percentage of the timeout.
-func (r *resolver) step(percent time.Duration) time.Duration { return r.timeout * percent / 100 }
+func (r *resolver) percentOfTimeout(percent time.Duration) time.Duration {
+	return r.timeout * percent / 100
+}
 
 // config returns the host's name servers and search domains. Unresponsive servers are moved to the end of the list.
 func (r *resolver) config() (servers []netip.AddrPort, search []string) {
@@ -132,8 +133,10 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 	})
 }
 
-// exchangeWith is like exchange, but uses the container's own name servers. It does not record the query, so that health
-// probes never leak it to the host's name servers.
+// exchangeWith is like exchange, but uses the container's own name servers.
+//
+// Unlike exchange, it does not remember the query. Health probes replay remembered queries to the host's name servers,
+// and those servers must not see this query.
 func (r *resolver) exchangeWith(ctx context.Context, chosen []netip.Addr, question []byte, network string) ([]byte, error) {
 	var servers []netip.AddrPort
 	for _, a := range chosen {
@@ -185,12 +188,12 @@ func (r *resolver) failover(ctx context.Context, servers []netip.AddrPort, try f
 			})
 		}
 	}
-	late, deadline := time.NewTimer(r.step(failoverAfter)), time.After(r.step(denialAfter))
+	late, deadline := time.NewTimer(r.percentOfTimeout(failoverAfter)), time.After(r.percentOfTimeout(denialAfter))
 	for startNext(); slices.Contains(pending, true); {
 		select {
 		case <-late.C:
 			startNext()
-			late.Reset(r.step(thirdAfter))
+			late.Reset(r.percentOfTimeout(thirdAfter))
 		case <-deadline:
 			deadline = nil
 		case got := <-results:

@@ -28,7 +28,7 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 	if err != nil || r.Rcode != dns.RcodeSuccess {
 		return false
 	}
-	// A name without dots needs at least one record. For example, "app" gets an empty NOERROR reply merely because .app
-	// is a top-level domain.
+	// A name without dots counts as found only if the reply has a record. NOERROR alone proves nothing: "app" gets an
+	// empty NOERROR reply merely because .app is a top-level domain.
 	return len(r.Answer) > 0 || strings.Contains(short, ".")
 }

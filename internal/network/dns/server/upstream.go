@@ -51,7 +51,7 @@ func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []by
 func (r *resolver) send(c net.Conn, question []byte, network string) error {
 	if network == "tcp" {
 		question = framed(question)
-	} else if err := c.SetReadDeadline(time.Now().Add(r.step(retransmitAfter))); err != nil {
+	} else if err := c.SetReadDeadline(time.Now().Add(r.percentOfTimeout(retransmitAfter))); err != nil {
 		return err
 	}
 	_, err := c.Write(question)
