@@ -42,8 +42,9 @@ func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 	return true
 }
 
-// needsFullAudit reports whether a failed operation needs a retry, or the host routes by source address. Only a full
-// audit checks the sysctls for source routing.
+// needsFullAudit reports whether a quick audit would be insufficient. That is the case after a failure, because only a
+// full audit retries failed operations. It is also the case on a host with source-based routing, because only a full
+// audit checks the sysctls that such routing needs.
 func (n *Network) needsFullAudit() bool {
 	ipv6 := n.v6.current()
 	ipv6Failed := ipv6.Reason != "" && !ipv6.Disabled
@@ -80,15 +81,16 @@ func (ls *endpointLinks) quickAudit() bool {
 		}
 		e := endpoint6{links: ls, endpoint: ep, host: c}
 		e.link.NetNsID, e.link.ParentIndex = ep.guest.nsid, ep.guest.index
-		if ep.guest == (guestLink{}) || !e.guestRight() || e.awaitsAttach() {
+		if ep.guest == (guestLink{}) || !e.guestInSync() || e.awaitsAttach() {
 			return false
 		}
 	}
 	return true
 }
 
-// guestRight is like compare, but checks only the container's end of the link.
-func (e *endpoint6) guestRight() bool {
+// guestInSync reports whether the IPv6 setup inside the container needs no repair. Unlike compare, it does not check
+// the host's end of the link.
+func (e *endpoint6) guestInSync() bool {
 	if want := e.links.v6.endpointPrefix().Addr(e.Addr); want.IsValid() && e.ipv6.addr == want && !e.ipv6.portsStale {
 		has, err := e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want)
 		return has && err == nil

@@ -20,8 +20,9 @@ import (
 //	rule 32768: from DOCKER lookup 1000+IFINDEX
 //	table ip stellar-link-stellar0
 const (
-	// replyMarkBase is used to mark reply packets on connections translated from LEASE to DOCKER. The packet mark is
-	// replyMarkBase plus the interface index.
+	// replyMarkBase plus an interface's index gives the packet mark for that interface's replies. When a client
+	// connects to the container's Stellar address, NAT redirects it to the Docker address. The mark lets a routing rule
+	// send the replies back through Stellar's interface.
 	replyMarkBase = 0x91000000
 
 	replyMarkPriority = sourceRulePriority - 1
@@ -32,10 +33,11 @@ const (
 	connectedRouteMetric = subnetMetric - 1
 )
 
-// connectedRoutes returns the routes that an interface of a connected network has in the container's main table.
+// connectedRoutes returns the routes to a connected network that belong in the container's main table.
 //
-// A VPN container reads the on-link routes of that table, and lets only their prefixes past its firewall. The host
-// answers no ARP requests, so a second route with a lower metric sends the packets to the gateway.
+// Each prefix gets two routes. The on-link route exists for VPN containers, which open their firewall only for on-link
+// prefixes in the main table. That route cannot carry traffic, because the host does not answer ARP requests. The
+// traffic takes the other route, which goes through the gateway and has a lower metric.
 func connectedRoutes(n nodeState, r routing) (routes []containerRoute) {
 	if !r.onLink {
 		return nil
@@ -59,8 +61,12 @@ type translation struct {
 
 func (t translation) replyMark() uint32 { return uint32(replyMarkBase + t.index) }
 
-// policyRules returns the routing rules for the replies of translated connections. The kernel must find some route
-// for a reply before nftables can mark it. The second rule provides that route in a container without a default route.
+// policyRules returns two routing rules that send the replies of translated connections out through Stellar's
+// interface.
+//
+// nftables sets a mark on these replies, and the first rule matches that mark. However, the kernel must find some route
+// for a reply before nftables even sees it, and the container may have no default route. The second rule therefore
+// provides a fallback route for packets from the Docker address.
 func (t translation) policyRules() []nlx.PolicyRule {
 	if !t.docker.IsValid() {
 		return nil

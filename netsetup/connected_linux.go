@@ -17,7 +17,8 @@ import (
 // Docker's interface.
 var looseReversePath = nlx.Setting{Number: nlx.ConfRPFilter, Value: 2}
 
-// observeConnected reads the addresses on which the routes and rules of a connected network depend.
+// observeConnected prepares to attach a container in a connected Docker network. It verifies that the container really
+// has its Docker address. It also reads the host's addresses to decide whether the container can have on-link routes.
 func (a *attachment) observeConnected() error {
 	if !a.spec.Connected {
 		return nil

@@ -9,16 +9,21 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 )
 
-// A container with several interfaces routes by this scheme, whether they are all ours or not:
+// If a container has several interfaces, each Stellar interface gets the following rule and routes. It does not matter
+// who created the other interfaces.
 //
 //	32000: from ADDR lookup 1000+IFINDEX   replies leave by the interface that owns the address
 //	table 1000+IFINDEX: default via GATEWAY
 //	main: OWN PREFIXES       metric 0
-//	      GATEWAY, DNS       metric 100 with the default route, else 101+POSITION
-//	      GRANTED PREFIXES   metric 200+POSITION   the network may connect to them
-//	      GRANTED PREFIXES   metric 300+POSITION   they may connect to it: for replies of unbound UDP sockets
+//	      GATEWAY, DNS       metric 100 if the interface has the default route, else 101+POSITION
+//	      OUTBOUND PREFIXES  metric 200+POSITION
+//	      INBOUND PREFIXES   metric 300+POSITION
 //
-// Each interface has all of its routes, so removing one leaves the others complete.
+// POSITION is Spec.Position, the rank of the interface within the container. OUTBOUND PREFIXES are the networks that a
+// grant lets the container connect to. INBOUND PREFIXES are the networks that may connect to the container. They need
+// routes because replies from an unbound UDP socket do not match rule 32000.
+//
+// Interfaces share no routes, so that one interface can be removed without affecting the others.
 const (
 	sourceRulePriority = 32000 // after the rules of VPN programs in the container, before main
 	sourceTableBase    = 1000
@@ -44,7 +49,7 @@ type routing struct {
 // needsSourceRule reports whether the container has other interfaces that replies could leave by.
 func (r routing) needsSourceRule() bool { return r.multihomed || !r.defaultRoute }
 
-// table returns the table of the routes to Stellar's networks.
+// table returns the ID of the routing table that the container uses to reach Stellar's networks.
 func (r routing) table() uint32 {
 	if r.ownTable {
 		return ownTable
@@ -66,8 +71,9 @@ type containerRoute struct {
 
 // containerRoutes returns the IPv4 routes for a container's interface.
 //
-// If the interface carries the default route, that route comes first. Otherwise the route to the network comes first.
-// The first route must not conflict with another program's route.
+// The first element is the interface's primary route. That is the default route if the interface carries it, and
+// otherwise the route to the interface's network. The order matters because Attach checks only the primary route for
+// conflicts: it fails if another program already routes that destination.
 func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute) {
 	w, table := r.network, r.table()
 	add := func(metric int, prefixes ...netip.Prefix) {
@@ -80,8 +86,9 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	if r.defaultRoute {
 		add(0, defaultRoute)
 	}
-	// Add explicit routes to the network. Otherwise another interface's route to the whole cluster, or a routed interface's
-	// connected route, would take the traffic.
+	// Route the network's own prefixes explicitly, because a default route would lose to any more specific route. For
+	// example, another interface may have a route for the whole cluster. In routed mode, the kernel also adds an
+	// on-link route for the prefix, which bypasses the gateway.
 	if r.needsSourceRule() || w.routed {
 		add(0, w.Prefix)
 		add(0, n.networks.prefixesOf(w.Prefix)...)

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncRoutes updates the IPv4 routes and the source routing rule of the container's interface. The caller has already
-// added the first route. New routes are added before obsolete ones are deleted, so that no packet is lost.
+// syncRoutes updates the IPv4 routes and the source routing rule of the container's interface. The caller must already
+// have added want.routes[0]. New routes are added before obsolete ones are deleted, so that no packet is lost.
 func (a *attachment) syncRoutes(want guestState) (err error) {
 	have := want.routes[:1]
 	if a.t.Adopted {
@@ -26,8 +26,9 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 		if slices.Contains(have, r) {
 			continue
 		}
-		// Leave another program's route with metric 0 alone. Append routes with other metrics, because another Stellar interface
-		// may use the same metric until its position is updated.
+		// A route with the same destination and metric may already exist. At metric 0, it belongs to another program,
+		// so keep it and skip ours. At a higher metric, add ours next to it. These metrics derive from Spec.Position,
+		// and two Stellar interfaces can have the same position until both have been updated.
 		request := addRoute(a.guest, r.ipv4(want.index), unix.EEXIST)
 		if r.metric > 0 {
 			request.Send = func() error { return a.guest.RouteAppend(r.ipv4(want.index)) }
@@ -35,7 +36,7 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 		requests = append(requests, request)
 	}
 	for _, r := range have {
-		if !slices.Contains(want.routes, r) && a.routing.deletes(r, want.index) {
+		if !slices.Contains(want.routes, r) && a.routing.shouldDelete(r, want.index) {
 			requests = append(requests, deleteRoute(a.guest, r.ipv4(want.index)))
 		}
 	}
@@ -51,11 +52,12 @@ func (a *attachment) syncRoutes(want guestState) (err error) {
 	return nil
 }
 
-// deletes reports whether an obsolete IPv4 route should be deleted.
+// shouldDelete reports whether to delete an IPv4 route that the interface no longer needs.
 //
-// A route to a network is kept if its metric is 0. Without it, traffic might not fall back to the default route:
-// another interface may have a more specific route to that network because of a grant.
-func (r routing) deletes(have containerRoute, index int) bool {
+// Routes to the interface's own network, which have metric 0, are kept even if the default route seems to make them
+// redundant. Another interface may also have a route to that network because of a grant. That route is more specific
+// than the default route, so it would take over the traffic.
+func (r routing) shouldDelete(have containerRoute, index int) bool {
 	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
 		return true
 	}
@@ -66,7 +68,7 @@ func (r routing) deletes(have containerRoute, index int) bool {
 	return have.table == sourceTable(index) || have.dst == defaultRoute
 }
 
-// routesOf returns our routes of a container's interface.
+// routesOf lists the routes that Stellar has added to a container's interface. It searches all routing tables.
 func routesOf(guest *nlx.Conn, family, index int) (routes []containerRoute, err error) {
 	all, err := guest.FamilyAllRoutes(family)
 	for _, r := range all {

@@ -25,11 +25,11 @@ func (r ruleset) deniesByDefault(chain string) bool {
 	return r.policy[chain] == "DROP" || slices.ContainsFunc(r.chains[chain], r.deniesAll)
 }
 
-// deniesAll reports whether a rule drops or rejects all packets. It follows jumps to other chains, which ufw uses for
-// `default reject`.
+// deniesAll reports whether a rule is a catch-all that drops or rejects every packet. It follows jumps to other chains,
+// because ufw implements `default reject` with a jump.
 //
-// It returns false for a jump to a chain that first denies specific packets. Inserting Stellar's accept rules before
-// such a jump would override the user's rules.
+// Stellar inserts its accept rules before the catch-all, and must not override the user's specific deny rules. A jump
+// therefore does not count if the target chain has such rules ahead of its own catch-all.
 func (r ruleset) deniesAll(rule string) bool {
 	target, always := targetOf(rule)
 	if !always || target == "DROP" || target == "REJECT" {

@@ -34,8 +34,9 @@ func (r *networkList) describe() (n noderules.Networks) {
 	return n
 }
 
-// networkListOf is the inverse of networkList.describe. It cannot recover the networks' names, so it leaves them empty.
-// It treats each network's lowest prefix as the first prefix.
+// networkListOf rebuilds a networkList from the output of networkList.describe. That output lacks the networks' names,
+// so they stay empty. It also does not say which of a network's prefixes was the original one, so NetworkSpec.PartOf
+// refers to the lowest prefix.
 func networkListOf(c Config, n noderules.Networks) (*networkList, error) {
 	var specs []NetworkSpec
 	for _, w := range n.Named {

@@ -151,8 +151,9 @@ func (pub *publishing) natVersion(x xtables) (v natVersion, err error) {
 	return v, err
 }
 
-// listNFT reads one nftables table. The table "nat" may need two programs, because only iptables can list its
-// extensions, and only nft can list manually added chains.
+// listNFT reads the rules of one nftables table. For the table "nat", it tries iptables-nft-save first, because nft
+// cannot decode iptables extensions. If that listing is incomplete, for example because somebody added a chain with
+// nft, listNFT also runs nft and merges the results.
 func (pub *publishing) listNFT(ctx context.Context, x xtables, t rules.TableName) (firewall.Ruleset, error) {
 	var saved firewall.Ruleset
 	if t.Name == "nat" && t.Family != "inet" {

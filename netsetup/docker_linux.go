@@ -37,8 +37,10 @@ func newDockerBridges(fw *forwarding) *dockerBridges {
 	return d
 }
 
-// DockerNetwork returns the Stellar network to which a Docker network belongs, or "" if there is none. To attach a
-// container there, use dockerstate.BridgeName as the owner's interface. Attach then uses Docker's existing link.
+// DockerNetwork returns the Stellar network to which a Docker network belongs, or "" if there is none.
+//
+// To attach a container of that Docker network, set Spec.Owner.Interface to dockerstate.BridgeName(name). Attach then
+// uses the link that Docker has created.
 func (n *Network) DockerNetwork(ctx context.Context, name string) (network string, err error) {
 	bridge := dockerstate.BridgeName(name)
 	if s := n.docker.state.Load(); !slices.Contains(s.orphans, bridge) {
@@ -122,7 +124,8 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 	return nil
 }
 
-// writeRules updates the rules for Docker's bridges, and then ends the connections of leases whose translation has changed.
+// writeRules updates the nftables rules for Docker's bridges. These rules translate each container's Stellar address to
+// its Docker address. If such a mapping has changed or disappeared, writeRules also ends the connections that used it.
 func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err error) {
 	d.synced = true
 	docker := s.describe(networks, d.forwarding.uplinkNames())
@@ -148,8 +151,8 @@ func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err e
 	return d.forgetTranslated(ended)
 }
 
-// forgetTranslated deletes the conntrack entries from and to the leases, because those entries still translate to the
-// old Docker addresses.
+// forgetTranslated deletes the conntrack entries that involve the given Stellar addresses. Call it after their mapping
+// to Docker addresses has changed, because an existing entry keeps using the old mapping.
 func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
 	if len(leases) == 0 {
 		return nil

@@ -15,14 +15,17 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Docker gives a container a route to its network's prefix, and at most one default route. Stellar adds routes to the
-// network's other prefixes and to granted networks where necessary. They are outside the main table, because Docker
-// refuses to assign an address that a route in that table covers:
+// Docker gives a container a route to its network's prefix, and at most one default route. The container may also need
+// to reach the network's other prefixes, and the networks that a grant allows. Stellar puts those routes in table 998,
+// because Docker refuses to assign an address that the main table already routes. The container gets these rules:
 //
 //	32000: from ADDR lookup 1000+IFINDEX   see dockerReplyRoutes
 //	32001: lookup main suppress_prefixlength 1
-//	32003: from ADDR lookup main   replies from the link with the default route do not take another link's route for a grant
+//	32003: from ADDR lookup main
 //	32004: lookup 998
+//
+// ADDR is the Docker address of the link that carries the default route. Rule 32003 lets replies from ADDR use that
+// default route. Without the rule, table 998 could send them through another link.
 const (
 	dockerRouteTable    = ownTable - 1
 	dockerReplyPriority = ownRulePriority + 1
@@ -30,8 +33,8 @@ const (
 
 var dockerRouteRules = []nlx.PolicyRule{ownTableRules[0], {Priority: dockerReplyPriority + 1, Protocol: protocol, Lookup: true, Table: dockerRouteTable}}
 
-// attachDocker turns the container's existing Docker link into an endpoint. It stores the lease in the alias of the
-// host-side interface, from which syncDocker derives the rules and routes.
+// attachDocker turns the container's existing Docker link into an endpoint. It records the lease in the host-side
+// interface's alias. syncDocker then reads the alias and sets up the host's rules and routes.
 func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpoint, error) {
 	network, err := n.links.placementOf(spec.Addr)
 	if err != nil {
@@ -115,8 +118,9 @@ func findDockerLink(host, guest *nlx.Conn, ns *Namespace, b dockerBridge) (docke
 
 // syncRouting updates the container's routes and routing rules for this link.
 //
-// Rules for replies are added only if the link carries the default route. Other links do not need them: if the
-// container has no route to a client, the host masquerades that client.
+// In a multihomed container, a reply must leave through the link on which the request arrived. Only the link with the
+// default route needs extra rules for that. On the other links, the host masquerades clients from other networks. Their
+// requests appear to come from the bridge's gateway, so the replies already take the right link.
 func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b dockerBridge, spec Spec) error {
 	var replies []containerRoute
 	keepsReplies := spec.Multihomed && !l.side
@@ -129,9 +133,11 @@ func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b docker
 		syncSourceRule(guest, l.addr, l.guest.Index, len(replies) > 0))
 }
 
-// dockerReplyRoutes returns the routes for replies to networks that may connect to the bridge's network. If the
-// container is also in the client's network, a reply would otherwise leave through the wrong link and be dropped as
-// spoofed. Prefixes that overlap the bridge's network are omitted, so that Docker's other routes still apply.
+// dockerReplyRoutes returns the routes that send a container's replies back through bridge b.
+//
+// Suppose that a grant lets network A connect to b's network, and the container is in both networks. Without these
+// routes, it would answer clients in A through its link to A, and the replies would be dropped as spoofed. Prefixes
+// that overlap b's network get no route, so that Docker's other routes still apply.
 func dockerReplyRoutes(networks *networkList, b dockerBridge, index int) (routes []containerRoute) {
 	for _, g := range networks.grants {
 		r := containerRoute{dst: g.From, via: b.gateway(), table: sourceTable(index)}
@@ -142,7 +148,9 @@ func dockerReplyRoutes(networks *networkList, b dockerBridge, index int) (routes
 	return routes
 }
 
-// dockerRoutes returns the routes of dockerRouteTable for a container's link to a bridge.
+// dockerRoutes returns the routes that a container on bridge b needs in addition to Docker's. They lead to the
+// network's other prefixes, and to the networks that a grant allows. A container needs none if this is its only
+// endpoint and its default route leads to b.
 func dockerRoutes(networks *networkList, b dockerBridge, spec Spec, side bool) (routes []containerRoute) {
 	add := func(metric int, dst netip.Prefix) {
 		if dst != b.network.Prefix && !slices.ContainsFunc(routes, func(r containerRoute) bool { return r.dst == dst }) {
@@ -186,7 +194,8 @@ func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
 	return addPolicyRules(guest, dockerRouteRules)
 }
 
-// syncDockerReplyRule adds or deletes the rule for Docker's address on a link.
+// syncDockerReplyRule adds or deletes the container's routing rule "from addr lookup main". The rule makes replies from
+// addr bypass dockerRouteTable, which could send them through another link.
 func syncDockerReplyRule(guest *nlx.Conn, addr netip.Addr, needed bool) error {
 	rule := nlx.PolicyRule{Priority: dockerReplyPriority, Protocol: protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, Src: single(addr)}
 	have, err := policyRules(guest, unix.AF_INET)
@@ -219,7 +228,8 @@ func (d *dockerBridges) clearAliases(c *nlx.Conn, o ipam.Owner) error {
 	return ignoreErrno(err, unix.ENODEV)
 }
 
-// detachDocker ends the translation of the owner's lease.
+// detachDocker detaches an endpoint on a Docker bridge. It clears the link's alias, so that syncDocker removes the NAT
+// mapping and the route for the container's Stellar address. The link stays, because it belongs to Docker.
 func (n *Network) detachDocker(ctx context.Context, o ipam.Owner) error {
 	if err := n.withConn(func(c *nlx.Conn) error { return n.docker.clearAliases(c, o) }); err != nil {
 		return err

@@ -20,7 +20,8 @@ func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 		return false
 	}
 	b, _ := s.bridge(o.Interface)
-	// The default route must lead to the bridge. Otherwise the container needs extra routes, which only Attach checks.
+	// If the default route does not lead to the bridge, the container needs extra routes. Only Attach can check those,
+	// so return false in that case.
 	routed, err := procfs.HasDefaultRoute(pid, b.gateway())
 	if !routed || err != nil {
 		return false

@@ -17,7 +17,7 @@ import (
 //	stellar1-docker <Docker's address> <default|side> <the alias of an endpoint>
 const dockerAliasMark = "stellar1-docker"
 
-// dockerBridge is a Docker bridge that holds this node's containers of a named network.
+// dockerBridge is a local Docker bridge whose containers belong to a named Stellar network.
 type dockerBridge struct {
 	name    string
 	index   int
@@ -42,7 +42,9 @@ type dockerPort struct {
 	gatewayMAC net.HardwareAddr // the bridge's MAC address
 }
 
-// encodeDockerAlias returns the alias of a port.
+// encodeDockerAlias builds the interface alias that marks a Docker container's host-side veth as an endpoint. It
+// extends the usual alias with the container's Docker address and with dockerPort.side. See dockerAliasMark for the
+// format.
 func encodeDockerAlias(m mark, docker netip.Addr, side bool) (string, error) {
 	alias, err := encodeAlias(m)
 	route := "default"
@@ -146,8 +148,12 @@ func (s *dockerState) sameBridges(o *dockerState) bool {
 	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.orphans, o.orphans)
 }
 
-// withoutDockerHalves shrinks each subnet that has a Docker bridge to the half that holds the leases. The other half is
-// left to Docker's own route, so that a recreated bridge works while the agent is stopped.
+// withoutDockerHalves removes Docker's address ranges from subnets, in place. A subnet with a Docker bridge is split in
+// two: Stellar assigns the lower half, and Docker assigns the upper half.
+//
+// The caller installs an "unreachable" route for each result. If that route covered Docker's half, it would override
+// Docker's less specific route to the bridge. Relying on Docker's route also means that a recreated bridge works while
+// the agent is stopped.
 func (s *dockerState) withoutDockerHalves(subnets []netip.Prefix) []netip.Prefix {
 	for i, subnet := range subnets {
 		if slices.ContainsFunc(s.bridges, func(b dockerBridge) bool { return b.network.Subnet == subnet }) {
@@ -157,7 +163,8 @@ func (s *dockerState) withoutDockerHalves(subnets []netip.Prefix) []netip.Prefix
 	return subnets
 }
 
-// dockerHalves returns the ranges from which Docker picks addresses.
+// dockerHalves returns the upper half of each subnet that has a Docker bridge. Docker assigns its addresses from that
+// half.
 func (s *dockerState) dockerHalves() (halves []netip.Prefix) {
 	for _, b := range s.bridges {
 		_, half := dockerstate.Halves(b.network.Subnet)

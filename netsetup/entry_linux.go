@@ -100,11 +100,12 @@ func lookupEntries(c *nlx.Conn, want hostEntries) (have foundEntries, err error)
 	return have, ignoreErrno(err, unix.ENOENT, unix.ENODEV)
 }
 
-// listEntries finds the wanted entries by dumping the kernel's tables. The caller must set bridged if any endpoint is
-// on the bridge.
+// listEntries dumps the kernel's route, neighbour and FDB tables, and returns the existing entries for each element of
+// want. The caller must set bridged if any endpoint is on the bridge.
 //
-// The stale result lists the neighbour entries that removed endpoints have left on the bridge. Entries from a
-// concurrent Attach are not mistaken for stale ones, because Attach first adds its address to the source filter.
+// It also returns the stale addresses: those that still have a neighbour entry on the bridge although their endpoint is
+// gone. An address is never stale while the source filter allows it. This protects a concurrent Attach, which updates
+// the filter before it adds the neighbour entry.
 func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bool) (have []foundEntries, stale []netip.Addr, err error) {
 	var routes []nlx.Route
 	var fdb []netlink.Neigh

@@ -78,7 +78,8 @@ func openHost(given *os.File) (host *os.File, isOwn bool, err error) {
 	return host, a == b, nil
 }
 
-// conn takes a socket in the host namespace; put it back with release.
+// conn returns a netlink socket for the host namespace. It reuses an idle socket from the pool if there is one. Call
+// release to return the socket to the pool.
 func (env *env) conn() (*nlx.Conn, error) {
 	select {
 	case c := <-env.conns:
@@ -123,7 +124,8 @@ func (env *env) withConn(fn func(c *nlx.Conn) error) error {
 	return fn(c)
 }
 
-// shared is like withConn, but holds syncMu while fn runs.
+// shared runs fn with a netlink socket for the host namespace, while holding syncMu. Use it to change state that all
+// endpoints share, such as the bridge.
 func (env *env) shared(ctx context.Context, fn func(c *nlx.Conn) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -20,7 +20,8 @@ type FastPathStatus struct {
 	Loaded bool
 	// Reason describes a failure that keeps some or all traffic on the ordinary path. It is empty if nothing has failed.
 	Reason string
-	// Excluded describes other programs' rules or filters that keep some traffic on the ordinary path. It is empty if there are none.
+	// Excluded explains why some traffic is excluded from the fast path. It names another program's rule or filter that
+	// the fast path would bypass. It is empty if there is no such rule or filter.
 	Excluded           string
 	Endpoints, Subnets int
 	Packets            uint64
@@ -40,8 +41,10 @@ func fastNetwork(wanted, active *networkList, a netip.Addr) (id netip.Addr, ok b
 	return prefixes[0].Addr(), true
 }
 
-// admits reports whether a source may reach a network's containers without a conntrack entry. The fast path creates no
-// such entries, so only these sources can deliver ICMP errors for its connections.
+// admits reports whether source may send unsolicited packets to a network's containers.
+//
+// This matters for ICMP errors from routers. The firewall normally accepts them because they relate to a tracked
+// connection. The fast path bypasses conntrack, so ICMP errors about its connections look unsolicited.
 func (in Ingress) admits(source netip.Addr, network netip.Prefix) bool {
 	contains := func(p netip.Prefix) bool { return p.Contains(source) }
 	return slices.ContainsFunc(in.Members, contains) || slices.ContainsFunc(in.Networks, func(n NetworkIngress) bool {

@@ -15,11 +15,13 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// fastPath maintains the BPF maps of package fastpath. The maps must never allow more than the nftables rules do, so an
-// endpoint or subnet is removed from the maps before its rules change, and added again afterwards. On Stellar's own
-// links, both directions of a connection use the same entries, so conntrack sees both directions or neither.
+// fastPath maintains the BPF maps of package fastpath, which decide what traffic may bypass nftables and conntrack.
 //
-// A failure never fails an attach. It is kept for the status, and the next audit tries again.
+// The maps must never allow more than the nftables rules do. An endpoint or subnet is therefore removed from the maps
+// before its rules change, and added again afterwards. On Stellar's own links, such a change never leaves conntrack
+// with just one direction of a connection, because both directions use the same map entries.
+//
+// Attach succeeds even if the fast path fails. Network.FastPath reports the error, and the next audit tries again.
 type fastPath struct {
 	*env
 	table   *table
@@ -91,7 +93,8 @@ func (n *Network) OnFastPath(local, remote netip.Addr, ipv6 bool) bool {
 	return n.fast.path != nil && bothIPv4 && n.fast.path.Connects(local, remote, ipv6)
 }
 
-// block removes subnets that require the tunnel from the BPF maps. list points to a field of f.blocked.
+// block excludes subnets from the fast path, because their traffic must use the tunnel. The subnets replace the
+// contents of list, which must point to f.blocked.from or f.blocked.to.
 func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,8 +104,11 @@ func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 	}
 }
 
-// sync loads and repairs the fast path. If the fast path is off, sync removes an earlier process's programs. The
-// endpoint table and the guard must already be loaded.
+// sync loads the BPF programs if necessary, attaches them, and updates their maps. If the fast path is off, it removes
+// the programs that an earlier process has left.
+//
+// The endpoint table and the source filter (filters.guard) must already be populated, because the map entries are
+// derived from them.
 func (f *fastPath) sync() {
 	foreign, unread := f.readForeignRules()
 	f.mu.Lock()
@@ -227,9 +233,11 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 	return errs
 }
 
-// attachUplink attaches the BPF program to an uplink, and returns the link on success. It skips non-Ethernet interfaces,
-// and interfaces on which another program filters or shapes traffic. wasExcluded is true if the previous call has found
-// such a program.
+// attachUplink attaches the BPF program to an uplink, and returns the link on success. It skips non-Ethernet
+// interfaces, and interfaces on which other software filters or shapes traffic.
+//
+// Set wasExcluded if the previous call skipped the uplink because of such software. The BPF program is then expected to
+// be missing, so attaching it is not reported as a repair.
 func (f *fastPath) attachUplink(c *nlx.Conn, index int, wasExcluded bool) (nlx.Link, error) {
 	l, err := c.LinkByIndex(index)
 	if err != nil || l.EncapType != "ether" || l.Group == linkGroup {
@@ -253,7 +261,9 @@ func (f *fastPath) attachUplink(c *nlx.Conn, index int, wasExcluded bool) (nlx.L
 	return l, nil
 }
 
-// incomplete reports whether the fast path is loaded but needs a retry. If loading itself has failed, each full audit tries again.
+// incomplete reports whether the BPF programs are loaded, but a later step has failed and needs a retry. It returns
+// false if the programs could not be loaded at all. That failure is retried less often, during the regular full audits
+// (see periodicAudit).
 func (f *fastPath) incomplete() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

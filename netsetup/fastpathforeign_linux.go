@@ -89,9 +89,10 @@ func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	return u.links[ep.HostIndex]
 }
 
-// ofDockerPort is like ofEndpoint, but for a port of a Docker bridge. It ignores DNAT rules that target the container,
-// such as the rules for published ports. That is safe because the BPF programs leave translated connections to
-// conntrack.
+// ofDockerPort returns the reason why a container on a Docker bridge cannot use the fast path, or "" if it can.
+//
+// A DNAT rule that targets the container, as `docker run -p` creates, is no obstacle here, although it is one in
+// ofEndpoint. That is safe because the BPF programs leave translated connections to conntrack.
 func (u foreignUse) ofDockerPort(p dockerPort) string {
 	if rule, found := u.nat.Intercepts(p.Owner.Interface, p.DockerAddr, p.Addr); found {
 		return fmt.Sprintf("%s translates connections between containers", rule)

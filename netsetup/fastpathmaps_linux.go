@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// fill writes the maps. f.mu is held, and the programs are loaded.
+// fill updates the BPF maps to list the local containers and remote subnets that may use the fast path. The caller must
+// hold f.mu, and the BPF programs must be loaded.
 func (f *fastPath) fill() error {
 	var endpoints []fastpath.Endpoint
 	excluded := false // a running endpoint returns to the ordinary path
@@ -98,14 +99,16 @@ func (f *fastPath) entryOf(ep endpoint) (e fastpath.Endpoint, ok bool) {
 	return e, ok && e.RouteIndex != 0
 }
 
-// subnets returns the entries of the plain subnets.
+// subnets returns a BPF map entry for each remote subnet that may use the fast path. Only subnets that this node
+// reaches without encryption are considered.
 func (f *fastPath) subnets() (all []fastpath.Subnet) {
 	wanted, active := f.filters.networks.Load(), f.filters.isolation.Load().active
 	blocked := slices.Concat(f.blocked.from, f.blocked.to)
 	for _, s := range f.plain {
 		uplink, network := f.nextHops[s.Via], wanted.of(s.Prefix.Addr())
 		id, ok := fastNetwork(wanted, active, s.Prefix.Addr())
-		// A subnet of the default network may contain a named network.
+		// The whole subnet must belong to one network, because its map entry has a single network ID. That is not
+		// guaranteed in the default network, since a named network's prefix may lie inside the default network's range.
 		whole := network.named && network.Prefix.Bits() <= s.Prefix.Bits() ||
 			!slices.ContainsFunc(wanted.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(s.Prefix) })
 		eligible := ok && whole && uplink.Index != 0

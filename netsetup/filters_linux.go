@@ -105,10 +105,11 @@ func (fs *filters) writeNetworks(r *networkList) error {
 	return fs.rules.Update(func(node *noderules.Node) { node.Networks = r.describe() })
 }
 
-// hasUrgentTables reports whether flushing the ruleset would leave a network unprotected. That is the case if the node
-// has several networks, restricts incoming connections, or uses IPv6.
+// hasUrgentTables reports whether the nftables tables must be restored immediately after a flush, because a network is
+// unprotected without them. That is the case if the node has several networks, restricts incoming connections, or uses
+// IPv6.
 func (fs *filters) hasUrgentTables() bool {
-	return fs.isolation.Load().active.isolated() || fs.ingress.active.Load() || fs.v6.rulesPrefix().IsValid()
+	return fs.isolation.Load().active.needsIsolation() || fs.ingress.active.Load() || fs.v6.rulesPrefix().IsValid()
 }
 
 // remove deletes the ruleset.

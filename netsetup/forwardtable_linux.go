@@ -21,8 +21,8 @@ type iptablesTable struct {
 	list, restore string // paths of iptables and iptables-restore
 }
 
-// edit reads the table's rules and passes them to plan, which returns commands for iptables-restore.
-// It runs these commands, and reports what has changed. An empty result means that the table was already correct.
+// edit brings the table up to date. It passes the current rules to plan, and feeds the resulting commands to
+// iptables-restore. edit returns those commands, which are empty if the table was already correct.
 func (t iptablesTable) edit(ctx context.Context, plan func(ruleset) string) (commands string, err error) {
 	out, err := t.run(ctx, "", t.list, "-w", lockWait, "-t", t.name, "-S")
 	if err == nil {

@@ -14,17 +14,21 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// lastResortMetric is the metric of the unreachable route that covers a subnet's unused addresses. It is one below the
-// maximum to avoid a collision with package routes. That package uses the maximum for a network-wide route, which may
-// have the same prefix.
+// lastResortMetric is the metric of the "unreachable" route that covers a subnet's unused addresses. The `routes`
+// package installs a similar route for the whole network, with the maximum metric. Both routes may have the same
+// prefix, so this metric is one lower to avoid a collision.
 const lastResortMetric = 1<<32 - 2
 
-// gateway maintains the address RoutedGateway, and an unreachable route (the "last resort") for each routed subnet.
+// gateway maintains the host's address RoutedGateway, which is the next hop of all routed containers. It also gives
+// each routed subnet a last-resort route of type "unreachable", which rejects packets to unused addresses.
 //
-// Forwarding would work without the address, but packets to the gateway itself would leave by the host's default route.
-// The host would also send to containers from varying addresses, which a container might answer through another network.
-// The address is on lo so that it depends on no link, and has link scope so that other connections do not use it as
-// their source.
+// Forwarding does not require the host to own the address, but two other things do. First, packets to the gateway
+// itself must be delivered locally instead of following the default route. Second, the host needs a fixed source
+// address when it talks to containers. A container might send its replies to any other address through a different
+// network.
+//
+// The address is assigned to lo, so that it does not depend on any other link. It has link scope, so that the kernel
+// does not pick it as the source for unrelated traffic.
 type gateway struct {
 	*env
 	table   *table
@@ -33,7 +37,8 @@ type gateway struct {
 
 	known atomic.Bool  // sync has succeeded, so later changes count as repairs
 	turns atomic.Int64 // counts how often the address was added
-	// unrouted holds the errors from adding the unreachable routes of named networks, keyed by subnet.
+	// unrouted holds an error for each subnet whose last-resort route could not be added. It covers only named
+	// networks.
 	unrouted atomic.Pointer[map[netip.Prefix]error]
 
 	served []netip.Prefix // the subnets that have a last resort; guarded by syncMu
@@ -99,7 +104,8 @@ func lastResort(subnet netip.Prefix) nlx.Route {
 	return nlx.Route{Dst: subnet, Metric: lastResortMetric, Protocol: protocol, Type: unix.RTN_UNREACHABLE}
 }
 
-// delLastResorts deletes the unreachable routes of all subnets that are not in keep.
+// delLastResorts deletes the routes that reject packets to a subnet's unused addresses (see lastResort). It spares the
+// subnets in keep.
 func delLastResorts(c *nlx.Conn, keep []netip.Prefix) error {
 	routes, err := c.Routes()
 	if err != nil {

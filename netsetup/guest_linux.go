@@ -12,8 +12,11 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// noIPv6 reports whether IPv6 link-local addresses must be disabled on the veth pair. A new interface with such an
-// address sends packets that the bridge floods to all ports. This makes attaching 1,000 ports four times slower.
+// noIPv6 reports whether IPv6 link-local addresses must be disabled on the veth pair. That is necessary whenever the
+// pair could get them: the kernel supports IPv6, and the MTU is large enough.
+//
+// A new interface with a link-local address sends packets that the bridge floods to all ports. The flooding makes
+// attaching 1,000 containers four times slower.
 func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv6MinMTU }
 
 // inside configures the interface inside the container. It is idempotent, so it can finish a setup that an earlier
@@ -62,7 +65,7 @@ func (a *attachment) inside(want guestState) error {
 	if err := failpoint.Err(failpoint.NetInside); err != nil {
 		return err
 	}
-	if err := a.running(); err != nil {
+	if err := a.waitForCarrier(); err != nil {
 		return err
 	}
 	return failpoint.Err(failpoint.NetRunning)
@@ -87,10 +90,12 @@ func (a *attachment) replaceSingleAddr(want guestState) error {
 	}})
 }
 
-// running waits until the link can carry packets. The kernel processes a new carrier asynchronously, and drops packets
-// until then. A dropped ARP request would delay its sender by a second. The first port also waits for the bridge, which
-// gets its carrier from that port.
-func (a *attachment) running() error {
+// waitForCarrier waits until both ends of the veth pair can carry packets. The kernel processes a new carrier
+// asynchronously, and drops packets until then. A dropped ARP request would delay its sender by a second.
+//
+// If this is the bridge's first endpoint, waitForCarrier also waits for the bridge, because the bridge gets its carrier
+// from its ports.
+func (a *attachment) waitForCarrier() error {
 	deadline := time.Now().Add(runningLimit)
 	bridge := a.master
 	if bridge != 0 && a.links.table.any(func(ep *endpoint) bool { return !ep.Routed }) {

@@ -11,11 +11,11 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// cleanGuest removes the routing rules and the nftables table of an interface from a Docker container that keeps
-// running. Deleting the link is not enough, because the kernel then removes only the link's addresses and routes.
+// cleanGuest cleans up inside a running Docker container that is about to lose an interface. It removes the interface's
+// routing rules and nftables table, because the kernel deletes only addresses and routes together with a link.
 //
 // Call cleanGuest before the link is deleted, because a restarted agent needs the link to find the network namespace.
-// A failure is only logged: it must not keep the container in its network.
+// Errors are only logged, so that the container is detached in any case.
 func (ls *endpointLinks) cleanGuest(ep endpoint) {
 	hasExited := ep.pid != 0 && !inNamespace(ep.pid, ep.NSID)
 	if hasExited || dockerstate.PlainNamespace(ep.Owner.Namespace) != dockerstate.Namespace {
@@ -79,7 +79,8 @@ func removeGuestRules(ns *Namespace, index int) error {
 	if err := errors.Join(err4, err6, err); err != nil {
 		return err
 	}
-	// An interface that was cleaned earlier may still exist with its routes, but it has lost its source rule.
+	// Routes alone do not prove that another interface is still in use, because it may be awaiting deletion too. In
+	// that case, an earlier call has already deleted its "from ADDR" rule, so look for that rule.
 	hasSourceRule := func(index int) bool {
 		return slices.ContainsFunc(rules4, func(r nlx.PolicyRule) bool { return r.Protocol == protocol && r.Table == sourceTable(index) })
 	}

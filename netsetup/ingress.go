@@ -12,8 +12,10 @@ import (
 // to destinations on this node and to traffic that this node forwards. Replies, traffic to published ports and packets
 // from the tunnel are always allowed.
 type Ingress struct {
-	// Networks lists all networks. Only Members may connect to a destination that is in none of them. That restriction
-	// is lifted if every network accepts any source.
+	// Networks lists every network with its allowed sources.
+	//
+	// An address outside these networks accepts connections only from the sources in Ingress.Members. However, nothing
+	// is restricted at all if every network allows any source.
 	Networks []NetworkIngress
 	// Members are the addresses and subnets of the other nodes and routers.
 	Members []netip.Prefix
@@ -50,8 +52,11 @@ func (in Ingress) validate() error {
 	return nil
 }
 
-// describe converts the Ingress for package noderules, or returns nil if every network accepts any source. If Partial is
-// set, the result also includes current.Members.
+// describe returns the restrictions in the form from which package noderules builds rules. It returns nil if no rules
+// are needed, because every network accepts any source.
+//
+// current holds the restrictions that are in effect now. If the new list of cluster members may be outdated
+// (in.Partial), the members in current remain allowed too.
 func (in Ingress) describe(c Config, current *noderules.Ingress) *noderules.Ingress {
 	out := &noderules.Ingress{Members: in.Members, Remote: slices.DeleteFunc(slices.Clone(in.Members), netip.Prefix.IsSingleIP)}
 	if in.Partial && current != nil {

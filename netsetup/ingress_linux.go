@@ -79,14 +79,15 @@ func (fs *filters) syncIngressLocked(ctx context.Context) error {
 	return nil
 }
 
-// admits reports whether Ingress.admits is true for any of a network's prefixes.
+// admits reports whether the latest SetIngress call lets source connect to a network. prefixes lists the network's
+// prefixes, and it is enough if one of them allows the source.
 func (i *ingress) admits(source netip.Addr, prefixes []netip.Prefix) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return i.want.admits(source, p) })
 }
 
-// reset forgets the wanted limits.
+// reset discards the restrictions that SetIngress has stored. It does not change the kernel's rules.
 func (i *ingress) reset() {
 	i.mu.Lock()
 	defer i.mu.Unlock()

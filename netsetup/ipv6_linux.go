@@ -48,7 +48,8 @@ func newIPv6State() *ipv6State {
 	return &ipv6State{canForce: exists(sysctlConf6("all", forceForwarding))}
 }
 
-// ipv6Switch switches IPv6 on and off. The other parts only read ipv6State.
+// ipv6Switch turns IPv6 on and off for the node. It records the result in ipv6State, where the Network's other
+// components can read it.
 type ipv6Switch struct {
 	*env
 	table      *table
@@ -83,12 +84,14 @@ func (v *ipv6State) current() IPv6Status { return loadOrZero(&v.status) }
 // IPv6 returns the node's IPv6 status.
 func (n *Network) IPv6() IPv6Status { return n.v6.current() }
 
-// SetIPv6 gives the node and its endpoints addresses in a unique local /96. The zero prefix removes the addresses. IPv4
-// keeps working even if SetIPv6 fails.
+// SetIPv6 gives the node and its endpoints addresses in a unique local /96. The zero prefix removes the addresses.
+// SetIPv6 is idempotent.
 //
-// It is idempotent. The previous agent's setup stays until the first call. If that call precedes Ensure, Ensure applies
-// the prefix. Run retries after any error except ErrInvalid. If the host has IPv6 disabled, SetIPv6 succeeds and
-// Network.IPv6 reports the reason.
+// A restarted agent keeps the existing IPv6 setup until SetIPv6 is called. A call before Ensure only stores the prefix,
+// and Ensure applies it.
+//
+// If SetIPv6 fails, IPv4 keeps working. Unless the error is ErrInvalid, Network.Run retries in the background. It is
+// not an error if the host has IPv6 disabled; Network.IPv6 reports that condition.
 func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -157,7 +160,8 @@ func (sw *ipv6Switch) setRulesPrefix(ctx context.Context, p ula.Prefix) error {
 	return err
 }
 
-// start sets up the host and then the endpoints, or repairs the host. The rules must already use the prefix. sw.mu is held.
+// start sets up or repairs IPv6 on the host. If that changes anything, or the prefix is new, it then updates the
+// endpoints' IPv6 addresses. The nftables rules must already use the prefix p. The caller must hold sw.mu.
 func (sw *ipv6Switch) start(ctx context.Context, p ula.Prefix) error {
 	var changed bool
 	err := sw.shared(ctx, func(c *nlx.Conn) (err error) {
@@ -180,7 +184,8 @@ func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
 	if err := sw.shared(ctx, sw.removeHost); err != nil {
 		return err
 	}
-	// Delete the conntrack entries now, because Forget skips IPv6 while it is off, and other containers may get these addresses later.
+	// Delete the conntrack entries, so that they cannot affect containers that get these addresses later. This is the
+	// last chance, because Forget ignores IPv6 entries once IPv6 is off.
 	if err := sw.forgetFlowsIn(p.Prefix()); err != nil {
 		sw.log.Warn("IPv6 connections may linger", "err", err)
 	}

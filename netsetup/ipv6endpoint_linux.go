@@ -192,7 +192,7 @@ func waitLocal(c *nlx.Conn, addr netip.Addr) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("address %s is not usable after %s", addr, runningLimit)
 		}
-		// time.Sleep takes a millisecond in an idle process.
+		// Use nanosleep for these short pauses, because time.Sleep takes at least a millisecond in an idle process.
 		_ = unix.Nanosleep(new(unix.NsecToTimespec(pause.Nanoseconds())), nil) // a signal only shortens it
 	}
 }
@@ -231,8 +231,8 @@ func enableIPv6(ifname string) [][2]string {
 	return [][2]string{{sysctlConf6(ifname, "accept_ra"), "0"}, {sysctlConf6(ifname, "addr_gen_mode"), "1"}, {sysctlConf6(ifname, "disable_ipv6"), "0"}}
 }
 
-// deleteHostEntries deletes the host's routes and neighbour entries of IPv6 addresses on a link. It
-// skips zero addresses.
+// deleteHostEntries deletes the route and the neighbour entry for each IPv6 address in addrs. index identifies the host
+// interface that has these entries. Zero addresses are skipped.
 func deleteHostEntries(c *nlx.Conn, index int, addrs ...netip.Addr) error {
 	var batch []nlx.Message
 	for _, a := range addrs {
@@ -257,8 +257,9 @@ func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 	return a.links.applyIPv6(ep, result)
 }
 
-// applyIPv6 opens or closes an endpoint's published ports for IPv6 clients, and logs any new reason for a missing
-// address. It returns the state to store in the endpoint table.
+// applyIPv6 reacts to an endpoint's new IPv6 state. If the endpoint has an IPv6 address, applyIPv6 opens its published
+// ports to IPv6 clients. Otherwise it closes them, and logs once why the endpoint has no address. It returns the state
+// to store in the endpoint table.
 func (ls *endpointLinks) applyIPv6(ep endpoint, now endpointIPv6) endpointIPv6 {
 	err := ls.ports.publisher().SetIPv6(ep.Addr, ls.v6.current().Prefix.Contains(now.addr))
 	if now.portsStale = err != nil; now.portsStale {

@@ -26,7 +26,8 @@ const (
 	allOpened = 6
 )
 
-// ipv6Transit lists the interfaces on which Stellar has enabled IPv6 forwarding. They may forward only to containers.
+// ipv6Transit lists the interfaces on which Stellar has enabled IPv6 forwarding. Firewall rules restrict these
+// interfaces, so that they forward packets only to containers.
 type ipv6Transit struct {
 	all    bool       // every interface forwards, including future ones
 	opened []nlx.Link // lists all current interfaces if all is true
@@ -72,8 +73,9 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 // recallTransit finds the interfaces on which the previous agent enabled IPv6 forwarding. The argument `on` says
 // whether that agent used IPv6. The caller must hold syncMu.
 //
-// The interfaces are normally listed in an nftables set. If the set is gone, recallTransit assumes that Stellar set
-// every force_forwarding sysctl. This ensures that forwarding stays restricted on those interfaces.
+// An nftables set normally lists these interfaces. If that list is gone, recallTransit claims every interface that has
+// force_forwarding enabled. That is the safe guess, because Stellar's firewall rules restrict only the interfaces that
+// it claims. An overlooked interface would forward packets to any destination.
 func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
 	have, errSet := fw.filters.installed()
 	all, errAll := fw.readHostFile(sysctlConf6("all", "forwarding"))
@@ -166,12 +168,17 @@ func (fw *forwarding) closeTransit(links []nlx.Link, keep ipv6Transit) error {
 	return nil
 }
 
-// setAllForwarding sets all.forwarding and undoes the side effects of that write. It must run in the host namespace.
+// setAllForwarding writes the IPv6 sysctl all.forwarding without disturbing the host's autoconfiguration. It must run
+// in the host namespace.
 //
-// The kernel copies the value to each interface and to `default`, where it only means "ignore router advertisements".
-// Writing a nonzero value also deletes the learned default routes of interfaces without accept_ra=2. The function
-// therefore sets accept_ra to 2 during the writes, and then restores the copied values. No old values need to be stored,
-// and future interfaces are unaffected.
+// The write has two side effects. First, the kernel copies the value to each interface's forwarding sysctl, and to the
+// default for new interfaces. These copies do not control forwarding, but they make an interface ignore router
+// advertisements. setAllForwarding therefore resets them to their previous values.
+//
+// Second, a nonzero value deletes the default routes learned from router advertisements, unless the interface has
+// accept_ra=2. setAllForwarding therefore raises accept_ra to 2 until it is done.
+//
+// In the end only all.forwarding has changed, so a later cleanup has nothing else to restore.
 func setAllForwarding(value string) (err error) {
 	names, err := ipv6Interfaces()
 	if err != nil {

@@ -92,8 +92,11 @@ func syncHostAddr(c *nlx.Conn, addr netip.Addr) (added bool, err error) {
 	return added, nil
 }
 
-// deleteStaleEntries deletes the bridge's routes and neighbour entries for endpoints that have disappeared without a
-// Detach. An Attach in progress is safe, because the guard admits its address before it adds entries.
+// deleteStaleEntries cleans up after endpoints that have disappeared without a Detach. It deletes their IPv6 routes and
+// neighbour entries from the bridge.
+//
+// It skips addresses that the source filter allows. This protects a concurrent Attach, which updates the filter before
+// it adds any entries.
 func (sw *ipv6Switch) deleteStaleEntries(c *nlx.Conn, routes []nlx.Route, prefix ula.Prefix) error {
 	var stale []netip.Addr
 	for _, r := range routes {

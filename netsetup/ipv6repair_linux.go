@@ -23,8 +23,8 @@ func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
 	return ls.withConn(func(c *nlx.Conn) error { return ls.repairIPv6(c, links) })
 }
 
-// repairIPv6 updates the endpoints among links to the current IPv6 prefix, and continues after an error. It sends no
-// netlink request while IPv6 is off.
+// repairIPv6 checks the endpoint behind each given link, and makes its IPv6 setup match the current prefix. It
+// continues after an error. It sends no netlink request while IPv6 is off.
 func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	paths := sync.OnceValues(func() (map[int]string, error) {
 		var err error
@@ -63,8 +63,10 @@ func (e *endpoint6) awaitsAttach() bool {
 	return reason == reasonNotAttached || ep.ipv6.reason == reasonNotAttached
 }
 
-// compare reports whether each end of the link matches both the recorded and the wanted IPv6 state. It needs no socket
-// in the container.
+// compare checks the endpoint's IPv6 setup, and reports for each end of the veth pair whether it is correct. The
+// container's end also counts as incorrect if the state recorded in e.ipv6 is outdated.
+//
+// All queries use the host's netlink socket, so the caller need not open e.guest.
 func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 	switch want := e.links.v6.endpointPrefix().Addr(e.Addr); {
 	case e.ipv6.portsStale:
@@ -101,7 +103,8 @@ func (e *endpoint6) hostEntriesRight() (bool, error) {
 	return hasRoute && want.isNeighbour(have.neighbour) && len(e.hostSysctls()) == 0, err
 }
 
-// repair locks out Attach, repeats the comparison, and corrects the differences.
+// repair corrects the endpoint's IPv6 setup. It blocks concurrent Attach calls while it runs. It first checks whether
+// the setup is still wrong, because the caller found the problem without holding the lock.
 func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	e.links.v6.endpoints.Lock()
 	defer e.links.v6.endpoints.Unlock()

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// isolation is the result of the last attempt to write the rules between networks.
+// isolation records the outcome of the last attempt to install the firewall rules that separate the networks.
 type isolation struct {
 	wanted *networkList
 	active *networkList          // what the kernel isolates
@@ -22,10 +22,10 @@ type isolation struct {
 // It returns the first list that the kernel accepts. If all three fail, it returns have, which stays in effect.
 func fallback(wanted, have *networkList, write func(*networkList) error) *networkList {
 	kept := slices.DeleteFunc(slices.Clone(wanted.grants), func(g Grant) bool { return !have.allows(g) })
-	known := slices.DeleteFunc(slices.Clone(wanted.named()), func(w localNetwork) bool { return !have.names(w.Prefix) })
+	known := slices.DeleteFunc(slices.Clone(wanted.named()), func(w localNetwork) bool { return !have.hasPrefix(w.Prefix) })
 	current := have.describe()
 	for _, r := range []*networkList{wanted.with(wanted.named(), kept), wanted.with(known, kept), wanted.with(wanted.named(), nil)} {
-		if !r.isolated() {
+		if !r.needsIsolation() {
 			continue
 		}
 		if reflect.DeepEqual(r.describe(), current) || !r.equal(wanted) && write(r) == nil {

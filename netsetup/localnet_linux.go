@@ -16,9 +16,12 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// This file makes forwarded ports work at 127.0.0.1 on kernels that refuse to rewrite packets. On such a kernel, the
-// sysctl route_localnet must be enabled on the outgoing link. Stellar writes the value uplinks.Opened instead of 1, so
-// that a later process can tell who enabled it.
+// This file is a fallback that makes forwarded ports work at 127.0.0.1. It applies if the kernel forbids nftables to
+// rewrite addresses without NAT, as in an unprivileged container. The outgoing link then needs the sysctl
+// route_localnet, so that the kernel routes packets with a loopback address.
+//
+// Stellar enables the sysctl by writing 2 (uplinks.Opened). The kernel treats 2 like 1, but a later agent can tell that
+// Stellar made the change.
 
 const routeLocalnet = "route_localnet"
 
@@ -27,7 +30,9 @@ func (pf *portForwards) needsLocalnet(addr netip.Addr) bool {
 	return pf.cfg.rewriteRefused && loadOrZero(&pf.wanted).LoopbackLeadsTo(addr)
 }
 
-// exposeForwarded sets route_localnet for the endpoints that need it because of a forwarded port.
+// exposeForwarded makes forwarded ports reachable at 127.0.0.1 if their target is a local container. It does so by
+// enabling route_localnet on the link to that container. It does nothing if the kernel lets nftables rewrite the
+// addresses instead.
 func (n *Network) exposeForwarded(s portforward.Spec) error {
 	var errs []error
 	for _, l := range s.Listeners {
@@ -38,11 +43,11 @@ func (n *Network) exposeForwarded(s portforward.Spec) error {
 	return errors.Join(errs...)
 }
 
-// syncLocalnet sets route_localnet where forwarded ports need it, except on the endpoint links that exposeForwarded
-// handles. The caller must hold syncMu.
+// syncLocalnet enables route_localnet on the host interfaces that carry forwarded connections from 127.0.0.1. Stellar's
+// own container links are handled by exposeForwarded instead. The caller must hold syncMu.
 //
-// The sysctl is cleared only when this node no longer listens on any forwarded port. Until then, an open connection may
-// still use the link to a port's previous target.
+// When a forwarded port gets a new target, open connections may still use the interface that leads to the old target.
+// The sysctl therefore stays enabled until this node stops listening on all forwarded ports.
 func (pf *portForwards) syncLocalnet(c *nlx.Conn, links []nlx.Link, s *PortForwardState) error {
 	inUse := pf.cfg.rewriteRefused && len(s.Spec.Listeners) > 0
 	needed := s.Host.LoopbackLinks(s.Spec)
@@ -67,7 +72,9 @@ func (pf *portForwards) hasLocalnet(l nlx.Link) bool {
 	return l.IPv4[nlx.ConfRouteLocalnet] != 0 || err == nil && all != "0"
 }
 
-// enableLocalnet installs the tc filter, and then sets route_localnet. If the filter fails, it clears the sysctl instead.
+// enableLocalnet enables route_localnet on a link. The sysctl alone would expose the host's loopback services, so
+// enableLocalnet first installs a tc filter that drops unexpected loopback packets. If the filter cannot be installed,
+// the sysctl is turned off instead.
 func (pf *portForwards) enableLocalnet(c *nlx.Conn, l nlx.Link) error {
 	err := nlx.Sequence(c.AddClsact(l.Index), nlx.Request{Op: "add tc filter", Ignore: unix.EEXIST, Send: func() error {
 		return c.FilterAddClassicBPF(localnetFilter(l.Index), tcfilter.DropUnmarkedLoopback())

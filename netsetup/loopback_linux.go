@@ -70,8 +70,11 @@ func (ls *endpointLinks) expose(ep endpoint) error {
 	return err
 }
 
-// openLoopback sets route_localnet on the bridge, unless that is already done. The tc filter must be on every current
-// and future port, because with br_netfilter a reply already has the address 127.0.0.1 when it leaves the bridge.
+// openLoopback enables route_localnet on the bridge, unless that is already done.
+//
+// The sysctl alone would let containers reach the host's loopback services. Every current and future port therefore
+// gets a tc filter that drops loopback packets. A single filter on the bridge itself would drop valid replies too,
+// because br_netfilter has already translated their address back to 127.0.0.1 at that point.
 func (b *bridge) openLoopback(c *nlx.Conn) error {
 	if b.loopback.Load() {
 		return nil

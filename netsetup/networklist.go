@@ -62,7 +62,7 @@ type networkList struct {
 	allPrefixes map[netip.Prefix][]netip.Prefix
 }
 
-// defaultOnly returns the list of a node without named networks.
+// defaultOnly returns a networkList that contains only the default network.
 func defaultOnly(c Config) *networkList {
 	return &networkList{all: []localNetwork{{NetworkSpec: NetworkSpec{Prefix: c.Network, Subnet: c.Subnet}, routed: c.routed(), gateway: c.Gateway}}}
 }
@@ -76,7 +76,7 @@ func newNetworkList(c Config, named []NetworkSpec, grants []Grant) (*networkList
 	r := defaultOnly(c).with(valid, nil)
 	var pairs []Grant
 	for _, g := range grants {
-		if !r.names(g.From) || !r.names(g.To) || r.joins(g.From, g.To) {
+		if !r.hasPrefix(g.From) || !r.hasPrefix(g.To) || r.joins(g.From, g.To) {
 			continue
 		}
 		for _, from := range r.prefixesOf(g.From) {
@@ -150,7 +150,7 @@ func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
 	}
 	for _, g := range grants {
 		switch {
-		case !r.names(g.From) || !r.names(g.To) || g.From == g.To:
+		case !r.hasPrefix(g.From) || !r.hasPrefix(g.To) || g.From == g.To:
 		case g.Port == 0 || slices.Contains(withPorts, g.Protocol):
 			r.grants = append(r.grants, g)
 		case g.Protocol == 0:
@@ -200,11 +200,11 @@ func (r *networkList) clusterRange() netip.Prefix { return r.all[0].Prefix }
 // named returns all networks but the default network.
 func (r *networkList) named() []localNetwork { return r.all[1:] }
 
-// isolated reports whether there are networks to isolate from each other.
-func (r *networkList) isolated() bool { return len(r.all) > 1 }
+// needsIsolation reports whether the list has more than one network, and therefore needs isolation rules.
+func (r *networkList) needsIsolation() bool { return len(r.all) > 1 }
 
-// names reports whether p is the prefix of a network.
-func (r *networkList) names(p netip.Prefix) bool {
+// hasPrefix reports whether any network in the list has exactly the prefix p.
+func (r *networkList) hasPrefix(p netip.Prefix) bool {
 	return p == r.clusterRange() || p.IsValid() && r.of(p.Addr()).Prefix == p
 }
 

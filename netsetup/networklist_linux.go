@@ -8,14 +8,17 @@ import (
 )
 
 // SetNetworks atomically replaces the named networks and the grants between networks. Attach then accepts addresses in
-// their subnets. Open connections that no grant allows any longer are cut in both directions.
+// each network's Subnet. If an open connection is no longer allowed, it is cut in both directions. SetNetworks is
+// idempotent. It adds no routes to other nodes' subnets.
 //
-// It is idempotent. The previous agent's networks stay until the first call. If that call precedes Ensure, Ensure
-// applies it. After any error except ErrInvalid, Run or the next call retries, and NetworkFault reports which networks
-// are unusable meanwhile.
+// A restarted agent keeps the existing networks until SetNetworks is called. A call before Ensure only stores the
+// networks and grants, and Ensure applies them.
 //
-// Detach a network's endpoints before removing the network. Remaining endpoints are blocked, even if a new network
-// reuses the prefix, until that network has a Subnet. SetNetworks adds no routes to other nodes' subnets.
+// After any error except ErrInvalid, the update is retried by Network.Run or by the next call. Meanwhile, NetworkFault
+// reports which networks are unusable.
+//
+// Detach a network's endpoints before removing the network, or their traffic will be blocked. If a new network reuses
+// the prefix, they stay blocked until the new network has a Subnet.
 func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []Grant) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -60,7 +63,7 @@ func (n *Network) NetworkFault(prefix netip.Prefix) error {
 	if err := n.links.faultAt(prefix.Addr()); err != nil {
 		return err
 	}
-	if !n.filters.isolation.Load().active.names(prefix) {
+	if !n.filters.isolation.Load().active.hasPrefix(prefix) {
 		return errors.New("its isolation rules are not installed yet")
 	}
 	return nil
@@ -77,8 +80,8 @@ func (ls *endpointLinks) faultAt(a netip.Addr) error {
 	return nil
 }
 
-// placementOf returns the network that contains a new endpoint's address. A named network cannot be used until its
-// isolation rules are installed.
+// placementOf returns the network that contains a new endpoint's address. It returns an error if the address cannot be
+// used on this node, for example because its network's isolation rules are not installed yet.
 func (ls *endpointLinks) placementOf(a netip.Addr) (localNetwork, error) {
 	if err := ls.faultAt(a); err != nil {
 		return localNetwork{}, fmt.Errorf("the network of %s has failed on this node: %w", a, err)

@@ -50,7 +50,8 @@ func (nd *nodeLinks) sync(ctx context.Context) error {
 	})
 }
 
-// ready reports, without a system call, whether nodeLinks.sync has set up all that endpoints need.
+// ready reports whether the bridge and the gateway are set up, as far as this node needs them. It uses the result of
+// the last sync, and makes no system call.
 func (nd *nodeLinks) ready() bool {
 	bridgeReady := nd.cfg.routed() || nd.bridge.ifindex() != 0
 	return bridgeReady && (nd.gateway.known.Load() || !nd.gateway.needed())

@@ -37,7 +37,7 @@ func (w *watcher) classify(typ uint16, body []byte) {
 		w.neighbour(typ == unix.RTM_DELNEIGH, body)
 	case unix.RTM_DELADDR: // lo has the gateway address
 		if index := int(nl.DeserializeIfAddrmsg(body).Index); index == loIndex || index == w.n.node.bridge.ifindex() {
-			w.suspectNode()
+			w.scheduleNodeSync()
 		}
 	case unix.RTM_NEWNETCONF:
 		index, _ := nlx.ParseNetconf(body)
@@ -45,24 +45,25 @@ func (w *watcher) classify(typ uint16, body []byte) {
 	case unix.RTM_DELQDISC, unix.RTM_DELTFILTER: // loopbackFilter may be gone, too
 		index := int(nl.DeserializeTcMsg(body).Ifindex)
 		w.suspectLink(index)
-		w.suspectFastPath(index)
+		w.tcChanged(index)
 		if w.n.forwarding.mayHaveLocalnetFilter(index) {
 			w.record(func(s *changes) { s.uplinks = true })
 		}
 	case unix.RTM_NEWQDISC:
 		if msg := nl.DeserializeTcMsg(body); msg.Handle != 0 && msg.Parent != netlink.HANDLE_CLSACT {
-			w.suspectFastPath(int(msg.Ifindex))
+			w.tcChanged(int(msg.Ifindex))
 		}
 	case unix.RTM_NEWTFILTER: // each attach adds Stellar's own filters
 		msg := nl.DeserializeTcMsg(body)
 		if priority, _ := netlink.MajorMinor(msg.Info); priority != tcfilter.Priority && priority != tcfilter.FastPathPriority {
-			w.suspectFastPath(int(msg.Ifindex))
+			w.tcChanged(int(msg.Ifindex))
 		}
 	}
 }
 
-// suspectFastPath schedules a sync of the fast path if it uses a link whose qdiscs or filters have changed.
-func (w *watcher) suspectFastPath(index int) {
+// tcChanged handles a change to a link's qdiscs or tc filters. If the fast path depends on that link, tcChanged
+// schedules a sync of the fast path.
+func (w *watcher) tcChanged(index int) {
 	if !w.n.cfg.FastPath {
 		return
 	}
@@ -73,8 +74,8 @@ func (w *watcher) suspectFastPath(index int) {
 	}
 }
 
-// suspectNode schedules a call of nodeLinks.sync.
-func (w *watcher) suspectNode() { w.record(func(s *changes) { s.node = true }) }
+// scheduleNodeSync schedules a check and repair of the node's bridge and gateway.
+func (w *watcher) scheduleNodeSync() { w.record(func(s *changes) { s.node = true }) }
 
 // suspectLink schedules a check of a link if it belongs to an endpoint.
 func (w *watcher) suspectLink(index int) {
@@ -106,7 +107,7 @@ func (w *watcher) link(typ uint16, body []byte) {
 		}
 	case l.Index == w.n.node.bridge.ifindex():
 		if typ == unix.RTM_DELLINK || !w.n.node.bridge.right(l, w.n.MTU()) {
-			w.suspectNode()
+			w.scheduleNodeSync()
 		}
 	case typ == unix.RTM_DELLINK:
 		// Immediately wake the callers that wait for this link's deletion.
@@ -135,7 +136,7 @@ func (w *watcher) route(deleted bool, body []byte) {
 		return
 	}
 	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a subnet's unreachable route
-		w.suspectNode()
+		w.scheduleNodeSync()
 	}
 	oursOnLoopback := r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST
 	if deleted && oursOnLoopback { // see syncLeaseRoutes
@@ -161,8 +162,9 @@ func (w *watcher) entriesFor(a netip.Addr) (ep endpoint, want hostEntries, ok bo
 	return ep, want, false
 }
 
-// neighbour handles notifications about FDB and neighbour entries. The kernel deletes all of a bridge's entries when the
-// bridge loses its address or goes down.
+// neighbour handles a notification about an FDB or neighbour entry. It schedules a repair if an endpoint's entry was
+// changed or deleted. Even permanent entries can disappear, because the kernel flushes them when the bridge loses its
+// address or goes down.
 func (w *watcher) neighbour(deleted bool, body []byte) {
 	e, err := netlink.NeighDeserialize(body)
 	if err != nil {
@@ -172,7 +174,7 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 		w.fdb(deleted, e)
 		return
 	}
-	if w.n.forwarding.ports.learns(e) {
+	if w.n.forwarding.ports.nextHopMACChanged(e) {
 		w.record(func(s *changes) { s.uplinks = true })
 	}
 	ep, want, ok := w.entriesFor(nlx.IP(e.IP))
@@ -227,9 +229,13 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 	return false
 }
 
-// awaitsLink reports whether to wait for a new interface's RTM_NEWLINK before reading the host again. RTM_NEWNETCONF
-// arrives earlier, but does not distinguish a container's veth from an uplink. With IPv6 on, the result is always false,
-// because any new interface may inherit forwarding.
+// awaitsLink reports whether index is a new interface that can be ignored until its RTM_NEWLINK arrives.
+//
+// The kernel announces a new interface with RTM_NEWNETCONF first. That message does not distinguish a veth from an
+// uplink, so reacting to it would rescan the host's interfaces for every new container.
+//
+// With IPv6 on, the result is always false. Any new interface may then inherit forwarding, so even a veth requires a
+// rescan.
 func (w *watcher) awaitsLink(index int) bool {
 	h := w.n.forwarding.observed.Load()
 	isInterface := index > 0                                                              // other indexes mean "all" and "default"

@@ -9,13 +9,16 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// With Spec.OwnTable the routes to Stellar's networks are not in the container's main table:
+// With Spec.OwnTable, a container reaches Stellar's networks through routing table 999 instead of the main table.
+// Docker's address pools lie inside Stellar's default network, and Docker refuses to assign an address that the main
+// table already routes. Two rules select the table:
 //
-//	32001: lookup main suppress_prefixlength 1   the other networks' subnets, which may lie inside ours
-//	32002: from 0.0.0.0/32 lookup 999            packets without a source address yet
+//	32001: lookup main suppress_prefixlength 1
+//	32002: from 0.0.0.0/32 lookup 999
 //
-// Docker refuses to assign an address that a route in the main table covers, and its pools lie inside the default
-// network. The separate table also keeps replies from Docker's address on Docker's interface.
+// The first rule gives precedence to the container's other subnets, such as Docker's, because they may lie inside a
+// Stellar prefix. The second rule matches only packets that have no source address yet. Replies from the Docker address
+// therefore still leave through Docker's interface.
 const (
 	ownTable          = sourceTableBase - 1
 	otherRulePriority = sourceRulePriority + 1
@@ -29,8 +32,9 @@ var ownTableRules = []nlx.PolicyRule{
 	{Priority: ownRulePriority, Protocol: protocol, Lookup: true, Table: ownTable, Src: netip.PrefixFrom(netip.IPv4Unspecified(), 32)},
 }
 
-// addOwnTableRules adds the missing rules. All interfaces of the container share them, and cleanGuest removes
-// them with the last interface.
+// addOwnTableRules adds the routing rules that make the container consult Stellar's separate routing table, if
+// Spec.OwnTable is set. All of the container's interfaces share these rules, so they may already exist. cleanGuest
+// removes them with the last interface.
 func (a *attachment) addOwnTableRules() error {
 	if !a.spec.OwnTable {
 		return nil

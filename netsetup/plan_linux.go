@@ -45,7 +45,8 @@ func planLink(c *nlx.Conn, have nlx.Link, want linkState) (fixes []fix) {
 	return fixes
 }
 
-// foundEntries are the entries that the host has for an address.
+// foundEntries holds the neighbour entry, route and FDB state that the host's kernel currently has for an endpoint's
+// address.
 type foundEntries struct {
 	neighbour *netlink.Neigh
 	route     *nlx.Route // the active host route for the address
@@ -101,7 +102,8 @@ func (w hostEntries) isFDB(e *netlink.Neigh) bool {
 	return pinned && e.LinkIndex == w.fdbPort && bytes.Equal(e.HardwareAddr, w.mac)
 }
 
-// isRoute reports whether a route to the address is the wanted one.
+// isRoute reports whether the kernel's route r matches the wanted route w.route. The caller must already have checked
+// that r leads to w.addr.
 func (w hostEntries) isRoute(r nlx.Route) bool {
 	if r.LinkDown = false; w.addr.Is6() {
 		return r == w.route

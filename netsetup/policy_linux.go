@@ -77,9 +77,11 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	return nil
 }
 
-// syncValidMark enables src_valid_mark on the interfaces of the given routes, so that the reverse path filter considers
-// Stellar's packet marks. On all other interfaces, it reverts Stellar's change to the sysctl. If the host has its own
-// mark-based routing rules, it enables the sysctl nowhere.
+// syncValidMark maintains the sysctl src_valid_mark, which makes the reverse path filter consider packet marks.
+//
+// The interfaces of the given routes get the sysctl, unless the host has its own mark-based routing rules. On such a
+// host, the sysctl would also affect unrelated traffic. On all remaining interfaces, syncValidMark turns the sysctl off
+// if Stellar has enabled it.
 func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute, replies []portforward.ReplyRoute) error {
 	needed := map[int]bool{}
 	for _, r := range replies {
@@ -112,7 +114,8 @@ func (fw *forwarding) syncPolicy6(c *nlx.Conn, h *hostState, opened []nlx.Link, 
 	for _, s := range fw.filters.networks.Load().subnets(false) {
 		subnets = append(subnets, prefix.Subnet(s))
 	}
-	// With all.forwarding, opened includes the interfaces of other programs' containers and VMs. Keep only the uplinks.
+	// Keep only the uplinks. If Stellar has enabled all.forwarding, the list also contains interfaces that belong to
+	// other programs' containers and VMs.
 	opened = slices.DeleteFunc(slices.Clone(opened), func(l nlx.Link) bool { return !hasLink(h.uplinks, l.Index) })
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes6, want = fw.planPolicy(h, opened, subnets, nil)

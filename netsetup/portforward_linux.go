@@ -21,8 +21,8 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// portForwards maintains the rules and reply routes of forwarded ports. forwarding.sync calls it, because both depend on
-// the host's interfaces.
+// portForwards maintains the nftables rules and reply routes for forwarded ports. The rules and routes depend on the
+// host's interfaces, so they are updated as part of forwarding.sync.
 type portForwards struct {
 	*env
 	filters *filters
@@ -183,8 +183,10 @@ func viasOf(s portforward.Spec) (all []netip.Addr) {
 	return slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return !a.IsValid() })
 }
 
-// nextHop finds the link and MAC address of an adjacent node. Without a neighbour entry it keeps the last known MAC
-// address. The nodes probe each other, so the kernel soon learns the current address.
+// nextHop finds the link and MAC address of an adjacent node.
+//
+// If the kernel has no neighbour entry for the node, nextHop reuses the previous MAC address, which may be outdated. It
+// does not stay outdated for long, because the regular probes between nodes make the kernel resolve the address again.
 func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop portforward.NextHop, ok bool) {
 	route, err := c.LookupRoute(nlx.Query{Dst: via})
 	i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Index == route.Index })
@@ -203,8 +205,9 @@ func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop 
 	return hop, true
 }
 
-// learns reports whether a neighbour entry has a new MAC address for a next hop of the forwarded ports. It makes no system call.
-func (pf *portForwards) learns(e *netlink.Neigh) bool {
+// nextHopMACChanged reports whether a neighbour entry shows that a next hop has a new MAC address. It considers only
+// the next hops that forwarded ports use, and makes no system call.
+func (pf *portForwards) nextHopMACChanged(e *netlink.Neigh) bool {
 	hop, known := loadOrZero(&pf.applied).Host.NextHops[nlx.IP(e.IP)]
 	isNextHop := known && hop.Index == e.LinkIndex
 	return isNextHop && len(e.HardwareAddr) > 0 && !bytes.Equal(hop.MAC, e.HardwareAddr)
@@ -238,7 +241,8 @@ func syncReplyRoutes(c *nlx.Conn, all []nlx.TableRoute, wanted []portforward.Rep
 	return failed, errors.Join(errs...)
 }
 
-// remotes returns the transit addresses of the nodes to which this one forwards.
+// remotes returns a /32 for each node that receives forwarded connections from this node. The /32 is that node's
+// transit address, which is the last address of its default subnet.
 func (pf *portForwards) remotes() (prefixes []netip.Prefix) {
 	for _, a := range loadOrZero(&pf.applied).Spec.Remotes() {
 		prefixes = append(prefixes, single(a))
@@ -269,7 +273,8 @@ func (pf *portForwards) forgetStale() error {
 	return err
 }
 
-// cleanup removes the routes and the settings of syncLocalnet. The next forgetStale deletes the connections. syncMu is held.
+// cleanup removes all forwarded ports, including their reply routes and route_localnet settings. Open connections to
+// these ports end at the next call of forgetStale. The caller must hold syncMu.
 func (pf *portForwards) cleanup(c *nlx.Conn, h *hostState) error {
 	pf.wanted.Store(nil)
 	pf.applied.Store(nil)

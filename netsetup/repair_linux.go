@@ -65,7 +65,7 @@ func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 			errs = append(errs, guardLoopback(c, l.Index))
 		}
 		if len(planLink(c, l, want)) > 0 {
-			// The listing may show an attach in progress that has finished since.
+			// Read the link again before repairing it, because l may be a snapshot from the middle of an Attach.
 			now, err := existingLinks(c, []int{l.Index})
 			if errs = append(errs, err); len(now) == 0 {
 				continue
@@ -101,9 +101,11 @@ func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 	return errors.Join(errs...)
 }
 
-// harden disables IPv6 on host-side interfaces. That protects the host if a port is removed from the bridge or the
-// source filter is deleted. While IPv6 is on, a routed interface needs IPv6, so harden only disables router
-// advertisements there.
+// harden sets disable_ipv6 on the endpoints' host-side interfaces. This shields the host from containers' IPv6 packets
+// even if an interface is removed from the bridge, or the source filter is deleted.
+//
+// If Stellar gives containers IPv6 addresses, routed interfaces must carry IPv6 traffic. harden then only makes those
+// interfaces ignore router advertisements.
 func (ls *endpointLinks) harden(eps []endpoint) error {
 	if !ls.hasIPv6 || len(eps) == 0 {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// This file has the netlink requests that attach and repair combine with nlx.Sequence. All are idempotent except
-// addRoute, whose callers decide how to treat an existing route.
+// This file builds the netlink requests for attaching and repairing endpoints. Callers run them with nlx.Sequence. All
+// requests are idempotent except addRoute, whose callers decide how to treat an existing route.
 
 func setUp(c *nlx.Conn, index int) nlx.Request {
 	return nlx.Request{Op: "set link up", Send: func() error { return c.LinkSetUp(nlx.ByIndex(index)) }}
@@ -48,8 +48,8 @@ func setSysctls(c *nlx.Conn, index int, settings ...nlx.Setting) nlx.Request {
 	return nlx.Request{Op: "set sysctls", Send: func() error { return c.LinkSetIPv4Conf(index, settings...) }}
 }
 
-// disableLinkLocal keeps a link from generating an IPv6 link-local address when it comes up.
-// A kernel without IPv6 refuses it.
+// disableLinkLocal keeps a link from generating an IPv6 link-local address when it comes up. The request fails on a
+// kernel without IPv6, so check for IPv6 support first.
 func disableLinkLocal(c *nlx.Conn, index int) nlx.Request {
 	return nlx.Request{Op: "disable IPv6 link-local address", Send: func() error {
 		return c.LinkSetIP6AddrGenMode(nlx.ByIndex(index), nl.IN6_ADDR_GEN_MODE_NONE)

@@ -14,15 +14,15 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// Images and proxy configurations name Docker's DNS server, 127.0.0.11. With Spec.DockerResolver, the
-// container's namespace has:
+// Some images and proxy configurations hard-code the address of Docker's DNS server, 127.0.0.11. Spec.DockerResolver
+// redirects their queries to Stellar's DNS server, using a route and a NAT rule inside the container:
 //
 //	local 127.0.0.11 dev lo table local src ADDR
 //	table ip stellar { chain dns { type nat hook output; ip daddr 127.0.0.11 th dport 53 dnat to DNS } }
 //
-// The route gives a query the endpoint's address as its source. So no packet on the link has a loopback
-// address, route_localnet stays off, and the kernel keeps others from the container's loopback. No socket
-// is involved, so the container can bind port 53.
+// The route gives each query the endpoint's address as its source, so no packet leaves with a loopback address.
+// route_localnet can therefore stay off, and the container's loopback services remain unreachable from outside. The
+// redirection needs no listening socket, so the container can still bind port 53.
 
 func (a *attachment) addDockerResolver() error {
 	if !a.spec.DockerResolver || !a.links.cfg.DNS {

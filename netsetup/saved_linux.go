@@ -13,8 +13,10 @@ import (
 )
 
 // DiscardSavedTables deletes Stellar's nftables tables if no agent has set up the network namespace since boot. Such
-// tables come from a saved ruleset, and may be weeks old. -1 selects the calling thread's namespace. A Network calls
-// this function itself before it reads or writes a table.
+// tables come from a saved ruleset, and may be weeks old. A Network calls this function itself before it reads or
+// writes a table.
+//
+// The namespace argument is a file descriptor, or -1 for the calling thread's namespace.
 func DiscardSavedTables(namespace int) error {
 	if err := discardSavedTables(namespace); err != nil {
 		return fmt.Errorf("discard saved nftables tables: %w", err)
@@ -39,9 +41,9 @@ func discardSavedTables(namespace int) error {
 	if err != nil {
 		return err
 	}
-	// Keep the restrictions only for interfaces that currently forward. Such interfaces can exist if somebody has
-	// deleted the bridge. The other entries are obsolete: either they come from a saved ruleset, or somebody has
-	// disabled forwarding.
+	// The tables may be current after all: if somebody has deleted the bridge, the host only looks freshly booted. Its
+	// uplinks then still forward, so keep the rules that limit their forwarding to containers. An uplink's IPv4 entry
+	// is obsolete if its forwarding is off, whether because of a reboot or a manual change.
 	var opened []nlx.Link
 	var opened6 ipv6Transit
 	for _, l := range links {

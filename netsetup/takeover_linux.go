@@ -70,8 +70,11 @@ func (fs *filters) adoptNetworks(installed noderules.Networks) *networkList {
 	return r
 }
 
-// adoptEndpoints returns the host's endpoints. It takes their MAC addresses from the previous agent's source filter. An
-// endpoint in a named network is omitted if that network has no isolation rules.
+// adoptEndpoints returns the existing endpoints that the source filter must keep allowing after a restart. It takes
+// their MAC addresses from the previous agent's filter.
+//
+// If a named network has no isolation rules, nothing would keep its endpoints out of other networks. They are therefore
+// omitted, so that the filter blocks them.
 func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.Endpoint, isolated *networkList) map[string]noderules.Endpoint {
 	leftovers := map[string]bool{}
 	for _, ep := range fs.table.all() {
@@ -82,7 +85,8 @@ func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.En
 	return endpoints
 }
 
-// describeCurrent fills in the parts of a node that follow from the host's interfaces and routes. syncMu is held.
+// describeCurrent reads the host's interfaces and routes, and uses them to set node.Opened, node.Forwards and
+// node.SourceRoutes. The caller must hold syncMu.
 func (fw *forwarding) describeCurrent(c *nlx.Conn, node *noderules.Node) error {
 	if err := fw.adoptOpened(); err != nil {
 		return err
@@ -111,8 +115,9 @@ func (fw *forwarding) describeCurrent(c *nlx.Conn, node *noderules.Node) error {
 	return nil
 }
 
-// describeCurrent describes the managed Docker bridges that appear in the previous agent's rules. It returns nil if
-// that agent had no rules for Docker.
+// describeCurrent returns the Docker bridges and leases for this process's first ruleset. It reads them from the host's
+// current links. A bridge is included only if the installed rules already cover it, so that a restart allows no new
+// traffic. The result is nil if no rules for Docker are installed.
 func (d *dockerBridges) describeCurrent(c *nlx.Conn, links []nlx.Link, installed noderules.Installed, networks *networkList) (*noderules.Docker, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -40,7 +40,8 @@ func policyRules(c *nlx.Conn, family int) ([]nlx.PolicyRule, error) {
 	return list, ignoreErrno(err, unix.EOPNOTSUPP, unix.EAFNOSUPPORT)
 }
 
-// observeHost selects the IPv4 uplinks, and stores the result in observed.
+// observeHost returns a snapshot of the host's IPv4 configuration, including which interfaces are uplinks. It also
+// caches the snapshot in fw.observed.
 func (fw *forwarding) observeHost(c *nlx.Conn) (*hostState, error) {
 	h, err := fw.readHost(c, unix.AF_INET)
 	if err != nil {
@@ -82,7 +83,8 @@ type forwardingState struct {
 	sourceRoutes, sourceRoutes6 []uplinks.SourceRoute // the routes for which the ruleset marks replies
 }
 
-// sync updates the ruleset and enables forwarding on the uplinks. An interface is restricted before it begins to forward.
+// sync updates the nftables rules, and then enables forwarding on the uplinks. The rules come first because they limit
+// these uplinks to forwarding Stellar's traffic.
 func (fw *forwarding) sync(ctx context.Context) error {
 	if err := fw.shared(ctx, fw.syncLocked); err != nil {
 		return fmt.Errorf("nftables table %s: %w", layout.Table, err)
@@ -138,11 +140,12 @@ func planOpened(h *hostState) []nlx.Link {
 	return opened
 }
 
-// toOpen is like planOpened, but also detects that another program has just enabled ip_forward. The caller must hold
-// syncMu.
+// toOpen returns the interfaces on which Stellar must enable forwarding and restrict it to Stellar's traffic. The
+// caller must hold syncMu.
 //
-// Such a program wants all interfaces to forward, so toOpen omits the interfaces that Stellar has managed so far. It
-// also sets their forwarding sysctl to 1, in case a concurrent write by Stellar has overwritten the program's value.
+// If another program has just enabled ip_forward, that program expects unrestricted forwarding on all interfaces.
+// Stellar then gives up the interfaces that it has managed so far, and toOpen omits them. It also sets their forwarding
+// sysctl to 1, in case a concurrent write by Stellar has overwritten the program's value.
 func (fw *forwarding) toOpen(h *hostState) (opened []nlx.Link, err error) {
 	err = fw.inHost(func() error {
 		global, err := readSysctl(sysctlForward)
@@ -170,8 +173,9 @@ func hasLink(links []nlx.Link, index int) bool {
 	return slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Index == index })
 }
 
-// adoptOpened sets forwarding to uplinks.Opened on the interfaces where an earlier release has set it to 1. It changes
-// nothing if other programs depend on that forwarding. syncMu is held.
+// adoptOpened migrates the forwarding sysctls that an early release has enabled. Those releases wrote 1, whereas
+// Stellar now writes 2 (uplinks.Opened) so that it can recognise its own changes. adoptOpened leaves the value at 1 if
+// other programs depend on the forwarding. The caller must hold syncMu.
 func (fw *forwarding) adoptOpened() error {
 	if fw.state.adopted {
 		return nil
@@ -216,8 +220,10 @@ func (fw *forwarding) open(opened []nlx.Link) error {
 	})
 }
 
-// swapConf is a compare-and-swap for an interface's sysctl, and must run in the host namespace. It writes to /proc,
-// because netlink would refuse uplinks.Opened and would leave LRO on, which breaks forwarding.
+// swapConf is a compare-and-swap for an interface's IPv4 sysctl. It must run in the host namespace.
+//
+// It writes to /proc instead of using netlink, for two reasons. Netlink rejects the value 2 (uplinks.Opened), with
+// which Stellar marks its changes. Netlink also leaves large receive offload (LRO) enabled, which breaks forwarding.
 func swapConf(ifname, key string, from, to int) (changed bool, err error) {
 	path := sysctlConf4(ifname, key)
 	if now, err := readSysctl(path); err != nil || now != strconv.Itoa(from) {

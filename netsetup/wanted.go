@@ -35,12 +35,17 @@ const hostMetric6 = 1024
 var IPv6Gateway = netip.MustParseAddr("fe80::1")
 
 // quietPort holds the flags for the bridge's ports. The bridge has static MAC entries and answers ARP itself, so it
-// neither learns nor floods. GroupFwdMask sends link-local multicast through the source filter, except pause frames,
-// which the bridge always drops.
+// neither learns nor floods.
+//
+// GroupFwdMask makes the bridge treat link-local multicast like other traffic, so that it cannot bypass Stellar's check
+// for spoofed source addresses. The mask omits bit 1, which stands for pause frames, because the bridge always drops
+// those.
 var quietPort = nlx.BridgePort{ProxyARP: true, ProxyARPWiFi: true, GroupFwdMask: 0xffff &^ (1 << 1)}
 
-// routedSettings lists the sysctls of a routed host-side interface, except route_localnet. The sysctl for all interfaces
-// can loosen rp_filter, so the ruleset checks source addresses too.
+// routedSettings lists the sysctls of a routed host-side interface, except route_localnet.
+//
+// The strict rp_filter in this list is not enough to prevent spoofing, because net.ipv4.conf.all.rp_filter=2 overrides
+// it. The nftables rules therefore check source addresses too.
 var routedSettings = []nlx.Setting{
 	{Number: nlx.ConfForwarding, Value: 1},
 	{Number: nlx.ConfRPFilter, Value: 1},
@@ -67,7 +72,7 @@ type endpointState struct {
 	ipv4, ipv6 familyState // ipv6 is zero while IPv6 is off
 }
 
-// linkState is the wanted state of a host end.
+// linkState is the wanted configuration of an endpoint's host-side veth interface.
 type linkState struct {
 	alias    string
 	mac      net.HardwareAddr

@@ -37,8 +37,8 @@ func (a *activity) signal() {
 	}
 }
 
-// observe signals on every observation from hashicorp/raft. It uses the observer's filter function instead of a
-// channel, because a full channel would drop observations.
+// observe arranges for the waiting goroutines to wake whenever hashicorp/raft reports an event. It hooks into the
+// observer's filter function instead of using a channel, because a full channel would drop events.
 func (a *activity) observe(r *raft.Raft) {
 	r.RegisterObserver(raft.NewObserver(nil, false, func(*raft.Observation) bool {
 		a.signal()

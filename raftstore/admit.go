@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// limitsLevel is the first level whose leaders enforce the limits of package ipam.
+// limitsLevel is the compatibility level (see ipam.Version.Level) that introduced size limits for the ipam tables. A
+// leader that runs an older release does not enforce them.
 const limitsLevel = 3
 
 // admission enforces the table limits under concurrent proposals, by counting the commands in flight as if they were
@@ -26,9 +27,11 @@ type admission struct {
 	landed   chan struct{}               // closed when any envelope in flight completes; nil if nobody is waiting
 }
 
-// admit checks an envelope against the table limits on the leader. If the envelope exceeds a limit only together with
-// commands in flight, admit waits for those commands, because they may fail. After a successful call, the caller must
-// call release once the entry is applied or has failed.
+// admit checks that an envelope's commands would not grow an ipam table beyond its size limit. It runs on the leader.
+//
+// Commands that are still in flight count towards the limits. If the envelope would fit without them, admit waits for
+// their outcome, because they may fail. If admit succeeds, the caller must call release once the envelope has been
+// applied or has failed.
 func (s *Store) admit(ctx context.Context, r *raft.Raft, env ipam.Envelope) (release func(), err error) {
 	if !env.Grows() {
 		return func() {}, nil
@@ -62,7 +65,8 @@ func (s *Store) tryAdmit(env *ipam.Envelope) (landed <-chan struct{}, err error)
 	}
 	fits := false
 	s.View(func(st *ipam.State) {
-		// A command in flight that is already applied adds no rows, so it is not counted twice.
+		// A command stays in a.inFlight for a moment after Raft has applied it. It does not count twice towards the
+		// limits, because Admit counts only the table rows that st does not have yet.
 		if fits = st.Admit(all...) == nil; !fits {
 			err = st.Admit(env.Commands...)
 		}

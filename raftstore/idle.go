@@ -17,13 +17,15 @@ import (
 // nothing while a peer's heartbeats are late.
 
 const (
-	// maxIdleDelay bounds the delay of a redundant message.
+	// maxIdleDelay is how long an idle leader may hold back an AppendEntries request that tells the peer nothing new.
 	maxIdleDelay = 2 * time.Second
-	// After a message to a peer is late or fails, the pipeline sends to that peer without delay for lateMemory.
+	// lateMemory is how long a peer's connection counts as unreliable after a late or failed message. During that time,
+	// no request to the peer is held back.
 	lateMemory = 10 * time.Second
 )
 
-// stored is called after each append to the log.
+// stored records the index of the last log entry after an append. It also wakes the pipelines that are holding back a
+// request, so that the new entries are replicated at once.
 func (t *transport) stored(last uint64) {
 	t.lastIndex.Store(last)
 	t.activity.signal()

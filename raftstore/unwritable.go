@@ -82,12 +82,12 @@ func (s *Store) showWithoutRaft(ctx context.Context) {
 	}
 }
 
-// fetchWhileUnwritable periodically fetches the state for View from other servers while writes to the log fail. Raft
-// applies no entries during that time. keepCurrent does not detect the problem, because the leader's heartbeats still
-// arrive.
+// fetchWhileUnwritable keeps View up to date while the Raft log cannot be written. Raft applies no entries during that
+// time, so the state is periodically fetched from another server instead. The usual catch-up loop, keepCurrent, does
+// not notice the problem, because the leader's heartbeats still arrive.
 //
-// The loop runs until ctx ends, because writes can begin to fail at any time. Even on a disk that is full at startup,
-// they succeed until the log file runs out of free pages.
+// fetchWhileUnwritable runs until ctx ends, because writes can begin to fail at any time. For example, a node can start
+// normally on a full disk, and fail only after it has used up the free pages inside its log file.
 func (s *Store) fetchWhileUnwritable(ctx context.Context) {
 	for chans.Wait(ctx, chans.NextTick(refetchInterval)) {
 		if stats := s.QuickStats(); stats.DiskError != nil {

@@ -59,9 +59,11 @@ func (w Wants) ownIPv6() []netip.Prefix {
 	return ipv6Subnets(w.IPv6, append([]netip.Prefix{w.Subnet}, w.Own...)...)
 }
 
-// withIPv6 adds the IPv6 routes to goals, which must be the result of desired(w). The returned Wants includes the IPv6
-// prefix as an additional network. An unreachable route for the whole prefix rejects packets to peers that have no
-// path.
+// withIPv6 extends the wanted IPv4 routes in goals with their IPv6 counterparts. goals must be the result of
+// desired(w).
+//
+// It adds a route to each peer's IPv6 subnet. It also adds an "unreachable" route for the cluster's whole prefix
+// w.IPv6, so that packets are rejected if a peer has no path. The returned Wants lists w.IPv6 as an additional network.
 func withIPv6(w Wants, goals []goal) (Wants, []goal) {
 	prefix := ula.From(w.IPv6)
 	if !prefix.IsValid() {

@@ -19,8 +19,11 @@ const (
 	sendRedirects   = "send_redirects"
 )
 
-// noRedirects disables the sysctl acceptRedirects or sendRedirects for a device. To stop sending redirects, also call
-// it for the device "all", because the kernel sends them if either value is enabled.
+// noRedirects stops a device from accepting or sending ICMP redirects. The argument `what` names the sysctl to clear:
+// acceptRedirects or sendRedirects.
+//
+// The kernel sends redirects as long as they are enabled for the device or for "all". To stop sending them, also call
+// noRedirects for "all".
 func (k *kernel) noRedirects(device, what string) error {
 	path := confPath(device, what)
 	return k.inNamespace(func() error {

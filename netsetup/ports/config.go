@@ -39,7 +39,9 @@ type Config struct {
 	FD int
 	// Repaired is called after another program's change to the tables has been undone. It must not block.
 	Repaired func()
-	// Moved is called when the owner should call Publisher.Forget. It must not block.
+	// Moved is called when a published port may lead to a different container than before, or an IPv6 port has failed
+	// to open. It must not block. It should schedule a call of Publisher.Forget, which deletes outdated conntrack
+	// entries and retries the failed ports.
 	Moved func()
 }
 

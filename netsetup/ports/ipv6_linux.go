@@ -110,7 +110,8 @@ func (p *Publisher) askIPv6(to netip.Addr, asked []publish.Port) error {
 	return nil
 }
 
-// retryIPv6 opens the ports that askIPv6 could not.
+// retryIPv6 tries again to publish the IPv6 ports that failed to open earlier. Ports that still fail stay queued for
+// the next call.
 func (p *Publisher) retryIPv6() (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,8 +152,8 @@ func (p *Publisher) openIPv6(to netip.Addr, asked []publish.Port, hasAddr bool) 
 	return nil
 }
 
-// freeIPv6 returns a *HeldError if a new IPv6-only port is already in use. A dual-stack port causes no error, because it
-// can still be published for IPv4. p.mu is held.
+// freeIPv6 checks that the newly requested IPv6-only ports are free, and returns a *HeldError if one is in use. It
+// skips dual-stack ports, because they can still be published for IPv4. The caller must hold p.mu.
 func (p *Publisher) freeIPv6(to netip.Addr, asked []publish.Port) error {
 	added := slices.DeleteFunc(slices.Clone(asked), func(port publish.Port) bool {
 		return port.ServesIPv4() || slices.Contains(p.v6.asked[to], port)
@@ -169,8 +170,9 @@ func (p *Publisher) freeIPv6(to netip.Addr, asked []publish.Port) error {
 	return err
 }
 
-// heldIPv6 returns an error for each port that another container or program uses for IPv6. A port that the container has
-// already opened stays with the container. p.mu is held.
+// heldIPv6 checks whether the container with the address `to` can publish ports for IPv6. It returns an error for each
+// port that another container or program uses. If a port is already open for `to`, a program that began using it later
+// causes no error. The caller must hold p.mu.
 func (p *Publisher) heldIPv6(to netip.Addr, ports []publish.Port) (map[publish.Port]*HeldError, error) {
 	held := map[publish.Port]*HeldError{}
 	added := map[publish.Port]publish.Port{} // maps the IPv6 part of each new port to the requested port

@@ -17,11 +17,14 @@ type borrowing struct {
 	returned chan struct{}
 }
 
-// Borrow returns an address for a temporary endpoint that does not outlive this process. It picks the highest unused
-// address other than except, or a released address if none is unused. It stores nothing and needs no leader.
+// Borrow returns an address for a temporary endpoint that does not outlive this process. It stores nothing and needs no
+// leader.
 //
-// Borrowing does not affect which address Bind picks. If Bind picks the borrowed address, it calls revoke, which must
-// not block, and waits for giveBack. Call giveBack exactly once, after removing the address from its interface.
+// Borrow picks the highest address that has no lease record. If every address has one, it picks an address whose lease
+// has been released. It never returns the address passed as `except`.
+//
+// Borrowing does not affect which address Bind picks. If Bind picks the borrowed address, it calls revoke and then
+// waits for giveBack. revoke must not block. Call giveBack exactly once, after removing the address from its interface.
 func (h *Holder) Borrow(except netip.Addr, revoke func()) (a netip.Addr, giveBack func(), err error) {
 	return h.BorrowIn(h.cfg.Subnet.Prefix, except, revoke)
 }
@@ -60,7 +63,8 @@ func (h *Holder) BorrowBroadcast() (a netip.Addr, giveBack func(), err error) {
 	return a, h.markBorrowed(a, func() {}), nil
 }
 
-// markBorrowed records a borrowed address. The caller holds h.mu.
+// markBorrowed records that a temporary endpoint uses the address a. If Bind needs the address, it calls revoke and
+// waits. The returned function deletes the record and lets Bind continue. The caller must hold h.mu.
 func (h *Holder) markBorrowed(a netip.Addr, revoke func()) (giveBack func()) {
 	b := &borrowing{revoke: revoke, returned: make(chan struct{})}
 	h.borrowed[a] = b

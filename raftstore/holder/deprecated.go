@@ -1,6 +1,6 @@
 package holder
 
-// Held is an owner's lease.
+// Held is the former name of Lease.
 //
 // Deprecated: Use Lease.
 type Held = Lease

@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// claimInterval is how often a holder checks whether its subnet has been reclaimed after a recovery.
+// claimInterval is how often a Holder checks whether this node has regained its subnet after a cluster recovery.
 const claimInterval = 200 * time.Millisecond
 
 // awaitsClaim reports whether the holder must wait for its subnet to be reclaimed after a recovery. If the holder made
@@ -37,9 +37,11 @@ func (h *Holder) awaitsClaim() bool {
 	return false
 }
 
-// bindClients adds the leases of restored WireGuard clients to the journal, and reports whether it added any. The
-// holder releases any lease that is missing from the journal, so the clients would be deleted without this step. A
-// client is skipped if a container now uses its address.
+// bindClients calls Bind for each WireGuard client that has a lease in the cluster's state but not in the local
+// journal. Such clients exist after a restore. It reports whether it bound any.
+//
+// Bind adds the lease to the journal. Without this step, the caller would release the lease as unused, and releasing a
+// client's lease deletes the client. A client is skipped if a container now uses its address.
 func (h *Holder) bindClients(ctx context.Context, have map[netip.Addr]ipam.Lease) (bound bool, err error) {
 	for addr, l := range have {
 		if l.Owner.Kind != ipam.OwnerClient || l.State == ipam.Cooling {

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// How long a peer has to answer a handshake before it is dialled again. The kernel itself repeats
-// a handshake every five seconds.
+// These timeouts say how long to wait for a handshake response before dialling the peer again. They are independent of
+// the kernel's own retries, which happen every five seconds.
 const (
 	firstTimeout = 500 * time.Millisecond
 	quickTimeout = time.Second // applies to the first quickTries dials, except the very first
 	quickTries   = 4
-	// cycleTimeout applies after the quick dials, until every endpoint has been tried.
+	// cycleTimeout is the wait between dials while the node cycles through the peer's endpoints. It applies after the
+	// first quickTries dials, until every endpoint has been tried.
 	cycleTimeout = 2 * time.Second
 	// After every endpoint has been tried, a node behind a NAT uses natTimeout, because the peer cannot dial back.
 	// Other nodes use lastTimeout.
@@ -31,9 +32,9 @@ const (
 	suspectTimeout = 500 * time.Millisecond
 	// minRedialInterval is the time that must pass after a dial before an unanswered probe can trigger another dial.
 	minRedialInterval = 5 * time.Second
-	// maxSilence limits how long a peer with Redials set may stay silent. After that time, the peer is removed from the
-	// device and added again. This reset is needed if the peer's clock has stepped back, because WireGuard then rejects
-	// its handshakes.
+	// maxSilence is how long a peer may stay silent before it is removed from the device and added again. The limit
+	// applies only to peers that reconnect by themselves (Peer.Redials). The reset helps if the peer's clock has
+	// stepped back, because the local device would otherwise reject the peer's handshakes as too old.
 	maxSilence = keepaliveBehind + 3*time.Second
 )
 
@@ -156,13 +157,16 @@ const (
 	newPort                      // a random port
 )
 
-// newPortTurn makes every third dial use a new source port. Every second dial goes to the most likely endpoint, so the
-// number must be odd. With an even number, that endpoint might never be tried from a new port.
+// newPortTurn makes one dial in three use a new source port. Its value must be odd, because dials alternate between the
+// most likely endpoint and the other endpoints. An even value would stay in step with that alternation, so the most
+// likely endpoint might never be tried from a new port.
 const newPortTurn = 3
 
-// sourcePort chooses the source port for the latest dial. A router may have a bad NAT entry for the flow, and each dial
-// from the same port keeps that entry alive. After every endpoint has been tried, some dials therefore use a new port.
-// The other dials keep the device's port, because a firewall may allow only that port.
+// sourcePort chooses the source port for the dial that attempt.dial has just recorded.
+//
+// The port stays unchanged until every endpoint has been tried. If the peer still does not answer, a router may have a
+// bad NAT entry, which each dial from the same port keeps alive. From then on, one dial in newPortTurn uses a random
+// port to get a fresh entry. The rest use WireGuard's listening port, because a firewall may allow only that port.
 func (a *attempt) sourcePort(p Peer) sourcePort {
 	switch {
 	case len(p.At) == 0 || a.tries <= quickTries+2*len(p.At):
@@ -173,8 +177,8 @@ func (a *attempt) sourcePort(p Peer) sourcePort {
 	return devicePort
 }
 
-// dial records a new try and returns the endpoint to dial, or zero if no endpoint is known. Every second try goes to
-// the most likely endpoint.
+// dial records a new try and returns the endpoint to dial, or zero if no endpoint is known. Tries alternate between the
+// most likely endpoint and the others. If A is the most likely of three endpoints, the order is A, B, A, C.
 func (a *attempt) dial(p Peer, h has, now time.Time) (at netip.AddrPort) {
 	incomplete := h.Received > 0 && h.stamp.IsZero()
 	if h.Received > 0 || len(p.At) == 0 {

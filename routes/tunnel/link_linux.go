@@ -20,7 +20,8 @@ var sysctls = []nlx.Setting{
 	{Number: nlx.ConfRPFilter, Value: 2}, {Number: nlx.ConfSendRedirects, Value: 0}, {Number: nlx.ConfAcceptRedirects, Value: 0},
 }
 
-// ensure creates or repairs the device. created is true if the device's interface index has changed.
+// ensure creates or repairs the device. It reports whether the device is new since the last call. A new device is
+// recognised by its interface index, so it also counts if another program has recreated it.
 func (d *Device) ensure() (created bool, err error) {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -59,7 +60,7 @@ func createLink(c *nlx.Conn, name string) error {
 	return nil
 }
 
-// setKey sets the device's private key and port, if they differ.
+// setKey gives the device the configured private key and listening port, unless it already has both.
 func (d *Device) setKey() error {
 	dev, err := d.wg.Device(d.cfg.Name)
 	if errors.Is(err, os.ErrNotExist) {

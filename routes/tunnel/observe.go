@@ -9,16 +9,16 @@ import (
 // even if the handshake never completes.
 const initiationSize = 148
 
-// has holds the WireGuard device's current state for one peer.
+// A value of type `has` describes one peer as the WireGuard device currently sees it.
 type has struct {
 	Contact
 	subnets   []netip.Prefix
 	keepalive time.Duration
 	// stamp is the wall-clock time of the last handshake, as the device reports it.
 	stamp time.Time
-	// inherited is the time at which this process first read the device, or zero if a handshake has happened since. It
-	// is also zero if there was never a handshake. While inherited is set, Handshake is only an estimate, because the
-	// clock may have stepped before that first reading.
+	// inherited is nonzero only if the peer's latest handshake happened before this process first read the device. It
+	// holds the time of that first reading. Handshake is then only an estimate, because the wall clock may have stepped
+	// between the handshake and the reading.
 	inherited time.Time
 }
 
@@ -64,8 +64,8 @@ func rebase(t, now time.Time) time.Time {
 	return t
 }
 
-// expired reports whether the peer certainly has no session. A session from before this process started has an unknown
-// age, so it is given a full lifetime from the first reading.
+// expired reports whether the peer certainly has no session. If a session predates this process, its age is unknown. It
+// is then assumed to have begun when this process first read the WireGuard device's state.
 func (h has) expired(now time.Time) bool {
 	return !h.Alive(now) && now.Sub(h.inherited) >= fresh
 }

@@ -18,9 +18,12 @@ const (
 	dynamicPorts     = 1<<16 - firstDynamicPort
 )
 
-// setSourcePort sets the source port for a dial that passes through a NAT. It applies a new port by adding source NAT
-// to that flow's conntrack entry, which needs no firewall rule. The device keeps its listening port, so other peers,
-// port forwards and both hosts' firewall rules keep working.
+// setSourcePort makes packets to the dialled endpoint leave from the port that c.source selects. It does nothing unless
+// this node appears to be behind a NAT router.
+//
+// To change the port, it creates a local conntrack entry that rewrites the packets to that endpoint. No firewall rule
+// is needed for this. The device keeps its listening port, so other peers, port forwards and both hosts' firewall rules
+// keep working.
 func (d *Device) setSourcePort(c change) error {
 	if c.source == samePort || !c.at.Addr().Is4() {
 		return nil
