@@ -25,8 +25,9 @@ type connection struct {
 // connections are indexed by the name of the Docker network.
 type connections map[string]connection
 
-// isolation holds the settings that decide whether a Docker network may be connected. Docker never changes the settings of a
-// network, so they can be cached by network ID.
+// isolation holds the settings by which a Docker network restricts its containers' traffic. Connecting the network to a
+// Stellar network must preserve these restrictions. Docker never changes a network's settings, so they can be cached by
+// network ID.
 type isolation struct {
 	ID          string `json:"id"`
 	Internal    bool   `json:"internal,omitempty"`
@@ -47,8 +48,9 @@ type mismatch struct {
 
 func (m mismatch) found() bool { return m.cause != "" }
 
-// mismatchWith checks that a connection to s would not weaken the isolation of either network. s is zero if the Stellar
-// network is yet to be created.
+// mismatchWith returns the reason why a Docker network with these settings must not be connected to the Stellar network
+// s. For example, if only one of the two is internal, connecting them would weaken its isolation. The result is zero if
+// the networks are compatible. Pass a zero s if the Stellar network does not exist yet.
 func (i isolation) mismatchWith(s StellarNetwork) mismatch {
 	switch {
 	case i.ICCDisabled:

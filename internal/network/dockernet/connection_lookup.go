@@ -49,8 +49,11 @@ func (k *Keeper) ConnectedNetwork(ctx context.Context, dockerName, dockerNetwork
 	return c.Network, nil
 }
 
-// mayInclude reports whether a container's network could be connected. Before a container's first start, ref may be
-// an abbreviated network ID instead of a name.
+// mayInclude is a quick check that saves a call to dockerd. It returns false if a container's Docker network is
+// certainly not among the connected networks.
+//
+// The argument ref is normally the network's name, but it can be an abbreviated ID before the container's first start.
+// A ref that looks like an ID therefore counts as a possible match.
 func (all connections) mayInclude(ref, id string) bool {
 	_, nameMatches := all[ref]
 	_, idMatches := all.withID(id)
@@ -77,7 +80,8 @@ func (d daemon) findNetwork(ctx context.Context, ref string) (network, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	// Inspecting one network would also read its endpoints, which a starting container may have locked.
+	// List all networks instead of inspecting just one. An inspection could block, because it also reads the network's
+	// endpoints, and a starting container may have locked them.
 	var all []network
 	if err := d.Get(ctx, "/networks", "", &all); err != nil {
 		return network{}, err

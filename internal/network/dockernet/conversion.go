@@ -22,8 +22,8 @@ type replacement struct {
 	Targets []network `json:"targets"`
 	// Failure says why the preferred target was given up.
 	Failure string `json:"failure,omitempty"`
-	// Abandoned means that the current network is kept, because a step has failed or because removing the network would
-	// harm a container.
+	// Abandoned is true if the agent has given up on this replacement, and leaves the existing network in place. That
+	// happens if a Docker call keeps failing, or if removing the network would harm a container.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Automatic is true if background maintenance (Keeper.round) started the replacement. An automatic replacement
 	// affects no containers. If it fails, the error is not saved in record.Obstacle, because that would prevent
@@ -70,7 +70,9 @@ func replace(from network, targets ...network) *replacement {
 	return &replacement{From: from, Targets: targets}
 }
 
-// restorationsOf returns the candidates for recreating a removed network, in order of preference.
+// restorationsOf returns the network definitions to try, in order, when the removed network n has to be restored. The
+// first is an exact copy. For an ordinary Docker network, a second definition lets Docker pick the subnet, in case the
+// old subnet is no longer free.
 func restorationsOf(n network) []network {
 	if n.isManaged() {
 		return []network{n}
@@ -117,8 +119,8 @@ func (c *conversion) member(id string) *member {
 	return nil
 }
 
-// lacksMembers reports whether c.Members is out of date, because a user has created or started a container during the
-// conversion. It considers only the networks that still have to be removed.
+// lacksMembers reports whether c.Members is out of date. A user can create or start a container while the conversion is
+// running. If the container's network is about to be removed, the conversion must record that container first.
 func (c *conversion) lacksMembers(h host) bool {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
@@ -210,8 +212,11 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	return changed
 }
 
-// fail handles a step that Docker keeps rejecting. Depending on the step, it abandons the replacement, falls back to
-// the next target, or gives up on the container.
+// fail changes the plan after Docker has repeatedly rejected the step s:
+//   - If the old network cannot be emptied or removed, or its placeholder cannot be created, the old network stays.
+//   - If the new network cannot be created, the conversion tries the next fallback in replacement.Targets. It does the
+//     same if a container cannot connect to a new managed network or start in it.
+//   - If a container's step fails and no fallback applies, the conversion gives up on that container.
 func (c *conversion) fail(s step, h host, cause error) {
 	reason := fmt.Sprintf("Docker cannot %s: %v", s, cause)
 	rollingBack := false

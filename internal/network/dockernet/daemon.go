@@ -151,7 +151,8 @@ func (d daemon) perform(ctx context.Context, s step) error {
 	return err
 }
 
-// creationOf returns the request that creates n.
+// creationOf returns the request body for creating n through Docker's API. The body is a copy of n, adjusted for two
+// quirks of dockerd.
 func creationOf(n network) network {
 	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error if the driver name is empty.
 	// dockerd drops the driver option enable_ipv4 if the request also sets the EnableIPv4 field. Omit the field to keep

@@ -14,7 +14,7 @@ type request struct {
 	spec   api.DockerNetworkSpec
 	// declared is the network as the compose file describes it. Its Name is empty if the caller sent no declaration.
 	declared network
-	// replaceableMACs is copied from api.DockerConversion.
+	// replaceableMACs lists the names of the containers that may lose their fixed MAC address in the conversion.
 	replaceableMACs []string
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxAttempts limits how many times a conversion tries a step before it falls back.
+	// maxAttempts is how many times a conversion tries a step before it treats the step as failed; see conversion.fail.
 	maxAttempts = 4
 	// stepInterval is the pause after a failed step, and between two polls of dockerd or of a health check.
 	stepInterval = 500 * time.Millisecond
@@ -36,8 +36,11 @@ type execution struct {
 	healthWait time.Duration
 }
 
-// run performs the conversion, and returns Docker's final state. It keeps retrying while dockerd is down, and fails only
-// when ctx ends. The networks that Docker refuses to restore are left stalled.
+// run performs the conversion, and returns Docker's final state. It keeps retrying while dockerd is down, and fails
+// only when ctx ends.
+//
+// A network can still be missing afterwards: Docker may remove it, and then refuse to create either the new network or
+// a copy of the old one. In that case run sets replacement.stalled, so that the Keeper retries later.
 func (e *execution) run(ctx context.Context) (host, error) {
 	for reported := false; ; reported = true {
 		h, err := e.attempt(ctx)

@@ -79,7 +79,8 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// cluster calls Config.Cluster and fills in Cluster.Connected. That field is valid even if an error is returned.
+// cluster returns this node's Stellar networks and leases, and the Docker networks that are connected to Stellar. The
+// field Connected is valid even after an error, because it comes from the Keeper's own state.
 func (k *Keeper) cluster() (Cluster, error) {
 	cluster, err := k.cfg.Cluster()
 	cluster.Connected = map[string]string{}
@@ -165,7 +166,8 @@ func submit[T any](ctx context.Context, k *Keeper, progress func(string), job fu
 	}
 }
 
-// apply saves the decisions, and performs their replacements. It returns the conversion and Docker's state afterwards.
+// apply carries out the decisions. It saves each network's record, and then makes all required changes to Docker's
+// networks in a single conversion. It returns that conversion and Docker's resulting state.
 func (k *Keeper) apply(ctx context.Context, decisions []decision, h host, progress func(string)) (*conversion, host, error) {
 	c := conversionOf(decisions, h)
 	err := k.store.update(func(all records) {

@@ -19,7 +19,8 @@ const (
 	// placeholderLabel marks a dummy network that keeps the ID of a replaced network usable; see placeholderFor. The
 	// label's value is the name of the replaced network.
 	placeholderLabel = "stellar.io/placeholder-for"
-	// secondInterfaceLabel is the label that a user sets on a Docker network to prevent its conversion.
+	// secondInterfaceLabel lets a user opt a Docker network out of conversion. The network stays as it is, so its
+	// containers need a second interface to reach the cluster.
 	secondInterfaceLabel = "stellar.io/second-interface"
 
 	composeProjectLabel = "com.docker.compose.project"
@@ -105,7 +106,7 @@ func (n network) subnet() (subnet netip.Prefix) {
 // are allowed, because dockerd adds defaults.
 func (n network) satisfies(target network) bool {
 	if !target.isManaged() {
-		// The goal is an ordinary Docker network, and its settings do not matter.
+		// If the target is an ordinary Docker network, then any ordinary network will do, whatever its settings.
 		return n.exists() && !n.isManaged()
 	}
 	sameAddresses := slices.EqualFunc(n.IPAM.Config, target.IPAM.Config, func(a, b pool) bool {
@@ -127,7 +128,8 @@ func (n network) withSpec(s api.DockerNetworkSpec) network {
 	return n
 }
 
-// managedFor returns the managed network that has the settings of n and the addresses of a Stellar network.
+// managedFor returns the definition that the Docker network n should have once Stellar manages it. The addresses and
+// the Internal flag come from the Stellar network s. Most other settings are kept.
 func (n network) managedFor(s StellarNetwork) network {
 	n.Internal, n.EnableIPv6 = s.Internal, new(false)
 	n.Options = merged(n.Options, map[string]string{bridgeNameOption: dockerstate.BridgeName(n.Name)})

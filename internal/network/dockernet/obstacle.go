@@ -33,7 +33,8 @@ func settingsObstacle(n network) string {
 	return ""
 }
 
-// plainObstacle names a user-chosen setting that would be lost if the existing plain network n were converted.
+// plainObstacle returns the reason why the ordinary Docker network n cannot become a Stellar-managed network. It looks
+// for choices of the user that the conversion would override, such as a custom subnet.
 func plainObstacle(h host, n network, q request, r record) string {
 	if obstacle := settingsObstacle(n); obstacle != "" {
 		return obstacle
@@ -82,7 +83,8 @@ func daemonObstacle(h host) string {
 	return ""
 }
 
-// connectionObstacle names another Docker network that is connected to the requested Stellar network.
+// connectionObstacle returns an obstacle if the Stellar network s.Network is already connected to a Docker network
+// other than s.Name. A Stellar network can have only one Docker network on each node.
 func connectionObstacle(c Cluster, s api.DockerNetworkSpec) string {
 	for _, name := range slices.Sorted(maps.Keys(c.Connected)) {
 		if name != s.Name && c.Connected[name] == s.Network {
@@ -142,11 +144,12 @@ func containerObstacle(h host, current, target network, replaceableMACs []string
 	return ""
 }
 
-// temporaryObstacle says why a running container cannot be restarted right now, or returns "". An example is an
-// unfinished `compose run --rm`.
+// temporaryObstacle says why one of the network's running containers cannot be restarted right now, or returns "". An
+// example is an unfinished `compose run --rm`.
 //
-// The conversion is then refused, and the user can retry later. `stellar compose up` does not connect the network
-// instead, because the network would stay connected after the cause has gone.
+// After a permanent obstacle, `stellar compose up` can fall back to connecting the network without converting it. A
+// temporary obstacle makes the conversion fail instead, so that the user can retry later. The fallback would be wrong
+// here, because it would stay in effect after the obstacle has gone.
 func temporaryObstacle(h host, current network) string {
 	for _, c := range h.affected(current) {
 		if !c.running {

@@ -51,9 +51,10 @@ func outcomeOf(name string, d decision, saved record, before, after host) api.Do
 	return o
 }
 
-// failures describes the containers that a conversion could not start again, and the running containers that
-// disappeared during the conversion. A systemd unit, for example, may run `docker compose down` when its containers stop.
-func (c *conversion) failures(before, after host) (messages []string) {
+// failureMessages returns a message for each container that the conversion could not bring back. Either a Docker call
+// failed, or another program removed the container in the meantime. For example, a systemd unit may react to its
+// stopped containers by running `docker compose down`.
+func (c *conversion) failureMessages(before, after host) (messages []string) {
 	for _, m := range c.Members {
 		isGone := after.container(m.ID).id == ""
 		switch {

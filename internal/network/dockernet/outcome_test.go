@@ -16,10 +16,10 @@ func TestRemovedContainerFailsConversion(t *testing.T) {
 		s.containers[0].running = ran
 		d := s.decide()
 		c := conversionOf([]decision{d}, s.host)
-		if got := c.failures(s.host, s.host); len(got) > 0 {
+		if got := c.failureMessages(s.host, s.host); len(got) > 0 {
 			t.Errorf("a container that still exists: %q", got)
 		}
-		if got := strings.Join(c.failures(s.host, host{}), ""); strings.Contains(got, "the container db ran before") != ran {
+		if got := strings.Join(c.failureMessages(s.host, host{}), ""); strings.Contains(got, "the container db ran before") != ran {
 			t.Errorf("a removed container that ran (%t): %q", ran, got)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 // record is the state that the agent saves for one Docker network.
 type record struct {
-	// DockerNetworkSpec is the latest request for the network. Stellar should manage the network unless the Obstacle
-	// field gives a reason not to.
+	// DockerNetworkSpec is the most recently requested configuration. If its Obstacle field is empty, the agent
+	// maintains the network as a Stellar-managed network. Otherwise that field says why the network is left to Docker.
 	api.DockerNetworkSpec
 	// ObstacleProject is the project whose compose file prevents the network's conversion, if any. Requests from other
 	// projects do not clear the Obstacle field.
@@ -106,9 +106,11 @@ func (all records) prune(c Cluster, h host, stalled *stall) {
 			}
 		}
 		all[name] = r
-		// A record is still needed in two cases:
-		//   - Its Docker network exists or is stalled, and Stellar manages or once converted that network.
-		//   - This node still has a subnet in the record's Stellar network.
+		// Keep the record if any of the following is true:
+		//   - Stellar manages the Docker network.
+		//   - Stellar once converted the Docker network, and the network still exists.
+		//   - An unfinished conversion is waiting to recreate the Docker network.
+		//   - This node still has a subnet in the corresponding Stellar network.
 		current := h.networks[name]
 		wasConverted := current.exists() && r.Original.exists()
 		describesNetwork := current.isManaged() || wasConverted || stalled.includes(name)

@@ -94,8 +94,9 @@ func (m *member) failureText() string {
 func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
 	for name, n := range h.networks {
 		_, isWanted := wanted[name]
-		// Keep a Docker network as long as its bridge uses this node's Stellar addresses. The wanted map alone is not
-		// reliable, because records can be lost, for example when a backup is restored.
+		// A network can be in use and yet be missing from the wanted map. That map is built from saved state, which can
+		// be lost, for example when a backup is restored. So also keep any network whose bridge uses this node's
+		// Stellar addresses.
 		inCluster := c.Bridges[dockerstate.BridgeName(name)] != ""
 		if n.isManaged() && !isWanted && !inCluster {
 			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})

@@ -66,7 +66,7 @@ func (c *conversionCall) result(after host) (result api.DockerConversionResult) 
 		name := c.requests[i].spec.Name
 		result.Networks = append(result.Networks, outcomeOf(name, d, c.saved[name], c.before, after))
 	}
-	result.Failures = c.conversion.failures(c.before, after)
+	result.Failures = c.conversion.failureMessages(c.before, after)
 	for _, name := range slices.Sorted(maps.Keys(after.networks)) {
 		if n := after.networks[name]; n.isPlaceholder() && after.needsPlaceholder(n) {
 			result.Placeholders = append(result.Placeholders, name)
@@ -93,9 +93,8 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
 		}
 		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
-		// Set creates only missing networks that Stellar can manage. Two jobs are left to the client:
-		//   - removing an outdated network;
-		//   - creating an ordinary Docker network where Stellar cannot manage the network.
+		// Create the network only if it is missing and Stellar can manage it. The client handles the other cases: it
+		// removes an outdated network, and it creates an ordinary Docker network if there is an obstacle.
 		if status.Outdated || d.record.Obstacle != "" {
 			d.replacement = nil
 		} else if d.replacement != nil {

@@ -40,17 +40,19 @@ func (c *conversion) replaces(name string) bool {
 	return slices.ContainsFunc(c.Networks, func(r *replacement) bool { return r.From.Name == name })
 }
 
-// includes reports whether a Docker network is stalled. s may be nil.
+// includes reports whether the named Docker network is one of the networks that s is waiting to recreate. s may be nil.
 func (s *stall) includes(name string) bool { return s != nil && s.rest.replaces(name) }
 
 func (s *stall) problem() string {
 	return "the agent keeps retrying an earlier conversion, because " + s.reason
 }
 
-// refuse returns an error if a request for the named network must not run during the stall. s and r may be nil.
+// refuse returns an error if the named network must not be changed while an earlier conversion is stuck. The argument r
+// is the planned change. Both s and r may be nil.
 //
-// Other networks can be used, created and removed. They cannot be replaced, because Docker would probably fail to
-// create them too, and their containers would stay stopped.
+// All requests for the stuck networks are refused. For any other network, only a replacement is refused. Docker would
+// probably remove that network and then fail to recreate it as well, which would leave more containers stopped. Merely
+// using, creating or removing a network does not carry that risk.
 func (s *stall) refuse(name string, r *replacement) error {
 	if s == nil {
 		return nil
@@ -62,7 +64,8 @@ func (s *stall) refuse(name string, r *replacement) error {
 	return api.Errorf(api.CodeConflict, "network %s cannot be changed now: %s", name, s.problem()).WithHint(restartHint)
 }
 
-// refuseCall applies refuse to each request of a call. s may be nil.
+// refuseCall returns an error if an API call cannot run while an earlier conversion is stuck. That is the case if the
+// call involves a stuck network, or would replace any other network. s may be nil.
 func (s *stall) refuseCall(call api.DockerConversion, requests []request, decisions []decision) error {
 	revertsAll := call.Action == api.DockerRevert && len(call.Networks) == 0
 	if s != nil && revertsAll { // The requests lack the stalled networks, because Docker does not list them.
@@ -76,7 +79,8 @@ func (s *stall) refuseCall(call api.DockerConversion, requests []request, decisi
 	return nil
 }
 
-// await tells the caller why it has to wait, and returns Docker's state at the end of the conversion.
+// await blocks until a retry completes the stalled conversion, or until ctx ends. It returns Docker's final state.
+// Before blocking, it reports the reason for the delay through the progress callback.
 func (s *stall) await(ctx context.Context, progress func(string)) (host, error) {
 	progress(retryNotice(s.reason))
 	select {
@@ -116,8 +120,9 @@ func (k *Keeper) retryStalled(ctx context.Context) {
 	}
 }
 
-// saveConversion saves c together with the stalled conversion, so that the next agent completes both. It removes the
-// file if both are empty.
+// saveConversion writes c to disk, so that the agent can resume it after a restart. An earlier conversion may still be
+// waiting for a retry. There is only one state file, so the two conversions are then saved as one. If no work remains,
+// the file is removed.
 func (k *Keeper) saveConversion(c *conversion) error {
 	if s := k.stalled.Load(); s != nil && s.rest != c {
 		c = &conversion{Networks: slices.Concat(s.rest.Networks, c.Networks), Members: slices.Concat(s.rest.Members, c.Members)}

@@ -53,7 +53,7 @@ func (s step) concerns(name string) bool {
 //
 // next has no side effects. It can resume an interrupted conversion, whatever state Docker was left in.
 func (c *conversion) next(h host) []step {
-	for _, phase := range []func(host) []step{c.placeholders, c.stops, c.removals, c.creations, c.connections, c.starts, c.pauses} {
+	for _, phase := range []func(host) []step{c.placeholderSteps, c.stopSteps, c.removeSteps, c.createSteps, c.connectSteps, c.startSteps, c.pauseSteps} {
 		if steps := phase(h); len(steps) > 0 {
 			return steps
 		}
@@ -61,11 +61,11 @@ func (c *conversion) next(h host) []step {
 	return nil
 }
 
-// placeholders returns a step that creates the next missing placeholder. A placeholder is a dummy network that keeps
+// placeholderSteps returns a step that creates the next missing placeholder. A placeholder is a dummy network that keeps
 // references to an old network ID working; see placeholderFor.
 //
 // Placeholders are created before any container is stopped, so a failure here causes no downtime.
-func (c *conversion) placeholders(h host) []step {
+func (c *conversion) placeholderSteps(h host) []step {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
 			continue
@@ -80,9 +80,9 @@ func (c *conversion) placeholders(h host) []step {
 	return nil
 }
 
-// stops returns the steps that stop containers. As in compose, a container stops before the containers that it depends
+// stopSteps returns the steps that stop containers. As in compose, a container stops before the containers that it depends
 // on.
-func (c *conversion) stops(h host) []step {
+func (c *conversion) stopSteps(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
 		if !h.container(m.ID).running {
 			return false
@@ -94,7 +94,7 @@ func (c *conversion) stops(h host) []step {
 	return stepsFor(stop, unblocked(due, func(m, other *member) bool { return slices.Contains(other.After, m.ID) }))
 }
 
-func (c *conversion) removals(h host) []step {
+func (c *conversion) removeSteps(h host) []step {
 	for _, r := range c.Networks {
 		if r.mustRemove(h) {
 			return []step{{action: remove, network: h.networks[r.From.Name]}}
@@ -103,9 +103,9 @@ func (c *conversion) removals(h host) []step {
 	return nil
 }
 
-// creations returns the step that creates the next missing network. Networks with an explicit subnet come first,
-// because Docker could otherwise pick that subnet for another network.
-func (c *conversion) creations(h host) []step {
+// createSteps returns at most one step, which creates the next missing network. A network that needs a specific subnet
+// goes first, so that Docker cannot give its subnet to another new network.
+func (c *conversion) createSteps(h host) []step {
 	for _, explicitSubnet := range []bool{true, false} {
 		for _, r := range c.Networks {
 			missing := len(r.Targets) > 0 && !h.networks[r.From.Name].exists()
@@ -117,11 +117,11 @@ func (c *conversion) creations(h host) []step {
 	return nil
 }
 
-// connections returns the steps that move stopped containers from a removed network to its replacement.
+// connectSteps returns the steps that move stopped containers from a removed network to its replacement.
 //
-// Docker's connect call overwrites the old endpoint, because both networks have the same name. Disconnecting first
-// would briefly leave the container without its endpoint settings.
-func (c *conversion) connections(h host) (steps []step) {
+// A container is connected without being disconnected first, so that it never loses its endpoint settings. This works
+// because both networks have the same name: Docker simply overwrites the container's endpoint for that name.
+func (c *conversion) connectSteps(h host) (steps []step) {
 	for _, r := range c.Networks {
 		current := h.networks[r.From.Name]
 		if !current.exists() || current.ID == r.From.ID {
@@ -144,9 +144,9 @@ func (c *conversion) connections(h host) (steps []step) {
 	return steps
 }
 
-// starts returns the steps that start containers. A container starts after its dependencies, and waits for their health
-// checks if the compose file requires that.
-func (c *conversion) starts(h host) []step {
+// startSteps returns a step for each container that can be started now. A container has to wait until its dependencies
+// are running. If the compose file requires it, the container also waits for their health checks.
+func (c *conversion) startSteps(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
 		now := h.container(m.ID)
 		wanted := m.Ran && !m.started && m.Failure == ""
@@ -169,7 +169,7 @@ func (c *conversion) starts(h host) []step {
 	return stepsFor(start, ready)
 }
 
-func (c *conversion) pauses(h host) []step {
+func (c *conversion) pauseSteps(h host) []step {
 	return stepsFor(pause, c.membersWhere(func(m *member) bool {
 		now := h.container(m.ID)
 		wanted := m.Paused && m.Failure == ""

@@ -47,8 +47,8 @@ func newDeliveries(src Sources, last portforward.Spec) *deliveries {
 func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Delivery {
 	first, replying := leases[0], d.net.ReplyingAddress(leases)
 	if protocol == unix.IPPROTO_TCP && replying == first {
-		// TCP needs no inspection here, because Stellar created the container's first interface. A routing rule sends
-		// TCP replies back through that interface, regardless of the default route.
+		// Stellar created the container's first interface, and added a routing rule that sends TCP replies back through
+		// it. The container's default route is therefore irrelevant, and need not be inspected.
 		return portforward.Delivery{Addr: first, Lease: first}
 	}
 	delivery, err := d.inspect(leases, protocol)
@@ -61,11 +61,13 @@ func (d *deliveries) to(leases []netip.Addr, protocol uint8) portforward.Deliver
 		// The inspection failed. Keep the previous choice, so that existing connections survive.
 		return kept
 	}
-	// As a last resort, forward to the source address of the container's replies:
-	//   - A Stellar address is always safe.
-	//   - A Docker address is risky without the container's bridge port, because Docker may reassign the address. Use
-	//     the address only if the previous Spec did. This keeps connections alive after an upgrade from a release that
-	//     saved no bridge ports.
+	// As a last resort, forward to the address from which the container replies. That is always safe for a Stellar
+	// address.
+	//
+	// A Docker address is risky, because Docker may give it to another container. Normally the packets are restricted
+	// to the container's bridge port to guard against that, but the port is unknown here. So use a Docker address only
+	// if traffic is already being forwarded to it. This keeps connections alive after an upgrade from a release that
+	// saved no bridge ports.
 	if slices.Contains(leases, replying) || leadsTo(d.last, replying) {
 		return portforward.Delivery{Addr: replying, Lease: first}
 	}
@@ -130,8 +132,9 @@ func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portf
 	case withDefaultRoute >= 0:
 		return deliveryBy(attached[withDefaultRoute])
 	case withRoutingRule >= 0 && protocol == unix.IPPROTO_TCP:
-		// Stellar created this interface, so a routing rule sends TCP replies back through it. The rule fails for UDP:
-		// a UDP socket bound to 0.0.0.0 takes its source address from the default route.
+		// When Stellar creates an interface, it adds a routing rule that sends replies back through that interface.
+		// This case is limited to TCP, because the rule matches on the source address. A UDP socket bound to 0.0.0.0
+		// takes its source address from the default route, so its replies would miss the rule.
 		return deliveryBy(attached[withRoutingRule])
 	case link.Bridge != "":
 		return portforward.Delivery{Addr: link.Addr, Bridge: link.Bridge, BridgePort: link.HostIfname}

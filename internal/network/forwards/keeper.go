@@ -64,8 +64,8 @@ type Sources struct {
 type saved struct {
 	Position  replica.Position `json:"position"`
 	Directory Directory        `json:"directory"`
-	// Spec is valid only while the host's boot ID equals Boot, because Docker assigns new container addresses after a
-	// reboot.
+	// Spec is the most recent forwarding configuration for the kernel, and Boot is the host's boot ID at that time.
+	// Spec is discarded after a reboot, because Docker then assigns new container addresses.
 	Spec portforward.Spec `json:"spec"`
 	Boot string           `json:"boot"`
 }

@@ -22,8 +22,9 @@ type Route struct {
 	Machine   Machine   // the machine that runs Container
 	Path      routes.Path
 	Problem   cause.Finding // why the port cannot work; zero if no problem is known
-	// Standby marks an inactive spare port. Only one node at a time may forward to the container's machine over
-	// WireGuard. This port waits because another node already forwards to the same container port.
+	// Standby is true if this port is an inactive spare: another node already forwards the same traffic to the same
+	// container. The two nodes cannot both be active, because a machine accepts external clients from only one
+	// WireGuard peer.
 	Standby bool
 	// Target is the kernel configuration for the container's node. It is zero on the listening node.
 	Target portforward.Target
@@ -42,8 +43,8 @@ type Planner struct {
 	// parameter lists the container's Stellar addresses. The result's Addr is zero if no usable address is known. If
 	// Delivery is nil, packets go to leases[0].
 	Delivery func(leases []netip.Addr, protocol uint8) portforward.Delivery
-	// Last is the currently applied Spec. A port keeps forwarding to the same container unless another container ranks
-	// better.
+	// Last is the currently applied Spec. The Planner uses it to break ties: among equally good containers, a port
+	// keeps its current destination.
 	Last portforward.Spec
 }
 
@@ -53,9 +54,9 @@ func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	self := p.byID(p.Self)
 	for _, f := range p.Ports {
 		if listener := p.ByName(f.Node); f.Node == self.Name {
-			l, r := p.listener(f)
+			l, r := p.planListener(f)
 			spec.Listeners, all = append(spec.Listeners, l), append(all, r)
-		} else if r, ok := p.target(f, listener); ok {
+		} else if r, ok := p.planTarget(f, listener); ok {
 			if all = append(all, r); r.Target.Addr.IsValid() {
 				spec.Targets = append(spec.Targets, r.Target)
 			}
@@ -112,7 +113,7 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	}
 	if m.ID != listener.ID {
 		out.Path = p.path(listener, m).Path
-		if message, fix := p.refusePath(f, m, out.Path); message != "" {
+		if message, fix := p.pathProblem(f, m, out.Path); message != "" {
 			if out.Standby = out.Path == routes.Tunnel && p.duplicatesActivePort(f, c); out.Standby {
 				message, fix = p.explainStandby(f, m)
 			}
@@ -155,9 +156,9 @@ func (p Planner) path(a, b Machine) routes.Peer {
 	return routes.Peer{Path: path, Why: why, Address: b.Link}
 }
 
-// refusePath checks whether the port f can be forwarded to machine m over the given path. If not, it returns the reason
-// and a suggested fix. Both are "" if the path works.
-func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
+// pathProblem explains why the port f cannot be forwarded to machine m over the given path, and suggests a fix. Both
+// results are "" if the path works.
+func (p Planner) pathProblem(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
 	switch path {
 	case routes.Direct:
 		return "", ""
@@ -191,8 +192,9 @@ func destination(ports publish.Range, all []candidate) portforward.Destination {
 	return d
 }
 
-// listener plans a forwarded port on which this node listens.
-func (p Planner) listener(f ipam.PortForward) (l portforward.Listener, r Route) {
+// planListener chooses the destination for a port on which this node listens. It returns the port's kernel
+// configuration, and a Route that describes the chosen container or the problem.
+func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Route) {
 	ports := Range(f)
 	var current netip.Addr
 	if i := slices.IndexFunc(p.Last.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(ports.Port) }); i >= 0 {
@@ -216,9 +218,9 @@ func (p Planner) listener(f ipam.PortForward) (l portforward.Listener, r Route) 
 	return l, r
 }
 
-// target plans the local delivery for a port on which another node listens. ok is false if this node runs no target
+// planTarget plans the local delivery for a port on which another node listens. ok is false if this node runs no target
 // container, or if the listening node is unknown.
-func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool) {
+func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok bool) {
 	ports := publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
 	var current netip.Addr
 	if i := slices.IndexFunc(p.Last.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(ports.Port) }); i >= 0 {

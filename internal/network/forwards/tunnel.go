@@ -20,8 +20,9 @@ func (p Planner) tunnelListener(m Machine) string {
 	return ""
 }
 
-// needsTunnel reports whether the port f would forward clients from outside the cluster through the WireGuard tunnel to
-// a container on machine m.
+// needsTunnel reports whether the port f needs WireGuard to carry external traffic to machine m. That is the case if m
+// runs a target container, and the listening node reaches m through the tunnel. A loopback port does not count, because
+// it has no external clients.
 func (p Planner) needsTunnel(f ipam.PortForward, m Machine) bool {
 	if f.Node == m.Name || f.Address.IsLoopback() {
 		return false
@@ -42,11 +43,12 @@ func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 	return active
 }
 
-// duplicatesActivePort reports whether f has the same destination as a port that already uses the WireGuard tunnel. The
-// container c, the protocol and the container port must all match.
+// duplicatesActivePort reports whether an active port already forwards to f's destination through the WireGuard tunnel.
+// The container c, the protocol and the container port must all match.
 //
-// Only one node at a time may forward to c's machine through the tunnel. A duplicate is a safe standby, because it
-// cannot take over by accident: if c stops, both ports lose their destination together.
+// Only one node at a time may forward to c's machine through the tunnel, so f has to wait. If f led to a different
+// container, it could seize the tunnel whenever the active port's container stopped. A duplicate is a safe standby,
+// because both ports lose their destination together when c stops.
 func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	isSame := func(other Container) bool { return keyOf(other.Host) == keyOf(c.Host) }
 	return slices.ContainsFunc(p.activePorts(p.byID(c.Node)), func(active ipam.PortForward) bool {
@@ -55,8 +57,9 @@ func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	})
 }
 
-// explainStandby explains to the user that the port f is inactive while another node forwards to m through the tunnel.
-// The suggested fix lists the commands that remove the other node's ports, so that f can take over.
+// explainStandby returns the user-facing explanation for the standby port f, whose target container runs on machine m.
+// The port is inactive because m already gets forwarded traffic from another node. The suggested fix lists the commands
+// that remove that node's ports, so that f can take over.
 func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix string) {
 	var commands []string
 	for _, active := range p.activePorts(m) {

@@ -50,10 +50,12 @@ func (m *Manager) Fingerprints() map[string]string {
 	return m.plan.Load().without(m.failed).fingerprints()
 }
 
-// InForce waits until this node has applied the network configuration at the given Raft index, or until ctx ends. It
-// returns the index applied so far. If that index is lower than requested, the error gives the reason.
+// InForce blocks until the network change with the given Raft index has taken effect on this node, or until ctx ends.
+// It returns the index applied so far. If that index is lower than requested, the error gives the reason, if one is
+// known.
 //
-// If a network has failed on this node, a change to that network does not count as applied.
+// If this node fails to set up the changed network, the change does not count as applied. InForce then keeps waiting,
+// even though the other networks are up to date.
 func (m *Manager) InForce(ctx context.Context, index uint64) (uint64, error) {
 	for {
 		m.mu.Lock()

@@ -34,8 +34,9 @@ type allocator struct {
 
 // allocators returns the open allocators. The slice is immutable.
 //
-// The first allocator belongs to the default network. It is never removed, because it owns the journal that all allocators
-// share. If its subnet is given to another node, it stops allocating by itself.
+// The first allocator belongs to the default network. It is never removed, because it owns the journal that all
+// allocators share. Keeping it is safe even if its subnet is given to another node, because it then automatically
+// refuses new allocations.
 func (m *Manager) allocators() []*allocator {
 	if list := m.list.Load(); list != nil {
 		return *list

@@ -23,10 +23,12 @@ func dockerAllowFrom(s *ipam.State) ipam.AllowFrom {
 	return ipam.AllowNone
 }
 
-// proposeUpProject proposes c, with a fallback for clusters in which a member is too old to support c.Closed.
+// proposeUpProject submits c to Raft, to create or join a compose project's networks.
 //
-// The fallback creates the networks, and then sets --allow-from none before any container is attached. Only servers may
-// change that setting. On other nodes the second step fails, and the result has a warning for each new network.
+// If c.Closed is set, new networks start with --allow-from none. A cluster with an old member rejects that field. The
+// function then creates the networks without it, and sets --allow-from none separately before any container is
+// attached. Only servers may change --allow-from. On other nodes the new networks therefore stay open, and the result
+// has a warning for each.
 func proposeUpProject(ctx context.Context, m Members, c ipam.UpProject) (notices []string, err error) {
 	if err := m.Propose(ctx, c); !c.Closed || !errors.Is(err, raftstore.ErrOldMember) {
 		return nil, err
@@ -94,8 +96,11 @@ func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice
 	return oldMemberNotice(c.Name, restricted.AllowFrom), m.Propose(ctx, c)
 }
 
-// proposeSet proposes c. A network that becomes internal also gets --allow-from none, unless c specifies a value. The
-// allowed sources are never widened implicitly. The returned notice tells the user how the change affects --allow-from.
+// proposeSet submits a change of a network's settings to Raft.
+//
+// If c makes the network internal and has no --allow-from value, proposeSet also sets --allow-from none. Making the
+// network non-internal again does not undo this, because only the user may widen access. The returned notice tells the
+// user what happened to --allow-from.
 func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice string, err error) {
 	if c.AllowFrom != "" || c.Internal == nil {
 		return "", m.Propose(ctx, c)

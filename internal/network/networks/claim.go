@@ -47,8 +47,10 @@ func (m *Manager) awaitClaim(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// claim requests a subnet in n for this node. It returns an error only if an operator has to act. It checks the local state
-// first, so that repeated hopeless requests do not fill the Raft log.
+// claim asks the cluster to give this node a subnet in n. If a named network is full, claim asks to grow it. A request
+// that is bound to fail is not sent, so that retries do not fill the Raft log.
+//
+// claim returns an error only if an operator has to act. Other failures are just logged, because the caller retries.
 func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()

@@ -13,9 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// standaloneProject returns the name of a synthetic project. That project owns the Stellar network if the Docker
-// network belongs to no compose project. The name cannot collide with a real project, because compose allows no
-// leading underscore.
+// standaloneProject returns a made-up project name for a Docker network that was created outside compose. Connecting
+// such a network creates a Stellar network, which needs a project as its owner. The name cannot collide with a real
+// project, because compose allows no leading underscore.
 func standaloneProject(network string) string { return "_" + network }
 
 // connectPlan lists the cluster changes that are required to connect Docker networks.
@@ -62,16 +62,20 @@ func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placeme
 		case owner == c.Project:
 			out.place(c, shared)
 		default:
-			// Record that this node only uses the project's network. Otherwise the project would seem to run on this node, and the
-			// next `up` on the project's own node would need --join.
+			// This node does not run the project that owns the network, so record that it uses the network as an
+			// external network. Otherwise the project would seem to run here, and the next `up` on the project's real
+			// node would need --join.
 			out.placements = append(out.placements, api.PlacementChange{Project: standalone, Uses: []string{owner}})
 		}
 	}
 	return out, nil
 }
 
-// place adds a placement change that assigns the project's local services to this node. It skips, with a notice, each
-// service that is assigned only to other nodes. The agents need the placement to recognize a stray copy of a service.
+// place plans to assign the compose services in the Docker network c to this node. The agents rely on these assignments
+// to recognize a container that runs on the wrong node.
+//
+// A service can have a container here although it is already assigned to other nodes. Such a service keeps its
+// assignment, and the user gets a notice.
 func (p *connectPlan) place(c dockernet.Candidate, shared project.Project) {
 	if slices.ContainsFunc(p.placements, func(change api.PlacementChange) bool { return change.Project == c.Project }) {
 		return
@@ -90,8 +94,8 @@ func (p *connectPlan) place(c dockernet.Candidate, shared project.Project) {
 	p.placements = append(p.placements, change)
 }
 
-// refuseUnusable returns an error if Docker's containers on this node could get no address in the Stellar network n. n is
-// zero if the network is yet to be created.
+// refuseUnusable returns an error if the Stellar network n cannot give addresses to this node's Docker containers. Pass
+// the zero Network if the network does not exist yet.
 func refuseUnusable(n Network) error {
 	inspect := "stellar network inspect " + n.Name
 	switch {
@@ -121,9 +125,11 @@ func exposureNotice(n Network) string {
 // reservedPerSubnet counts a subnet's first address, its gateway and its last address.
 const reservedPerSubnet = 3
 
-// refuseCrowded returns an error if this node's subnet in n is too small for the candidate's containers. owners lists
-// the containers that already have an address in the subnet. If n does not exist yet, the check assumes the best case,
-// a /24.
+// refuseCrowded returns an error if the Docker network c has too many containers to be connected to the Stellar network
+// n. Each container needs an address in this node's subnet. The argument owners lists the containers that already have
+// one.
+//
+// If n does not exist yet, the check optimistically assumes that the node will get a /24, the default size for Docker.
 func refuseCrowded(c dockernet.Candidate, n Network, owners []ipam.Owner) error {
 	bits := cmp.Or(n.SubnetBits, dockerSubnetBits)
 	room := 1<<(32-bits) - reservedPerSubnet

@@ -23,7 +23,8 @@ type departure struct {
 
 func departureOf(n Network) departure { return departure{n.ID, n.Subnet.Fence()} }
 
-// departures tracks the subnets that this node may have given up.
+// departures tracks this node's requests to free its subnets. A request can take effect before the node learns the
+// result, so the node must stop assigning addresses in these subnets.
 type departures struct {
 	proposing   []departure // one entry for each proposal in progress
 	unconfirmed []departure // proposals that succeeded or whose outcome is unknown
@@ -69,7 +70,8 @@ func (m *Manager) departuresIn(p Plan) (out []departure) {
 	return out
 }
 
-// dropFinishedDepartures stops tracking a released subnet once it is absent from both the applied plan and the latest plan.
+// dropFinishedDepartures forgets the requests to free a subnet (departures) that have taken full effect. A departure is
+// finished once its subnet is gone from both the applied plan and the latest plan.
 func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.mu.Lock()
 	was := slices.Clone(m.departures.unconfirmed)
@@ -83,7 +85,8 @@ func (m *Manager) dropFinishedDepartures(inForce Plan) {
 	m.departures.unconfirmed = slices.DeleteFunc(m.departures.unconfirmed, func(d departure) bool { return slices.Contains(was, d) && !slices.Contains(open, d) })
 }
 
-// confirmHeld cancels the pending departures from the given networks, provided that this node still holds the subnets.
+// confirmHeld checks whether this node still holds its subnets in the given networks. If so, any earlier request to
+// free them had no effect. confirmHeld forgets such requests, so that the node can assign addresses again.
 //
 // Call it only after a successful Raft proposal. Only then is the local state guaranteed to reflect all earlier
 // proposals.

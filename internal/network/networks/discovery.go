@@ -32,7 +32,8 @@ func (p *Parts) endedDiscoveryNotices(networks []ipam.ProjectNetwork) (notices [
 	return notices
 }
 
-// EndedDiscoveryChecks returns a warning for each project's network whose discovery has ended.
+// EndedDiscoveryChecks returns a warning for each compose network that has lost its --discovery setting. A network
+// loses the setting when it is deleted and recreated, for example by `stellar compose down` and `up`.
 func (b *Backend) EndedDiscoveryChecks() (checks []api.Check) {
 	p, err := b.Parts()
 	if err != nil {
@@ -49,10 +50,11 @@ func (b *Backend) EndedDiscoveryChecks() (checks []api.Check) {
 	return checks
 }
 
-// acceptEndedDiscovery silences the warning that a network lost its discovery setting. Discovery stays off.
+// acceptEndedDiscovery silences the warning that a network has lost its --discovery setting.
 //
-// The state records only real changes of a setting, so the function switches discovery on and off. Both commands are in
-// one log entry, and no reader sees the state between them.
+// The warning lasts until the setting next changes. Turning discovery off would not count as a change, because it is
+// already off. The function therefore turns it on and then off again. Both commands are in one Raft log entry, so no
+// reader ever sees discovery on.
 func (p *Parts) acceptEndedDiscovery(ctx context.Context, network string) error {
 	var hasEnded bool
 	p.View(func(s *ipam.State) { hasEnded = s.DiscoveryEnded(network) })

@@ -31,9 +31,12 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 	return b.Docker.Convert(ctx, call, progress)
 }
 
-// joinStandalone handles `network create --docker` when `stellar docker connect` has already created the network. Such
-// a network belongs to a synthetic project, and its owner cannot be changed. The command therefore affects only this
-// node, which joins the network and creates a managed Docker network for it.
+// joinStandalone handles `network create --docker` when `stellar docker connect` has already created the Stellar
+// network n.
+//
+// Normally, `network create` makes a network available on every node. But `docker connect` creates the kind of network
+// that compose projects use, which each node joins separately, and the kind cannot be changed. So only this node joins
+// n and gets a managed Docker network.
 func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api.NetworkSpec) (api.NetworkDetail, error) {
 	var hasDiscovery bool
 	p.View(func(state *ipam.State) { hasDiscovery = state.Discovery(n.Name) })
@@ -110,8 +113,10 @@ func (m *Manager) dockerProblem(ctx context.Context, name string) string {
 	return m.cfg.Docker.Await(ctx, name)
 }
 
-// dockerProblemAt is like dockerProblem, but finds the network by the Raft index of the network's latest change. Only
-// networks with the --docker option are searched. If none matches, the result is "".
+// dockerProblemAt returns the problem, if any, that keeps a network change from taking effect in Docker. The change is
+// identified by its Raft index. The function first waits for one reconciliation of Docker's networks.
+//
+// The result is "" if the changed network lacks the --docker option, or has changed again since.
 func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 	for _, n := range m.plan.Load().Networks {
 		if n.Docker && n.Access.Changed == index {
@@ -133,8 +138,11 @@ func (m *Manager) checkDocker() (checks []api.Check) {
 	return checks
 }
 
-// DockerPending returns an error while a running dockerd lacks a network that has the --docker option. Networks that
-// this node cannot give to Docker, such as full networks, do not count.
+// DockerPending returns an error if the agent still has to create a Docker network on this node. Each Stellar network
+// with the --docker option needs one.
+//
+// A network is ignored if waiting would not help, for example because it has no free subnet for this node. The result
+// is nil if dockerd is not running.
 func (m *Manager) DockerPending(ctx context.Context) error {
 	if m.cfg.Docker == nil {
 		return nil

@@ -51,8 +51,8 @@ func (m *Manager) byNetwork(name string) *allocator {
 	return nil
 }
 
-// Bind assigns an address in r.Network to the owner. It returns ipam.ErrNoAvailableSubnets if this node has no subnet there.
-// If the network has failed on this node, it returns that error.
+// Bind assigns an address in r.Network to the owner. If this node could not set up the network, Bind returns the setup
+// error. If this node has no subnet in the network, Bind returns ipam.ErrNoAvailableSubnets.
 func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
 	a, n, err := m.usable(r.Network)
 	switch {
@@ -66,8 +66,11 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	return a.Bind(ctx, r)
 }
 
-// Borrow temporarily takes an address in the given network; see holder.Holder.Borrow. If the subnet is full, it uses the
-// subnet's last address where possible. It returns the same errors as Bind.
+// Borrow temporarily takes an address in the given network; see holder.Holder.Borrow. It returns the same errors as
+// Bind.
+//
+// The subnet's last address is never assigned to a container, so Borrow falls back to it when all others are taken.
+// This fallback is unavailable if containers use that address for broadcasts, or if the subnet is shared with Docker.
 func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBack func(), err error) {
 	a, n, err := m.usable(network)
 	if err != nil {
@@ -201,7 +204,9 @@ func (m *Manager) All() []holder.Lease {
 	return leases
 }
 
-// InUse counts the used and cooling addresses in all networks. The node cannot change its mode while such addresses exist.
+// InUse counts this node's occupied addresses in all networks. A used address is assigned to a container. A cooling
+// address has been released, but cannot be reused yet. The node can switch between bridge mode and routed mode only
+// when both counts are zero.
 func (m *Manager) InUse() (used, cooling int) {
 	for _, a := range m.allocators() {
 		c := a.Counts()

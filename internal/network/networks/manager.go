@@ -108,12 +108,15 @@ func New(cfg Config) *Manager {
 	return m
 }
 
-// Start opens an allocator for each network, and adopts the already attached endpoints. The parameter first is the default
-// network, with this node's subnet and mode. Start fails only if the default network fails. Run retries any other network.
+// Start opens an allocator for each network, and adopts the endpoints that are already attached. The argument "first"
+// describes the default network, including this node's subnet and mode.
+//
+// Start returns an error only if it cannot open the default network. If another network fails, Manager.Run retries it
+// later.
 func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup.Endpoint) error {
 	// Endpoints that match no network go to the default network's allocator, which reports them as conflicts.
 	latest := m.latest()
-	leaving := m.saved.leavingBy(latest, first)
+	leaving := m.saved.formerNetworks(latest, first)
 	named := append(latest.named(), leaving...)
 	rest := slices.DeleteFunc(slices.Clone(endpoints), func(e netsetup.Endpoint) bool {
 		return slices.ContainsFunc(named, func(n Network) bool { return n.Subnet.Prefix.Contains(e.Addr) })
@@ -142,7 +145,7 @@ func (m *Manager) notifyAgent() {
 // Changed schedules a reconciliation with the replicated state. It never blocks.
 func (m *Manager) Changed() { chans.Notify(m.wake) }
 
-// Run applies changes to the cluster's networks until ctx ends, and then closes the allocators.
+// Run keeps this node in sync with the cluster's network configuration until ctx ends. It then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
 	close(m.running)
 	var tasks sync.WaitGroup
@@ -282,10 +285,12 @@ func (m *Manager) retired() []*allocator {
 	return slices.DeleteFunc(slices.Clone(m.allocators()), func(a *allocator) bool { return !a.retired.Load() })
 }
 
-// specs is like Plan.specs, but adjusts the result for existing containers:
-//   - If this node has lost a subnet, the subnet stays configured, so that its containers keep working.
-//   - If containers of a removed network still use a prefix, no subnet is configured in that prefix. This isolates the
-//     leftover containers.
+// specs returns the kernel configuration for the plan. It departs from the plan in two cases, because of existing
+// containers:
+//   - The cluster has taken a subnet away from this node, but local containers still use it. The kernel keeps the
+//     subnet, so that they keep working.
+//   - A new network reuses the prefix of a removed network that still has containers. The new network gets no local
+//     subnet yet, because the kernel would treat the old containers as its members.
 func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	former := map[string]netip.Prefix{}
 	for _, a := range slices.Backward(m.allocators()) {

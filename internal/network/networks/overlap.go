@@ -18,8 +18,8 @@ import (
 // errOverlap means that a network's addresses were already in use on this host when the node learned of the network.
 var errOverlap = errors.New("it overlaps a network of the host")
 
-// bootGrace is how long after startup the agent assumes that a previously overlapping host range will reappear. Docker
-// starts after the agent, and only then restores its bridges.
+// bootGrace is how long the agent waits after startup before it believes that an address conflict with the host has
+// gone. At boot, Docker starts after the agent, so a conflicting Docker bridge is missing at first and then comes back.
 const bootGrace = 2 * time.Minute
 
 // HostRange is a block of addresses that this host uses outside Stellar.
@@ -35,8 +35,11 @@ type overlapTracker struct {
 	seen    map[netip.Prefix]bool // the host ranges observed since the agent started
 }
 
-// mark returns the plan with Network.Overlap filled in. It looks for new overlaps only in networks that this node sees
-// for the first time. Otherwise, adding a host route could disconnect running containers.
+// mark returns a copy of p in which Network.Overlap is set for each network that conflicts with the host's addresses. A
+// marked network becomes unavailable on this node.
+//
+// A network can gain the mark only when this node first sees it. Marking it later, for example because someone added a
+// host route, would disconnect its running containers.
 func (t *overlapTracker) mark(p, before Plan) Plan {
 	ranges := sync.OnceValue(func() []HostRange { return t.hostRanges(p) })
 	p.Networks = slices.Clone(p.Networks)
@@ -44,7 +47,7 @@ func (t *overlapTracker) mark(p, before Plan) Plan {
 		switch n, was := &p.Networks[i], before.network(p.Networks[i].Name); {
 		case n.First():
 		case was.Name == "" || was.ID != n.ID:
-			n.Overlap = t.overSubnet(n.Name, withoutOwnBridge(ranges(), *n))
+			n.Overlap = t.findOverlap(n.Name, withoutOwnBridge(ranges(), *n))
 		case was.Overlap == HostRange{}:
 		default:
 			n.Overlap = t.remaining(was, withoutOwnBridge(ranges(), *n))
@@ -78,8 +81,9 @@ func withoutOwnBridge(ranges []HostRange, n Network) []HostRange {
 	})
 }
 
-// overSubnet returns a host range that overlaps any node's subnet in the network, or the zero value.
-func (t *overlapTracker) overSubnet(network string, ranges []HostRange) (found HostRange) {
+// findOverlap compares the host's ranges with the network's allocated subnets, including those of other nodes. It
+// returns the first range that overlaps a subnet. If there is none, it returns the zero value.
+func (t *overlapTracker) findOverlap(network string, ranges []HostRange) (found HostRange) {
 	t.cfg.Cluster.View(func(s *ipam.State) {
 		n, _ := s.Network(network)
 		for _, r := range ranges {
@@ -97,7 +101,9 @@ func (t *overlapTracker) overSubnet(network string, ranges []HostRange) (found H
 	return found
 }
 
-// remaining returns the host range that still overlaps an unavailable network, or the zero value.
+// remaining rechecks the network n, which overlapped a host range in the previous round. It returns the range that
+// overlaps n now, or the zero value if the conflict has gone. Shortly after startup, it assumes that the old conflict
+// persists; see bootGrace.
 func (t *overlapTracker) remaining(n Network, ranges []HostRange) HostRange {
 	for _, r := range ranges {
 		if slices.ContainsFunc(n.Prefixes(), r.Prefix.Overlaps) {
@@ -131,7 +137,8 @@ func (m *Manager) Unavailable() (prefixes []netip.Prefix) {
 	return prefixes
 }
 
-// checkOverlaps names the networks that are unavailable on this node.
+// checkOverlaps returns a status warning if any networks are unavailable on this node because they overlap the host's
+// own address ranges.
 func (m *Manager) checkOverlaps() []api.Check {
 	var reasons []string
 	for _, n := range m.plan.Load().Networks {

@@ -69,7 +69,8 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	return m.projects.PlaceService(m.plan.Load().projectView(), c)
 }
 
-// onlyGuestsHold reports whether no other node runs the named project. Other nodes may still use its networks as external networks.
-func (m *Manager) onlyGuestsHold(name string) bool {
+// runsNowhereElse reports whether no other node runs the named project. A node that merely uses the project's networks
+// as external networks does not count.
+func (m *Manager) runsNowhereElse(name string) bool {
 	return m.Projects().ProjectOf(name, m.Placements()).UpElsewhere() == ""
 }

@@ -63,8 +63,11 @@ func (n Network) joinedFor(project string) bool {
 	return project != "" && n.Project.Name == project && n.Subnet.Prefix.IsValid()
 }
 
-// admits reports whether containers of a containerd namespace may use the network. A project's network that admits the
-// namespace "default" also admits Docker's containers.
+// admits reports whether containers in the given containerd namespace may use the network.
+//
+// Docker has its own namespace, but compose projects are normally registered under nerdctl's namespace, "default". For
+// a project's network, permission for "default" therefore extends to Docker, so that both engines can share the
+// network.
 func (n Network) admits(namespace string) bool {
 	ofDocker := dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
 	isDefaultProject := n.Project.Name != "" && n.Access.Admits(defaultNamespace)
@@ -72,8 +75,10 @@ func (n Network) admits(namespace string) bool {
 	return n.Access.Admits(namespace) || ofDocker && admitsDocker
 }
 
-// closedToGuests reports whether the network blocks connections from containers in other Docker networks. This mirrors
-// Docker's own isolation. The option --allow-from private does not admit those containers; the operator must allow them
+// closedToGuests reports whether n blocks "guests": Docker containers that are attached to an unrelated Docker bridge.
+//
+// Guests have private addresses, so `--allow-from private` would normally admit them. Compose networks and `--docker`
+// networks block them anyway, because Docker also isolates its networks from each other. The operator must allow guests
 // explicitly.
 func (n Network) closedToGuests() bool {
 	return (n.Project.Name != "" || n.Docker) && n.AllowFrom == ipam.AllowPrivate
@@ -160,8 +165,10 @@ func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	return specs, grants
 }
 
-// Wall returns the isolation rule that applies to connections from one address to tcpPort of another. If tcpPort is 0, a
-// grant for any port allows the connection, and the verdict names that grant.
+// Wall reports whether network isolation allows a TCP connection between two addresses, and why.
+//
+// A tcpPort of 0 asks whether at least one port is reachable. Any grant (an exception to the isolation) from the source
+// network to the destination network is then enough. The result includes that grant's protocol and port.
 func (p Plan) Wall(from, to netip.Addr, tcpPort uint16) (netsetup.Verdict, error) {
 	specs, grants := p.specs()
 	var first netsetup.NetworkSpec
@@ -185,8 +192,9 @@ func (p Plan) Wall(from, to netip.Addr, tcpPort uint16) (netsetup.Verdict, error
 	return v, nil
 }
 
-// fingerprints returns a string for each network that changes whenever its local containers need an update. The string
-// covers the network's access settings, its addresses, and the prefixes of the networks connected to it by grants.
+// fingerprints maps each network's name to a summary of its configuration. When the summary changes, the network's
+// local containers need an update. The summary covers the network's access settings and addresses. If a grant links two
+// networks, each summary also covers the other network's prefixes.
 func (p Plan) fingerprints() map[string]string {
 	out := make(map[string]string, len(p.Networks))
 	for _, n := range p.Networks {

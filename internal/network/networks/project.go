@@ -98,7 +98,9 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 	return up, changed
 }
 
-// proposeUp checks the project's new subnets against local containers and the ranges that hosts use, and then proposes the command.
+// proposeUp validates c and submits it to Raft, so that this node creates or joins the project's networks. It refuses
+// to change a network's subnet while local containers are attached. It also refuses a subnet that overlaps addresses in
+// use on a host.
 func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (notices []string, err error) {
 	var clusterRange netip.Prefix
 	var self ipam.Node
@@ -140,7 +142,7 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 		}
 	}
 	notices, err = proposeUpProject(ctx, p, c)
-	if errors.Is(err, ipam.ErrProjectElsewhere) && p.Manager.onlyGuestsHold(c.Project) {
+	if errors.Is(err, ipam.ErrProjectElsewhere) && p.Manager.runsNowhereElse(c.Project) {
 		c.Join = true
 		notices, err = proposeUpProject(ctx, p, c)
 	}
@@ -180,8 +182,9 @@ func explainProject(err error) error {
 	return err
 }
 
-// DownProject implements server.Projects. The node stays in the Stellar network of a connected Docker network, and the
-// result does not list such a network.
+// DownProject implements server.Projects. It makes this node leave the project's Stellar networks. A network is skipped
+// if a Docker network is still connected to it (see `stellar docker connect`). Skipped networks do not appear in the
+// result.
 func (b *Backend) DownProject(ctx context.Context, name string, networks ...string) (down api.ProjectDown, err error) {
 	p, err := b.Parts()
 	if err != nil {
@@ -198,8 +201,8 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	return b.downProject(ctx, p, name, own)
 }
 
-// downProject makes this node leave the project's networks that are listed in own. The node stays in each network
-// where it still has a container.
+// downProject makes this node leave the given networks of the named project. The node stays in each network where it
+// still has a container.
 func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []string) (down api.ProjectDown, err error) {
 	occupied := p.awaitEmpty(ctx, b.ID, own)
 	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })

@@ -27,7 +27,7 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 			n.Access, n.AllowFrom, n.Reclaimed = p.Networks[i].Access, p.Networks[i].AllowFrom, p.Networks[i].Reclaimed
 			fallthrough
 		case lost:
-			p = p.replacedBy(n)
+			p = p.withNetwork(n)
 		case i >= 0:
 			restored := &p.Networks[i]
 			mayReplaceSubnet := !restored.Subnet.Prefix.IsValid() || n.Project.Name != ""
@@ -39,8 +39,9 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 	return p
 }
 
-// replacedBy returns the plan with n in place of the networks that conflict with it.
-func (p Plan) replacedBy(n Network) Plan {
+// withNetwork adds n to the plan, and returns the result. It first removes each network that shares a name, an ID or
+// addresses with n.
+func (p Plan) withNetwork(n Network) Plan {
 	gone := map[string]bool{}
 	p.Networks = slices.DeleteFunc(p.Networks, func(o Network) bool {
 		conflicts := o.Conflicts(n.Network)

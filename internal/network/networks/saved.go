@@ -49,7 +49,8 @@ func (m *Manager) save(p Plan) error {
 	return m.write(now)
 }
 
-// write saves the given content together with the current departures, unless the file is up to date. The caller holds m.saving.
+// write updates the state file, unless its content would stay the same. It first sets now.Departing to the subnets that
+// this node has asked the cluster to free. The caller holds m.saving.
 func (m *Manager) write(now saved) error {
 	now.Departing = m.departuresIn(now.Plan)
 	if now.Plan.same(m.saved.Plan) && reflect.DeepEqual(now.Leaving, m.saved.Leaving) && slices.Equal(now.Departing, m.saved.Departing) {
@@ -62,10 +63,12 @@ func (m *Manager) write(now saved) error {
 	return nil
 }
 
-// leavingBy returns the networks that this node is leaving. The result includes s.Leaving, and each saved network whose
-// local subnet is missing from the later plan. If a new network reuses their addresses, it must not adopt their
-// endpoints.
-func (s saved) leavingBy(later Plan, first Network) []Network {
+// formerNetworks returns the networks in which this node has lost its subnet, but may still have containers. These are
+// s.Leaving, plus each saved network whose local subnet is missing from the later plan.
+//
+// Manager.Start opens these networks before any new network. Otherwise a new network with the same addresses would
+// adopt the leftover containers.
+func (s saved) formerNetworks(later Plan, first Network) []Network {
 	leaving := slices.Clone(s.Leaving)
 	for _, n := range s.Plan.named() {
 		now := later.network(n.Name)

@@ -46,7 +46,8 @@ type Config struct {
 type Keeper struct {
 	cfg   Config
 	store store
-	// publishing holds a token during Publish, so that an older record cannot overwrite a newer one in the cluster.
+	// publishing is a semaphore that lets only one Publish call run at a time. Without it, a slow call could overwrite
+	// newer data in the cluster.
 	publishing chan struct{}
 }
 
@@ -110,7 +111,7 @@ func (k *Keeper) Publish(ctx context.Context) {
 		f.MarkJoins(joined, unrelated)
 		return nil
 	})
-	for _, c := range k.store.unpublished(view) {
+	for _, c := range k.store.publishCommands(view) {
 		if proposeErr := k.cfg.Cluster.Propose(ctx, c); proposeErr != nil {
 			err = proposeErr
 			break

@@ -15,8 +15,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// store holds the services that the user has chosen for this node. The file is authoritative, because it can be updated
-// without a leader and survives a restore. A node without the file uses its records in the replicated state.
+// store holds this node's record: the compose services that the user has assigned to the node.
+//
+// The record is kept in a local file, and copied to the replicated state. The file is authoritative, because it can be
+// updated without a leader and survives the restore of a backup. If the file is missing, the store falls back to the
+// replicated copy.
 type store struct {
 	node ipam.NodeID
 	dir  string
@@ -55,10 +58,10 @@ func (r *store) current(view View) (f record.File) {
 	return f
 }
 
-// update applies change to a copy of the record, and saves the result if it differs.
+// update applies change to a copy of this node's record, and writes the result to disk if it differs.
 //
-// It also writes an unchanged record that exists only in the replicated state, as on a replacement machine. `stellar
-// compose` needs the file while the agent is down.
+// A replacement machine starts without a local file, and gets its record from the replicated state. In that case update
+// writes the file even if nothing has changed, because `stellar compose` reads it while the agent is down.
 func (r *store) update(view View, change func(*record.File) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,8 +128,9 @@ func (r *store) command(p api.Placement) ipam.SetPlacement {
 	return ipam.SetPlacement{Placement: project.Encode(r.node, p)}
 }
 
-// unpublished returns the commands that make the replicated state agree with the record, removals first.
-func (r *store) unpublished(view View) (commands []ipam.Command) {
+// publishCommands returns the Raft commands that bring the replicated copy of this node's projects up to date. Commands
+// that remove a project come first.
+func (r *store) publishCommands(view View) (commands []ipam.Command) {
 	own, published := r.read(view).Projects, map[string]ipam.Placement{}
 	for _, p := range view.Published {
 		if p.Node != r.node {

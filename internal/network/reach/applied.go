@@ -50,11 +50,14 @@ type applied struct {
 
 	// damaged is true if PathsFile was unreadable. The node then assumes encrypt=always until its replica has caught up.
 	damaged bool
-	// current is true once this process has applied an up-to-date cluster state. Until then, turning on encryption
-	// starts no grace period. Otherwise each restart of the agent could extend the grace period.
+	// current is true once this process has applied an up-to-date cluster state.
+	//
+	// When encryption is turned on, unencrypted traffic may continue for a grace period, which lasts until graceEnd.
+	// The period is granted only if current is true, so that restarting the agent cannot extend it.
 	current  bool
 	graceEnd time.Time
-	// settleEnd is the time until which direct paths are kept after a restore.
+	// settleEnd is the deadline for nodes to rediscover their LANs after a backup is restored. Until then, existing
+	// direct paths are kept, even if the restored state calls for a tunnel.
 	settleEnd time.Time
 }
 
@@ -69,8 +72,11 @@ func loadApplied(path string) (a applied, err error) {
 	return a, nil
 }
 
-// policy returns the routing policy to apply. A replica that has not caught up may turn encryption on, but cannot make any
-// other change. If frozen is true, the applied paths must stay unchanged.
+// policy returns the routing policy to apply, based on the local replica v of the cluster state.
+//
+// A replica that has not caught up may be outdated, so it is trusted only to turn encryption on. If such a replica is
+// older than the saved paths, or if encryption is off, policy returns frozen = true. The caller must then leave the
+// current paths unchanged.
 func (a *applied) policy(v replica.View) (policy routes.Policy, frozen bool) {
 	policy = routes.PolicyOf(v.State)
 	if v.CaughtUp {
@@ -174,7 +180,7 @@ func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[
 		next[peer.Node] = p
 	}
 	for name, p := range a.Peers {
-		if _, there := next[name]; !there && w.Reclaim && !claimed(w.Peers, p.Subnets) {
+		if _, there := next[name]; !there && w.Reclaim && !usedByPeer(w.Peers, p.Subnets) {
 			p.wanted = ""
 			next[name] = p
 		}
@@ -182,8 +188,8 @@ func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[
 	return next
 }
 
-// claimed reports whether any of the subnets overlaps the subnet of a peer that is not quarantined.
-func claimed(peers []routes.Peer, subnets []netip.Prefix) bool {
+// usedByPeer reports whether any of the subnets overlaps a peer's subnet. Quarantined peers are ignored.
+func usedByPeer(peers []routes.Peer, subnets []netip.Prefix) bool {
 	return slices.ContainsFunc(peers, func(p routes.Peer) bool { return !p.Quarantined && slices.ContainsFunc(subnets, p.Subnet.Overlaps) })
 }
 
@@ -246,8 +252,8 @@ func (a *applied) tunnelOnly(now time.Time) TunnelOnly {
 	return out
 }
 
-// Enforce calls apply with the subnets that currently require encryption. Calls are serialized, so the newest decision is
-// applied last. Findings reports a failure until a later call succeeds.
+// Enforce calls apply with the subnets that currently require encryption. Calls are serialized, so the newest decision
+// is applied last. If apply fails, its error appears in Ways.Findings until a later call succeeds.
 func (w *Ways) Enforce(apply func(TunnelOnly) error) error {
 	w.enforceMu.Lock()
 	defer w.enforceMu.Unlock()

@@ -61,8 +61,11 @@ func (w *Ways) pendingPeers() map[string]peerPath {
 	return out
 }
 
-// confirm asks a peer whether it has applied a path change, and reports whether the change can proceed. It does not ask a
-// peer that has left this host's links, because that peer cannot be using a direct route.
+// confirm reports whether this node can finish moving a peer's traffic into or out of the tunnel. That depends on the
+// peer having done its part, so confirm fetches the peer's routes and records the result.
+//
+// When leaving a direct path, confirm skips the request if the peer's old address is no longer on a directly attached
+// network. The peer cannot be using the direct path in that case.
 func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
 	offLink := false
 	if !plain(asked.wanted) && asked.Plain.Path == routes.Direct {
@@ -104,8 +107,9 @@ func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
 	return slices.DeleteFunc(list, func(r api.Route) bool { return r.Destination.Addr().Is6() })
 }
 
-// confirms reports whether a peer's routes to this node show that it has applied a path change. If toPlain is true, the peer
-// must accept unencrypted packets. Otherwise it must have stopped sending them.
+// confirms reports whether a peer is ready for a path change, judging by the peer's routes to this node. For a change
+// to an unencrypted path (toPlain), the peer is ready once it accepts unencrypted packets. For a change to the tunnel,
+// the peer is ready once it sends only encrypted packets.
 func confirms(list []api.Route, toPlain bool) bool {
 	for _, r := range list {
 		path := routes.Path(r.Path)

@@ -28,9 +28,11 @@ func (w *Ways) addCandidates(peers []tunnel.Peer) {
 	}
 }
 
-// mergeEndpoints returns a peer's tunnel endpoints in order of preference: first the candidate addresses, then the listed
-// endpoints. Candidates use the port of listed[0]. For a peer on the same LAN, listed[0] is the link address and stays
-// first.
+// mergeEndpoints combines a peer's known WireGuard endpoints (listed) with additional addresses at which the peer may
+// answer (candidates). The result has no duplicates, and is in order of preference:
+//   - listed[0], if the peer is on the same LAN, because that entry is then its LAN address;
+//   - the candidates, each with the port of listed[0];
+//   - the remaining listed endpoints.
 func mergeEndpoints(listed []netip.AddrPort, candidates []netip.Addr, sameLAN bool) (out []netip.AddrPort) {
 	add := func(at netip.AddrPort) {
 		if !slices.Contains(out, at) {

@@ -26,8 +26,8 @@ func (w *Ways) ipv6() IPv6 {
 	return w.cfg.IPv6()
 }
 
-// noIPv6 returns the value to publish as Facts.NoIPv6. It is always false while IPv6 is off, because publishing the field
-// would raise the cluster's feature level.
+// noIPv6 reports whether the cluster has IPv6 turned on, but this host has failed to set it up. The result is published
+// as Facts.NoIPv6. A failure counts only while IPv6 is on, because publishing it raises the cluster's feature level.
 func (v IPv6) noIPv6(s *ipam.State) bool { return v.Failed && s.IPv6().IsValid() }
 
 // ipv6Paths holds the local measurements that affect the IPv6 paths to peers. Its maps are keyed by node name.
@@ -60,7 +60,9 @@ func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 	return path
 }
 
-// probedPaths returns the paths to consider for MTU probes. plainIPv4 marks the peers that use the tunnel only for IPv6.
+// probedPaths returns the paths to consider for MTU probes. A peer's IPv4 traffic can bypass the tunnel while its IPv6
+// traffic goes through it. Such a peer is returned with a tunnel path, so that the tunnel's MTU gets measured. The peer
+// is also added to the set plainIPv4.
 func probedPaths(applied map[string]peerPath, peers []routes.Peer) (paths map[string]peerPath, plainIPv4 map[string]bool) {
 	paths, plainIPv4 = maps.Clone(applied), map[string]bool{}
 	for _, peer := range peers {

@@ -25,7 +25,8 @@ const enoughTries = 4
 // shorter than the time needed for enoughTries handshake attempts.
 const recentAnswer = 2 * time.Second
 
-// known holds the facts from which problems with peer paths are diagnosed.
+// The type known is a snapshot of this node's peers, tunnels and recent errors. It is the input for diagnosing
+// connectivity problems.
 type known struct {
 	self      string // this node's name
 	port      uint16 // the tunnel's UDP port
@@ -97,7 +98,7 @@ func connected(a netip.Addr) bool {
 	})
 }
 
-// judge derives the findings from k. It has no side effects.
+// judge returns the problems with this node's tunnels and with the enforcement of encryption. It has no side effects.
 func (k known) judge() (out []cause.Finding) {
 	if k.enforceErr != nil {
 		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: "journalctl -u stellar -n 50; the agent retries automatically"})
@@ -108,7 +109,7 @@ func (k known) judge() (out []cause.Finding) {
 			Mend: "make the data directory writable; the agent retries automatically",
 		})
 	}
-	return append(out, k.tunnels()...)
+	return append(out, k.tunnelFindings()...)
 }
 
 // wireGuardRemedy is the fix for tunnel.ErrUnsupported on this node.
@@ -116,7 +117,8 @@ func wireGuardRemedy() string {
 	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart
 }
 
-// JoinWarnings warns the operator of a new member that lacks WireGuard, if the member needs a tunnel to another node.
+// JoinWarnings returns the warnings to show after this node has joined a cluster. It warns if the node needs a tunnel
+// but has no WireGuard.
 func (w *Ways) JoinWarnings() []string {
 	if w.lack == nil || !w.needsTunnel() {
 		return nil
@@ -147,8 +149,9 @@ func (w *Ways) needsTunnel() bool {
 	})
 }
 
-// tunnels evaluates the paths that need WireGuard.
-func (k known) tunnels() (out []cause.Finding) {
+// tunnelFindings checks each peer that needs WireGuard, and returns the problems found. Examples are a missing key, a
+// missing relay, and a tunnel that does not answer.
+func (k known) tunnelFindings() (out []cause.Finding) {
 	var beyond []string // the peers that are reachable only through a tunnel
 	seen := map[string]bool{}
 	for _, p := range k.peers {
@@ -206,7 +209,8 @@ func (k known) tunnels() (out []cause.Finding) {
 	return append(out, k.localTunnelFindings(beyond)...)
 }
 
-// localTunnelFindings returns the problems with this node's WireGuard device and key. beyond names the affected peers.
+// localTunnelFindings returns the problems with this node's WireGuard device and key. The argument lists the peers that
+// are reachable only through a tunnel. If there are none, nothing is reported.
 func (k known) localTunnelFindings(beyond []string) (out []cause.Finding) {
 	if len(beyond) == 0 {
 		return nil
@@ -247,7 +251,8 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	noHandshake := !c.Alive(k.now) && timedOut
 	// Require a measured round trip, because the Alive state may date from before the path changed.
 	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
-	// An idle peer is probed rarely, so failed handshakes may be newer than its last answer.
+	// An idle peer is probed rarely, so the tunnel may have broken since the last reply. If handshakes keep failing,
+	// trust only a recent reply.
 	answers = answers && (c.Tries < enoughTries || m.Silence < recentAnswer)
 	if answers || m.State != monitor.Dead && !noHandshake {
 		return f, false

@@ -118,8 +118,9 @@ func (k *lanKeeper) step(ctx context.Context, v lanView) string {
 	case !v.published:
 		return k.join(ctx, v, v.newLANID())
 	case v.link != k.link:
-		// The link address has changed, and link proofs cannot work until the peers know it. If a member of the LAN is still on
-		// the link, assume a new DHCP lease and stay in the LAN.
+		// This node's own address has changed. It cannot test the direct link yet, because its peers still have the old
+		// address. So it has to guess: if a LAN member is still reachable without a router, assume a new DHCP lease and
+		// stay in the LAN.
 		stays := func(o neighbour) bool { return o.lan == v.lan && k.probe.onLink(o.link) }
 		if len(v.others) == 0 || slices.ContainsFunc(v.others, stays) {
 			return v.lan
@@ -142,9 +143,9 @@ func (k *lanKeeper) next() time.Time {
 	return slices.MinFunc(append(times, next), time.Time.Compare)
 }
 
-// changing resets the timers, so that the next call of step searches for a LAN immediately. Call it before publishing a
-// new LAN ID. If publishing then fails, step reaches the same decision again.
-func (k *lanKeeper) changing() {
+// resetTimers makes the next lanKeeper.step search for a LAN and retest the failed members immediately. Call it before
+// publishing a new LAN ID. If publishing fails, the decision to join or leave a LAN is then made again without delay.
+func (k *lanKeeper) resetTimers() {
 	k.nextJoin, k.searches = time.Time{}, 0
 	k.proveFailed()
 }

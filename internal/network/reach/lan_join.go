@@ -26,7 +26,8 @@ const (
 	leftFailures = 4
 )
 
-// joinAttempt tracks the link proofs with one node in another LAN.
+// joinAttempt tracks this node's attempts to join another LAN through one of its members. Each attempt tests whether
+// container packets can reach that member directly.
 type joinAttempt struct {
 	lan      string
 	link     netip.Addr
@@ -51,8 +52,9 @@ func (k *lanKeeper) attemptWith(id ipam.NodeID) *joinAttempt {
 	return k.joins[id]
 }
 
-// join searches for a LAN with a lower ID than lan, and returns its ID if a link proof succeeds. It returns lan if it finds
-// none, or if no search is due.
+// join chooses the LAN that this node should belong to, given its current LAN ID. Nodes move only to a lower ID, so
+// join tests the direct link to members of such LANs. If a test passes, the result is that member's LAN ID, which the
+// caller then publishes. If all tests fail, or no search is due, the result is the current ID.
 func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	now := time.Now()
 	if now.Before(k.nextJoin) {
@@ -67,7 +69,8 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 		}
 		candidates = candidates[:maxJoinAttempts]
 	}
-	// The first successful proof cancels the rest. If a LAN with an even lower ID exists, the next search finds it.
+	// Test the links to all candidates in parallel, and stop at the first success. The winner may not have the lowest
+	// LAN ID among them. That is harmless, because the next search tries the lower IDs again.
 	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	passes := make([]bool, len(candidates))
@@ -94,10 +97,13 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	return lan
 }
 
-// splitting reports whether node o seems to have moved to this link without leaving its old LAN yet. Joining that LAN
-// would replace working tunnels with broken direct routes.
+// splitting reports whether node o seems to be separated from the rest of its LAN.
 //
-// splitting probes the LAN's members, and returns true if at least half of the responding members are on another link.
+// Suppose that o was just moved to this node's site, and still publishes its old LAN ID. If this node adopted that ID,
+// it would replace its working tunnels to the old site with broken direct routes.
+//
+// To detect this, splitting probes the members of o's LAN. It returns true if at least half of the responding members
+// cannot be reached directly.
 func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool {
 	members := slices.DeleteFunc(slices.Clone(v.others), func(m neighbour) bool { return m.lan != o.lan || m.ID == o.ID || !m.tunnels })
 	var here, elsewhere atomic.Int32
@@ -106,7 +112,7 @@ func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool 
 		probes.Go(func() {
 			if k.probe.resolve(ctx, m.link, nil) != nil && k.probe.dial(ctx, m) {
 				here.Add(1)
-			} else if k.probe.call(ctx, m) {
+			} else if k.probe.agentAnswers(ctx, m) {
 				elsewhere.Add(1)
 			}
 		})
@@ -115,11 +121,13 @@ func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool 
 	return elsewhere.Load() > here.Load() // The count "here" does not include o itself.
 }
 
-// joinCandidates returns the nodes that have a lower LAN ID and an on-link address. The least recently tried node comes first.
+// joinCandidates returns the nodes whose LAN this node could join. A candidate's LAN ID must be lower than the given
+// ID, and its address must be reachable without a router. The least recently tried node comes first.
 func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	exists := map[ipam.NodeID]bool{}
-	// A node without a tunnel publishes no LAN ID. It therefore appears to be in the first LAN, whose ID is "",
-	// regardless of its real location. Skip such nodes if the first LAN also has a member with a tunnel.
+	// A node without WireGuard publishes no LAN ID. It therefore appears to be in the first LAN, whose ID is "",
+	// wherever it really is. Only nodes with WireGuard have proven their membership. If the first LAN has such a proven
+	// member, skip the unproven ones.
 	proven := slices.ContainsFunc(v.others, func(o neighbour) bool { return o.lan == "" && o.tunnels })
 	for _, o := range v.others {
 		exists[o.ID] = true
@@ -141,8 +149,9 @@ func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 	})
 }
 
-// tryJoin reports whether a link proof with o succeeds. Many sites use the same private addresses, so it first verifies by
-// certificate that the device on the link really is o.
+// tryJoin reports whether this node qualifies for o's LAN, by testing that container packets pass directly between the
+// two nodes. It first checks the certificate of the device at o's address, because many sites use the same private
+// addresses.
 func (k *lanKeeper) tryJoin(ctx context.Context, o neighbour, a *joinAttempt) bool {
 	a.last = time.Now()
 	mac := k.probe.resolve(ctx, o.link, nil)
@@ -169,8 +178,10 @@ func (k *lanKeeper) tryJoin(ctx context.Context, o neighbour, a *joinAttempt) bo
 	return false
 }
 
-// dropped returns the names of the nodes whose LAN this node cannot join, because the switch drops container packets.
-func (k *lanKeeper) dropped(v lanView) map[string]bool {
+// filteredPeers returns the names of the nodes that a packet filter keeps out of this node's LAN. Some Ethernet
+// switches pass traffic between hosts, but drop packets with container addresses. If a link test has shown this for one
+// member of another LAN, the result includes all its members.
+func (k *lanKeeper) filteredPeers(v lanView) map[string]bool {
 	lans, names := map[string]bool{}, map[string]bool{}
 	for _, o := range v.others {
 		if a := k.joins[o.ID]; a != nil && a.dropped && o.lan != v.lan {

@@ -126,7 +126,7 @@ func (h *host) run(ctx context.Context) {
 		lan := k.step(ctx, v)
 		interval := max(time.Until(k.next()), minInterval)
 		if !v.published || lan != v.lan || v.link != k.link {
-			k.changing()
+			k.resetTimers()
 			interval = applyDelay
 			h.w.do(func() {
 				if h.published, h.lan, h.link = true, lan, k.link; lan != v.lan {
@@ -138,7 +138,7 @@ func (h *host) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case a := <-h.answered:
-			k.note(a)
+			k.notePeerProof(a)
 		case <-time.After(interval):
 		}
 	}
@@ -186,7 +186,7 @@ func (h *host) dial(_ context.Context, n neighbour) (ok bool) {
 	return ok
 }
 
-func (h *host) call(_ context.Context, n neighbour) (ok bool) {
+func (h *host) agentAnswers(_ context.Context, n neighbour) (ok bool) {
 	h.w.do(func() {
 		o := h.w.hosts[n.Name]
 		h.w.calls++
@@ -199,7 +199,7 @@ func (h *host) call(_ context.Context, n neighbour) (ok bool) {
 }
 
 func (h *host) prove(ctx context.Context, n neighbour, _ net.HardwareAddr) (passes bool, err error) {
-	if !h.call(ctx, n) {
+	if !h.agentAnswers(ctx, n) {
 		return false, errors.New("no answer")
 	}
 	h.w.do(func() {

@@ -14,19 +14,22 @@ import (
 )
 
 const (
-	// watchInterval is the interval between ARP probes of a LAN member. These cheap probes detect a machine that moves but
-	// keeps its address. proofInterval is the interval between link proofs with a member that is present.
+	// watchInterval is how often this node sends an ARP probe to a LAN member. These cheap probes detect a machine that
+	// moves but keeps its address. proofInterval is how often a reachable member gets the full test (link proof), which
+	// checks that container packets pass directly in both directions.
 	watchInterval = 4 * time.Second
 	proofInterval = 10 * time.Minute
-	// When a member disappears, link proofs are repeated every retryInterval for retryPeriod. A node that has moved can take
-	// that long to become reachable through a server.
+	// When a member disappears, its link is retested every retryInterval until retryPeriod has passed. A test is
+	// conclusive only if the member's agent answers. After a move, the request may have to be relayed by a server, and
+	// retryPeriod gives the moved node time to reconnect.
 	retryInterval = 700 * time.Millisecond
 	retryPeriod   = 30 * time.Second
-	// maxMembers is the maximum number of LAN members with which a node runs link proofs.
+	// maxMembers limits how many other LAN members a node tests for direct connectivity.
 	maxMembers = 6
 )
 
-// verdict is the result of one link proof with a member of the LAN.
+// verdict is the result of one link proof, which tests whether container packets pass directly between this node and a
+// LAN member.
 type verdict int
 
 const (
@@ -50,8 +53,9 @@ type lanMember struct {
 
 func (m *lanMember) present() bool { return m.verdict == passed || m.verdict == seen }
 
-// failed reports whether enough consecutive link proofs have failed to conclude that the direct link is unusable. Dropped
-// packets need more failures, because an overloaded host can lose packets too.
+// failed reports whether the direct link to m has failed enough consecutive tests to count as unusable. Two failures
+// suffice if m seems to have moved. Four are required if the symptom is packet loss, because an overloaded host can
+// lose packets too.
 func (m *lanMember) failed() bool {
 	hasMoved := m.verdict == elsewhere && m.failures >= 2
 	isFiltered := m.verdict == dropped && m.failures >= 4
@@ -80,14 +84,17 @@ func (m *lanMember) record(v verdict, now time.Time) {
 	m.next = now.Add(interval)
 }
 
-// answered is the local result of a link proof that another node requested.
+// The type answered describes a link test that a peer started and this node responded to. The test has passed if this
+// node received the peer's packets.
 type answered struct {
 	node   ipam.NodeID
 	passed bool
 }
 
-// note schedules new link proofs if a proof that a peer requested contradicts this node's last result.
-func (k *lanKeeper) note(a answered) {
+// notePeerProof handles the result of a link test that a peer started. If the result contradicts this node's own last
+// test, new tests are scheduled. An unexpected success retests that peer, and an unexpected failure retests all
+// members.
+func (k *lanKeeper) notePeerProof(a answered) {
 	switch m := k.members[a.node]; {
 	case m == nil:
 	case a.passed && m.verdict != passed:
@@ -111,16 +118,17 @@ func (k *lanKeeper) proveFailed() {
 	}
 }
 
-// reconnected is called when a tunnel comes up or goes down. If no LAN member is known to be on the link, reconnected
-// tests the direct link to every member again. The earlier tests may have failed only because no server was reachable.
-func (k *lanKeeper) reconnected() {
+// tunnelChanged is called when a tunnel comes up or goes down. If all LAN members are currently missing, it schedules a
+// new link test for each. A test request may have to be relayed by a server, so the earlier tests may have failed only
+// because the tunnel to that server was down.
+func (k *lanKeeper) tunnelChanged() {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(k.members)), (*lanMember).present) {
 		k.proveAll()
 	}
 }
 
-// watch runs the probes of the LAN's members that are due, and reports whether this node has to
-// leave the LAN.
+// watch checks that this node can still reach the other LAN members directly, and reports whether it has to leave the
+// LAN. Each call runs only the probes that are due.
 func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 	ring := k.syncMembers(v)
 	if now := time.Now(); !now.Before(k.nextWatch) {
@@ -130,7 +138,8 @@ func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 			k.proveAll()
 		}
 	}
-	// While a failure is being confirmed, postpone proofs with silent members, because each takes a full timeout.
+	// A failed link test must be repeated before it counts. While such repeats are in progress, postpone the tests of
+	// unresponsive members. Those tests run until their timeout, and would delay every repeat.
 	now := time.Now()
 	confirming := slices.ContainsFunc(ring, func(m *lanMember) bool { return m.failures > 0 && !m.failed() })
 	var proofs sync.WaitGroup
@@ -201,20 +210,21 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	if !onLink {
 		mac = k.probe.resolve(ctx, m.link, nil)
 	}
-	// Under encrypt=always, container addresses should not appear on the link, but a full link proof would expose them.
-	// So normally just check that the member is present. A failure is still confirmed with a full proof, because the
-	// proof also alerts the member.
+	// The normal test sends unencrypted packets with container addresses. Under encrypt=always those addresses should
+	// stay hidden, so just check that the member is present. If that check fails, the next attempt uses the normal test
+	// after all. The member takes part in that test, and so learns that it must recheck its own LAN membership.
 	var passes, answers bool
 	switch {
 	case encrypt && mac != nil && k.probe.dial(ctx, m.neighbour):
 		passes = true
 	case encrypt && onLink:
 	case encrypt && m.failures == 0:
-		answers = k.probe.call(ctx, m.neighbour)
+		answers = k.probe.agentAnswers(ctx, m.neighbour)
 	default:
 		var err error
 		passes, err = k.probe.prove(ctx, m.neighbour, mac)
-		// A legacy node refuses a proof with a node that is not on its link.
+		// A member with an old release rejects the request if it cannot reach this node directly. The rejection still
+		// shows that its agent is running.
 		legacyRefusal := err != nil && m.legacy() && api.CodeOf(err) == api.CodeConflict
 		answers = err == nil || legacyRefusal && !onLink
 	}
@@ -255,8 +265,10 @@ func outvoted(self ipam.NodeID, members []*lanMember) bool {
 	return len(with) == 1 || slices.Min(against) < slices.Min(with)
 }
 
-// leave starts a backoff for the old LAN's members that are still on the link. Otherwise this node would immediately rejoin
-// through a member that has moved along with it.
+// leave prepares this node to leave its LAN, by delaying any attempt to rejoin.
+//
+// Suppose that two members are moved to another site together. The first to leave can still reach the second directly,
+// and the second still publishes the old LAN ID. Without a delay, the first would rejoin the old LAN at once.
 func (k *lanKeeper) leave() {
 	var failed []string
 	for id, m := range k.members {

@@ -17,8 +17,9 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// Some links silently drop oversized packets, so that small requests work but downloads hang. Each node therefore probes the
-// outbound MTU of its tunnel and relay paths, all the way to the peer's subnet address, and sets that MTU on its routes.
+// Some links silently drop oversized packets. The symptom is that small requests work but downloads hang. Each node
+// therefore measures the outbound MTU to every peer that it reaches by tunnel or relay, and sets that MTU on its
+// routes. The probes are addressed to the peer's container subnet, so that they cover the whole path.
 
 const (
 	mtuTick     = time.Second
@@ -135,8 +136,8 @@ func (w *Ways) measure(ctx context.Context, moved func()) error {
 	}
 }
 
-// updateMTU measures a path's MTU and saves it with the applied paths, so that it survives a restart. If the measurement
-// fails, the current MTU is kept.
+// updateMTU measures the MTU of the path to a node. A changed MTU is saved in PathsFile, so that it survives a restart.
+// If the measurement fails, the current MTU is kept.
 func (w *Ways) updateMTU(ctx context.Context, node string, path mtuPath) (found, changed bool) {
 	limit := w.device.MTU()
 	if path.endpoint.Addr().Is6() {

@@ -9,8 +9,8 @@ import (
 const (
 	// controlSize is the size of the control probe, which is small enough for any path.
 	controlSize = 64
-	// roundTimeout is how long a round waits for its smallest probe. Later answers count in the
-	// next round.
+	// An MTU search runs in rounds, each of which sends probe packets of several sizes. roundTimeout is how long a
+	// round waits for the reply to its smallest packet. Late replies count in the next round.
 	roundTimeout = time.Second
 	// roundLinger is how long a round waits for larger probes after its smallest probe was answered. It also paces the rounds.
 	roundLinger = 150 * time.Millisecond
@@ -19,7 +19,8 @@ const (
 	// lowerRounds is the number of rounds needed to lower the MTU. In each round the new size must pass and the next larger
 	// size must fail. At 20% packet loss, the chance of a wrong result is about 1 in 10^8.
 	lowerRounds = 12
-	// raiseRounds is the number of rounds needed to raise the MTU. It is small, because stopping early does no harm there.
+	// raiseRounds is the number of rounds needed to confirm a higher MTU. A few are enough, because the new size is
+	// known to work. At worst, the search misses an even higher MTU.
 	raiseRounds = 3
 )
 
@@ -45,8 +46,10 @@ type mtuSearch struct {
 	err    error
 }
 
-// searchMTU returns the largest packet size up to limit that the path carries, or 0 if the search fails. current is the MTU
-// in use, and 0 stands for limit. Confirming an unchanged MTU takes at most two large probes.
+// searchMTU returns the largest packet size that the path carries, up to limit. It returns 0 if the search fails.
+//
+// The search starts from the current MTU, so confirming an unchanged MTU takes at most two large probes. If the current
+// MTU is unset, the search starts from limit.
 func searchMTU(ctx context.Context, probes sizer, limit, current int) (int, error) {
 	s := &mtuSearch{probes: probes, sizes: []int{limit}}
 	for _, size := range commonMTUs {
@@ -94,8 +97,11 @@ func (s *mtuSearch) running(ctx context.Context) bool {
 // above returns the next larger size, or size if there is none.
 func (s *mtuSearch) above(size int) int { return s.sizes[max(slices.Index(s.sizes, size)-1, 0)] }
 
-// round sends probes in descending order of size, and reports whether the smallest was answered. A full queue drops the last
-// probe first, so congestion is not mistaken for a low MTU.
+// round sends one probe of each size, and reports whether the smallest was answered. The sizes must be in descending
+// order.
+//
+// The order keeps congestion from being mistaken for a low MTU. If a full queue drops a large probe, it probably also
+// drops the smallest, which follows right behind. The result is then false, and the caller does not count the round.
 func (s *mtuSearch) round(sizes ...int) (answered bool) {
 	for _, size := range sizes {
 		s.probes.Send(size)

@@ -105,9 +105,9 @@ func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
 	return cut
 }
 
-// PlainPairs returns a problem for each unencrypted path between the given node and its peers. Call it for a node whose
-// agent does not answer. Such a node cannot switch to the tunnel, so the peers would drop its packets under
-// encrypt=always.
+// PlainPairs predicts which pairs of nodes would lose connectivity if encrypt=always were turned on while the given
+// node's agent is down. That node could not switch to the tunnel, so its peers would drop its unencrypted packets. The
+// result has a failed probe for each peer that the node currently reaches without encryption.
 func PlainPairs(s *ipam.State, silent ipam.Node) (out []api.TunnelProbe) {
 	for _, p := range nodesOf(routes.PeersOf(s, silent.ID)) {
 		if plain(p.Path) {

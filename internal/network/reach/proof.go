@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// proofTime is how long the responder in a link proof sends and counts packets.
+	// In a link proof, one node asks another to exchange test packets over their direct link. proofTime is how long the
+	// second node keeps sending and counting these packets.
 	proofTime = 300 * time.Millisecond
 	// linkDialTimeout limits a direct connection attempt on the link. callTimeout limits an RPC, which may be relayed by a server.
 	linkDialTimeout = time.Second
@@ -37,10 +38,14 @@ type linkProber interface {
 	resolve(ctx context.Context, a netip.Addr, want net.HardwareAddr) net.HardwareAddr
 	// dial reports whether the host at o's link address presents o's certificate.
 	dial(ctx context.Context, o neighbour) bool
-	// call reports whether o's agent answers by any route.
-	call(ctx context.Context, o neighbour) bool
-	// prove runs a link proof. It asks o to exchange packets with container addresses over the link, and reports whether they
-	// arrived in both directions. If mac is nil, this node sends no packets. An error means that the result is unknown.
+	// agentAnswers reports whether o's agent answers an RPC, either directly or through a server.
+	agentAnswers(ctx context.Context, o neighbour) bool
+	// prove tests whether container traffic can pass directly between this node and o. Both nodes send test packets
+	// that carry addresses from their container subnets. The result is true if packets arrive in both directions. An
+	// error means that the result is unknown.
+	//
+	// If mac is nil, this node cannot send packets, so the result is false. The call still shows whether o's agent
+	// answers.
 	prove(ctx context.Context, o neighbour, mac net.HardwareAddr) (bool, error)
 }
 
@@ -67,7 +72,7 @@ func (p hostProber) dial(ctx context.Context, o neighbour) bool {
 	return p.w.cluster.DialLink(ctx, o.Node, o.link) == nil
 }
 
-func (p hostProber) call(ctx context.Context, o neighbour) bool {
+func (p hostProber) agentAnswers(ctx context.Context, o neighbour) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	at, err := netip.ParseAddrPort(o.Address)
@@ -94,8 +99,9 @@ func (p hostProber) prove(ctx context.Context, o neighbour, mac net.HardwareAddr
 	return heard > 0 && heardThere > 0, errors.Join(err, sendErr)
 }
 
-// Answer responds to a link proof that another node has requested. It returns the number of packets received, which is 0 if
-// that node is not on this node's link.
+// Answer performs this node's half of a link test that another node has requested. In the test, both nodes send packets
+// directly to each other. Answer returns how many of the other node's packets arrived. The count is 0 if the two nodes
+// do not share a link.
 func (w *Ways) Answer(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error) {
 	var others []neighbour
 	w.cluster.View(func(s *ipam.State) { others, _ = neighbours(s, w.cfg.Self) })
@@ -138,7 +144,8 @@ func (w *Ways) exchange(ctx context.Context, o neighbour, index int, mac net.Har
 	return linkproof.Exchange{Interface: index, MAC: mac, From: w.cfg.Subnet.Addr(), To: to.Prefix.Addr(), Nonce: nonce}.Run(ctx, enough)
 }
 
-// onLink asks the kernel whether it would send to an address without a router.
+// onLink reports whether the kernel's route to a is direct, meaning that it uses neither a gateway nor the tunnel. It
+// also returns the index of the outgoing interface.
 func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

@@ -44,9 +44,9 @@ func (w *Ways) keepPublished(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case a := <-answers:
-			k.note(a)
+			k.notePeerProof(a)
 		case <-w.tunnelWake:
-			k.reconnected()
+			k.tunnelChanged()
 		case <-w.republish:
 		case <-time.After(interval):
 		}
@@ -61,7 +61,9 @@ func maxPublishInterval(err error) time.Duration {
 	return time.Minute
 }
 
-// publish determines this node's LAN, and proposes the node's facts if they differ from the replicated state.
+// publish updates this node's ipam.Facts in the replicated state, if they have changed. The facts tell peers how to
+// reach the node: they include its WireGuard key, port, address and LAN ID. To determine the LAN ID, publish first runs
+// any link tests that are due.
 func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err error) {
 	var was ipam.Facts
 	var v lanView
@@ -76,12 +78,12 @@ func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err err
 	if !v.published || was.Link != now.Link || now == was {
 		now.LAN = k.step(ctx, v)
 	}
-	dropped := k.dropped(v)
+	dropped := k.filteredPeers(v)
 	w.mu.Lock()
 	w.dropped = dropped
 	w.mu.Unlock()
 	if changed = now != was; changed {
-		k.changing()
+		k.resetTimers()
 		if err = w.cluster.Propose(ctx, ipam.SetFacts{Facts: now}); err == nil {
 			w.log.Info("published this node's tunnel key", "lan", now.LAN, "port", now.Port)
 		}

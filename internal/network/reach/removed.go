@@ -16,7 +16,9 @@ func SavedSubnets(path string) ([]netip.Prefix, error) {
 	return append(a.Removed, allSubnets(a.Own, a.Peers)...), err
 }
 
-// removedAfter returns a.Removed, updated for a new set of local subnets and peers.
+// removedAfter returns the subnets that this node used to route, but that are missing from the new configuration (own
+// and peers). The result is the next value for a.Removed, so it includes earlier removals. Only the newest maxRemoved
+// subnets are kept.
 func (a *applied) removedAfter(own []netip.Prefix, peers map[string]peerPath) (removed []netip.Prefix) {
 	skip := map[netip.Prefix]bool{}
 	for _, p := range allSubnets(own, peers) {

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// lanSettleTime is how long nodes may take after a restore to prove their LANs again.
+// lanSettleTime is how long nodes get to rediscover which peers share their LAN after a backup is restored.
 const lanSettleTime = 20 * time.Second
 
 // keepDirect preserves existing direct paths for a while after a restore. The backup's LAN data may be outdated or missing,

@@ -13,8 +13,8 @@ import (
 // also sends it when it receives nothing from this node.
 const initiationSize = 148
 
-// Traffic finds the peers from which the tunnel receives packets. The zero value is ready for use
-// by one goroutine.
+// Traffic watches WireGuard's receive counters to see which peers are sending packets. Those peers are evidently alive,
+// which saves the peer monitor a probe. The zero value is ready to use. Traffic is not safe for concurrent use.
 type Traffic struct {
 	received map[string]int64
 	at       time.Time

@@ -19,8 +19,9 @@ const (
 
 const (
 	whyNoHandshake = "the tunnel does not answer yet"
-	// whyPeerPending is part of the protocol. A peer that finds this text in the route list knows that this node accepts its
-	// unencrypted packets.
+	// whyPeerPending is the reason shown for a route that is waiting to leave the tunnel. In this state, this node
+	// already accepts unencrypted packets. Do not change the text: peers look for it in this node's route list to learn
+	// that they may stop encrypting.
 	whyPeerPending = "the peer has not applied the change yet"
 )
 
@@ -60,8 +61,9 @@ type plainPath struct {
 	Path routes.Path `json:"path"`
 	From netip.Addr  `json:"from"` // this node's address
 	To   netip.Addr  `json:"to"`   // the peer's address
-	// Keyless is true if either node had no WireGuard key while this path was in use. In that case, a successful
-	// handshake is enough to prove that the peer has applied the switch to the tunnel.
+	// Keyless is true if this path was used while one of the two nodes had no WireGuard key. A later change to the
+	// tunnel then needs no confirmation from the peer. A handshake is proof enough, because it can succeed only after
+	// the peer has applied the cluster state with the new key.
 	Keyless bool `json:"keyless,omitempty"`
 }
 
@@ -105,7 +107,8 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 		p.Plain = plainPath{}
 	}
 	p.BlockOut = closed || settled || want.Path == routes.NoPath
-	// Without encrypt=always, keep accepting packets from a peer that has no path, because the operator may have added routes manually.
+	// If Stellar has no path to a peer, the operator may have added routes manually. Packets on those routes arrive
+	// unencrypted, so accept them unless encrypt=always forbids it.
 	mayBeRoutedManually := !c.encrypt && want.Path == routes.NoPath
 	p.BlockIn = closed || p.Plain.Path == "" && !mayBeRoutedManually
 }
@@ -119,7 +122,8 @@ func (p *peerPath) pending() bool {
 	return leavingPlainPath && !p.confirmed && !p.offLink
 }
 
-// deadlines returns the times at which p's timers expire, so that step must run again.
+// deadlines returns the times at which p's timers expire. The caller must run peerPath.step again at each of these
+// times.
 func (p *peerPath) deadlines() []time.Time {
 	if plain(p.wanted) {
 		return nil
@@ -127,7 +131,8 @@ func (p *peerPath) deadlines() []time.Time {
 	return []time.Time{p.moved.Add(blockDelay), p.since.Add(graceTime)}
 }
 
-// apply sets peer.Path to the path that is actually in use while a switch is pending.
+// apply replaces the wanted path in peer.Path with the path that is actually in use. The two differ while a move into
+// or out of the tunnel is pending. In that case, apply also sets peer.Why to the reason for the delay.
 func (p *peerPath) apply(peer *routes.Peer) {
 	switch {
 	case plain(peer.Path) == plain(p.Path):

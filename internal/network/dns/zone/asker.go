@@ -16,8 +16,9 @@ type Asker struct {
 	Networks  []string   `json:"networks"`
 }
 
-// ClientIn returns an unused address in the given network, preferably from one of subnets. It returns the zero address if
-// the network is unknown.
+// ClientIn returns a stand-in client address, so that a diagnostic query can be answered as if it came from the given
+// network. The result is the base address of a prefix, which no container uses. ClientIn prefers a prefix from subnets,
+// and falls back to the network's own prefix. It returns the zero address if the network is unknown.
 func (z *Zone) ClientIn(network string, subnets []netip.Prefix) netip.Addr {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -34,8 +35,9 @@ func (z *Zone) ClientIn(network string, subnets []netip.Prefix) netip.Addr {
 	return netip.Addr{}
 }
 
-// Askers returns the local containers whose name, ID or address matches the user's input. If none match, it returns the
-// local replicas of the service with that name.
+// Askers finds the local containers that the user means when asking a DNS query on a container's behalf. The argument
+// typed can be a container's name, ID or address. If no container matches, Askers treats typed as a service name, and
+// returns the service's local replicas.
 func (z *Zone) Askers(typed string, isLocal func(netip.Addr) bool) []Asker {
 	name := strings.ToLower(typed)
 	var named, replicas []Host

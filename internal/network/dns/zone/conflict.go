@@ -59,7 +59,7 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	}
 	for full, hosts := range users {
 		name := strings.TrimSuffix(full, ".")
-		if in.unrelated(hosts) {
+		if in.inConflict(hosts) {
 			out = append(out, Conflict{Name: name, Containers: in.describe(hosts)})
 		}
 		for _, record := range shadowed(full, hosts[0].Network) {
@@ -72,9 +72,11 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	return out
 }
 
-// unrelated reports whether hosts that share a name are in conflict. They are not in conflict if they are replicas of one
-// service, or if their compose projects separate them.
-func (in Inventory) unrelated(hosts []*Host) bool {
+// inConflict reports whether it is a problem that the hosts share a DNS name. Sharing is harmless in two cases:
+//   - All hosts are replicas of one service.
+//   - All hosts belong to compose projects, and each project uses the name for only one service. Two projects can both
+//     have a "db", for example, because a container resolves the name within its own project.
+func (in Inventory) inConflict(hosts []*Host) bool {
 	// A host's role is its service, or its container if it has no service.
 	roles, byProject := map[string]bool{}, map[string]string{}
 	separated := true
@@ -91,16 +93,18 @@ func (in Inventory) unrelated(hosts []*Host) bool {
 	return len(roles) > 1 && !separated
 }
 
-// shadowed returns the names of the static records that a container would hide. The argument full is the container's
-// fully qualified name. For example, a container named a.printer hides three names under Domain: a.printer.NETWORK,
-// a.printer and printer.
+// shadowed takes a container's fully qualified name, and returns the static record names that the container would hide.
+//
+// For example, a container named a.printer hides the records a.printer.NETWORK and a.printer. It also hides the record
+// printer. That record is a fallback for when the name printer.NETWORK does not exist, and in DNS a name exists as soon
+// as it has a subdomain.
 func shadowed(full, network string) []string {
 	name := strings.TrimSuffix(full, "."+network+"."+Domain)
 	return slices.Compact([]string{full, name + "." + Domain, name[strings.LastIndexByte(name, '.')+1:] + "." + Domain})
 }
 
-// leadsTo reports whether the record points to the given name or to one of the hosts. Such a record is not a conflict,
-// because it only makes the containers visible in other networks.
+// leadsTo reports whether r points to one of the hosts, either by address or as a CNAME for their fully qualified name.
+// Users add such a record to make a container's name visible in other networks, so it does not count as a conflict.
 func (r Record) leadsTo(full string, hosts []*Host) bool {
 	return r.Target == full || r.Target+Domain == full || slices.ContainsFunc(hosts, func(h *Host) bool { return h.Addr == r.Addr })
 }

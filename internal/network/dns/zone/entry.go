@@ -89,7 +89,8 @@ func omittedState(rank Rank) string {
 	case RankUnhealthy, RankNotReady:
 		return "not ready"
 	default:
-		// Entry.State has no value for a draining machine, so fall back to "answered".
+		// The replica is omitted because its machine is draining. Entry.State has no value for that case, so the
+		// listing shows the replica like any healthy replica.
 		return answered
 	}
 }

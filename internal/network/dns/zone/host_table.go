@@ -62,8 +62,8 @@ func (t hostTable) set(h Host) {
 
 func (t hostTable) has(a netip.Addr) bool { return a.Is4() && t[a.As4()] != nil }
 
-// get returns the host at address a, or the zero Host if there is none. It does not allocate, so the caller must not modify
-// the host's slices.
+// get returns the host at address a, or the zero Host if there is none. The result shares its slices and maps with the
+// table to avoid allocations, so the caller must not modify them.
 func (t hostTable) get(a netip.Addr) (h Host) {
 	if !a.Is4() {
 		return h

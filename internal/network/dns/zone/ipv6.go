@@ -20,7 +20,7 @@ type IPv6 struct {
 	On     bool         `json:"on,omitempty"`
 }
 
-// active returns the prefix, zero while IPv6 is off.
+// active returns the cluster's IPv6 prefix if IPv6 is on. Otherwise it returns the zero prefix.
 func (c IPv6) active() ula.Prefix {
 	if !c.On {
 		return ula.Prefix{}

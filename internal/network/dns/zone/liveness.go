@@ -16,7 +16,8 @@ type liveness struct {
 	// unreachable holds the machines that do not answer, possibly because of a local fault. Their containers are returned only if
 	// a name has no other replicas.
 	unreachable map[ipam.NodeID]bool
-	// asked records for each machine whether its containers have been queried. The flags are atomic, so that queries need only the read lock.
+	// asked has one flag per machine. A DNS query sets the flag when it looks up one of the machine's containers. The
+	// flags are atomic, so that queries need only the read lock.
 	asked map[ipam.NodeID]*atomic.Bool
 	// revision counts the changes of hosts.
 	revision uint64
@@ -57,7 +58,8 @@ func (z *Zone) resetAsked() {
 	z.asked = asked
 }
 
-// noteAsked records a query for a container of the machine. The caller has locked z for reading.
+// noteAsked records that a DNS query has looked up a container on the given machine. The caller has locked z for
+// reading.
 func (z *Zone) noteAsked(id ipam.NodeID) {
 	if flag := z.asked[id]; flag != nil && !flag.Load() {
 		flag.Store(true)
@@ -65,7 +67,8 @@ func (z *Zone) noteAsked(id ipam.NodeID) {
 	}
 }
 
-// TakeAsked returns the machines whose containers were asked for since the last call.
+// TakeAsked returns the machines whose containers have been looked up by DNS clients since the last call. The result
+// tells the peer monitor which machines are in use.
 func (z *Zone) TakeAsked() (ids []ipam.NodeID) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -77,8 +80,10 @@ func (z *Zone) TakeAsked() (ids []ipam.NodeID) {
 	return ids
 }
 
-// Replicated returns the machines that run a replica of a multi-machine service, and the zone's current revision. ids is nil
-// if no host has changed since the given revision.
+// Replicated finds the services that are replicated across several machines, and returns the IDs of those machines.
+//
+// It also returns the zone's revision, which the caller should pass to the next call. If no container has changed
+// between the calls, Replicated skips the search and returns a nil map.
 func (z *Zone) Replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint64) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -101,10 +106,12 @@ func (z *Zone) Replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint
 	return ids, z.revision
 }
 
-// Demand returns a channel that receives when the result of Replicated or TakeAsked may have changed.
+// Demand returns a channel that signals when the zone may need the peer monitor to watch different machines. That
+// happens when containers change or are looked up. After a signal, call Replicated and TakeAsked to get the machines.
 func (z *Zone) Demand() <-chan struct{} { return z.demand }
 
-// SilentMachines returns the sorted names of the dead machines.
+// SilentMachines returns the sorted names of the machines that the peer monitor has declared dead because they stopped
+// answering.
 func (z *Zone) SilentMachines() (names []string) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()

@@ -150,7 +150,7 @@ type Settings struct {
 	Laptops []netip.Addr `json:"laptops,omitempty"`
 	// NamedGateway is the gateway of containers in named networks.
 	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
-	// Forwarded lists the subnets of non-internal networks, whose queries may be forwarded to the host's resolver. It is nil if
-	// the settings come from an agent with protocol version 0.
+	// Forwarded lists the client subnets that may resolve external names through the host's resolver. Subnets of
+	// internal networks are left out. The field is nil if the settings come from an agent with protocol version 0.
 	Forwarded []netip.Prefix `json:"forwarded"`
 }

@@ -28,7 +28,9 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 	if q.Name, ok = cutNearest(asked); !ok {
 		return Answer{}, false
 	}
-	// In nearest.NETWORK.stellar.internal, "nearest" is an ordinary container name.
+	// The label "nearest" is a selector only if a container or service name follows it. If a network's name follows, as
+	// in nearest.NETWORK.stellar.internal, the query is for a container called "nearest". Leave that query to the
+	// ordinary lookup.
 	full := strings.ToLower(q.Name)
 	if _, name := cutPortPrefix(full); InZone(name) && dns.CountLabel(name) < dns.CountLabel(Domain)+2 {
 		if z.names.has(name) || z.expand(full, z.viewOf(client)) == full {

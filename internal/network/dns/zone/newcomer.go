@@ -17,13 +17,14 @@ const ClientTimeout = time.Second
 // is older than ClientTimeout.
 type newcomers struct {
 	mu sync.Mutex // guards deadline
-	// deadline has at most one entry for each address in the node's subnets. An entry is cleared when the address's
-	// allocation or Host changes.
+	// deadline maps each unknown client to the time at which its queries stop being delayed. An entry is cleared when
+	// the address's allocation or Host changes. The map is bounded, because all clients are in the node's subnets.
 	deadline map[netip.Addr]time.Time
 }
 
-// waits reports whether the client's first query was less than ClientTimeout ago. The first call starts the timeout.
-func (n *newcomers) waits(client netip.Addr) bool {
+// shouldDelay reports whether a query from an unknown client should still be delayed. The delay starts with the first
+// call for that client, and lasts for ClientTimeout.
+func (n *newcomers) shouldDelay(client netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	deadline, seen := n.deadline[client]
@@ -51,8 +52,8 @@ func (n *newcomers) forgetAll() {
 	clear(n.deadline)
 }
 
-// setPlain records which starting containers get DNS answers immediately, without waiting to be added to the zone. The
-// argument comes from Update.Plain. The caller has locked z.
+// setPlain applies Update.Plain to the set of "plain" clients. Normally, a starting container gets no DNS answers until
+// the agent has added it to the zone. A plain client is exempt, and gets answers immediately. The caller has locked z.
 func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 	for a, plain := range changed {
 		z.newcomers.forget(a)
@@ -65,10 +66,11 @@ func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 // AwaitsHost reports whether the client's queries have to wait until the client is added to the zone. The first call
 // for an unknown client starts ClientTimeout.
 func (z *Zone) AwaitsHost(client netip.Addr) bool {
-	return !z.KnowsClient(client) && z.newcomers.waits(client)
+	return !z.KnowsClient(client) && z.newcomers.shouldDelay(client)
 }
 
-// KnowsClient reports whether the zone has everything that the client's answers depend on.
+// KnowsClient reports whether the zone knows enough about a client to answer its queries. That is true for containers
+// in the zone, for laptops, and for starting containers that the agent has marked in Update.Plain.
 func (z *Zone) KnowsClient(client netip.Addr) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()

@@ -9,9 +9,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HasOutboundNetwork reports whether the client has a network that allows external DNS lookups. The last argument lists
-// the subnets that allow such lookups. Only clients with several networks are checked; the caller handles all other
-// clients.
+// HasOutboundNetwork reports whether the client is in several networks, and at least one of them may resolve external
+// names. The argument forwarded lists the subnets with that permission.
+//
+// The result is always false for a client with a single network. The caller can decide that case from the client's
+// address alone.
 func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()

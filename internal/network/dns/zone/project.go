@@ -168,14 +168,17 @@ func (z *Zone) hasService(asker *Host, full string) bool {
 	return network == first && z.placed.has(asker.Project, short)
 }
 
-// HidesFromDocker reports whether a query for a service name, such as "db", must bypass Docker's DNS server. Docker
-// could otherwise answer with another project's container. A service in the client's compose project needs the bypass
-// in two cases:
-//   - The service is on another machine.
-//   - A local container outside the project has the same name, and isDockerNetwork accepts that container's network.
+// HidesFromDocker reports whether a query for a service name, such as "db", must bypass Docker's DNS server, because
+// Docker could answer with another project's container.
 //
-// Other local services are left to Docker, which resolves them even while the agent is down. A non-empty network
-// argument limits the check to that network.
+// The result is true if the service belongs to the client's compose project, and one of these conditions holds:
+//   - The service is on another machine.
+//   - Docker knows a local container with the same name outside the project.
+//
+// Other local services are left to Docker, which resolves them even while the agent is down.
+//
+// If network is not empty, only that network is checked. The callback isDockerNetwork reports whether a Stellar network
+// has a corresponding Docker network.
 func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDockerNetwork func(string) bool) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -193,8 +196,9 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	// The service may be stopped, and z.stopped does not cover Docker containers. So also look in the project's service
-	// list (z.placed) and among the services seen earlier (lastNodeOf).
+	// Find out whether the client's project has this service on this machine, even if the service is stopped. The zone
+	// does not track stopped Docker containers. A service therefore also counts if the project lists it, or if it was
+	// seen running earlier.
 	isLocalService := network == "" && z.placed.has(asker.Project, short)
 	hasNamesake := false
 	for _, network := range networks {

@@ -12,7 +12,7 @@ import (
 // replica exists. See RankReplica for the replicas that DNS always omits.
 type Rank int
 
-// The ranks, from the best to the worst.
+// The possible ranks of a replica, from best to worst.
 const (
 	RankPreferred Rank = iota
 	RankDraining
@@ -55,11 +55,13 @@ func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	return rank, withheld
 }
 
-// rankAs returns the rank of container h in a lookup of the name n. The caller has locked z.
+// rankAs rates how suitable container h is as an answer to a query for the name n. A lower rank is better. If withheld
+// is true, the container fails its readiness probe and must be left out of the answer. The caller has locked z.
 func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
 	if h.Unready {
-		// Readiness matters only in lookups of a service name or an alias. If the container is named after its service,
-		// every lookup counts as a service lookup.
+		// An unready container must still resolve by its own name, so readiness counts only for a service name or an
+		// alias. n.ready lists the containers that use the queried name in that way. A container that is named after
+		// its service has no separate name, so its readiness always counts.
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)
 		h.Unready = isSharedName || slices.Contains(h.Services, h.Name)
 	}

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// view is the zone as one client sees it.
+// view is the zone as one client sees it: which networks are visible, and in which order they are searched.
 //
-// A container's resolv.conf has two search domains, so a lookup of "db" makes up to two queries. The first,
-// db.NETWORK.stellar.internal, covers the container's first network. The second, db.stellar.internal, searches all of the
-// container's networks. The file therefore need not change when the container joins or leaves a network.
+// The server keeps the search order, so that a container's resolv.conf need not change when the container joins or
+// leaves a network. That file has just two search domains. A lookup of "db" first queries db.NETWORK.stellar.internal,
+// which names the container's first network. It then queries db.stellar.internal, for which the server searches all
+// networks in the view.
 type view struct {
 	host Host // zero if the client is not a container, or is not in the zone yet
 	// source is the network that contains the client's address. source.Sees is extended to include the client's other
