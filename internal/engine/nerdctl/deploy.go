@@ -125,7 +125,8 @@ func (d *deployment) recover(ctx context.Context) {
 	}
 }
 
-// finish waits until the containers have their networks. If the agent has rejected a container, finish returns that error instead of err.
+// finish waits until the project's containers have their networks, and returns the command's final error. The argument
+// err is the command's result so far. If the agent has rejected a container, the rejection takes precedence over err.
 func (d *deployment) finish(ctx context.Context, err error) error {
 	if errors.Is(err, context.Canceled) {
 		err = engine.ErrInterrupted
@@ -235,11 +236,11 @@ func (d *deployment) keeps(service string) bool {
 	return d.oneOff != nil || slices.Contains(d.followers, service)
 }
 
-// updateNext is the stepFunc for up, create and run.
+// updateNext creates or updates the containers of the service pending[next]. It is the stepFunc for up, create and run.
 //
-// Each nerdctl call reloads the whole project, so updateNext creates several new services in one call if they are
-// ready. The batch ends before the first service that already exists. That service may hold a port that a later service
-// needs.
+// Each nerdctl call reloads the whole project. To save calls, updateNext creates consecutive new services in one batch
+// if their dependencies are ready. A batch never skips over an existing service, because that service may have to
+// release a port before a later service can use the port.
 func (d *deployment) updateNext(ctx context.Context, pending []string, next int) (done []string, err error) {
 	for _, service := range pending[next:] {
 		if !d.isNew(service) {

@@ -10,7 +10,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// planNetwork translates a network that the project creates. Stellar's network replaces nerdctl's.
+// planNetwork fills in the Stellar network n from its definition c in the compose file. The project creates this
+// Stellar network instead of a nerdctl network.
 func planNetwork(n *compose.Network, c compose.NetworkConfig) {
 	if c.Driver == "macvlan" || c.Driver == "ipvlan" {
 		// nerdctl cannot provide this network either, because it rejects a subnet in which the host has an address.

@@ -135,8 +135,8 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 
 // attach starts a container and connects it to this process's standard streams.
 //
-// If there is no terminal, attach starts the container directly through containerd. In that case, `nerdctl start` would
-// not forward standard input, and could truncate the output.
+// Without a terminal, `nerdctl start` does not forward standard input and can truncate the output. So attach uses
+// nerdctl only on a terminal, and otherwise calls containerd directly.
 func (d *deployment) attach(ctx context.Context, id string) error {
 	if d.oneOff.Terminal {
 		return d.attachTerminal(ctx, id)

@@ -14,21 +14,23 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// Override returns Stellar's compose override file for nerdctl.
+// Override returns a compose override file that adapts the project to Stellar. nerdctl merges it with the user's files.
 //
-// nerdctl applies every command to a service's dependencies too. To limit that, the file removes each depends_on entry
-// whose target is not listed in `ordered`.
+// The argument lists the services that nerdctl should process in dependency order. Dependencies on all other services
+// are removed, because nerdctl would otherwise apply the command to those services too.
 //
-// The services' configuration hashes are computed with Override(nil).
+// Commands that create containers always pass nil. The services' configuration hashes are therefore computed without
+// any depends_on entries.
 func (p *plan) Override(ordered []string) []byte {
 	var b bytes.Buffer
-	// Redefine the default network instead of deleting it. A service in a disabled profile would otherwise make nerdctl create it.
+	// Declare the default network as external, so that nerdctl does not create it. Deleting the definition is not
+	// enough, because nerdctl would still create the network for a service in a disabled profile.
 	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
 	p.WriteServices(&b, func(s *compose.Service) []string { return p.services[s.Name].override(ordered) })
 	return b.Bytes()
 }
 
-// override returns the service's YAML lines for the override file.
+// override returns this service's section of the compose file that plan.Override generates, as YAML lines.
 func (s *service) override(ordered []string) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if s.Mode != "" {
@@ -98,8 +100,9 @@ type Creation struct {
 	Image    engine.Image
 	// Inherited holds the anonymous volumes to take over from the old container, keyed by mount point.
 	Inherited map[string]string
-	// Iptables is true if iptables is installed, so that nerdctl accepts port mappings. Stellar still publishes the ports, and
-	// passes them to nerdctl only for `nerdctl port`.
+	// Iptables is true if iptables is installed. nerdctl needs iptables to accept port mappings. If it is available,
+	// the mappings are passed to nerdctl so that `nerdctl port` can show them. Stellar publishes the ports itself
+	// either way.
 	Iptables bool
 }
 

@@ -55,8 +55,8 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 // avoidLabels returns labels that list the project's fixed addresses and ports. The agent avoids these values when it
 // picks a dynamic address or port for s.
 //
-// It would not be enough to start the services with fixed values first. Such a service may depend on s, or may be
-// started by a later command.
+// Without the labels, s could take an address or port that another service needs later. Starting that other service
+// first is not always possible, because it may depend on s or be started by a later command.
 func (p *plan) avoidLabels(s *service) map[string]string {
 	var addresses []string
 	for _, n := range s.Networks {
@@ -80,8 +80,11 @@ func (p *plan) avoidLabels(s *service) map[string]string {
 	return avoid
 }
 
-// findOwner treats `network_mode: container:NAME` like `service:NAME` if the container belongs to a service of the project.
-// It adds the implicit dependency that compose adds only for `service:NAME`.
+// findOwner finds the service whose network namespace s joins through `network_mode: container:NAME`, and stores it in
+// s.Owner. It does nothing if the named container is outside the project.
+//
+// It also makes s depend on that service, because compose adds this dependency only for `network_mode:
+// service:SERVICE`.
 func (p *plan) findOwner(s *service) {
 	owner := p.ServiceOf(s.ownerName)
 	switch _, declared := s.Config.DependsOn[owner]; {

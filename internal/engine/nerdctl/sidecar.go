@@ -14,7 +14,8 @@ import (
 // A sidecar runs in the network namespace of another container, called its owner. A running sidecar keeps that namespace
 // alive, with its addresses and ports, even after the owner is removed.
 
-// owner returns the container whose network a service shares, or the zero Container.
+// owner returns the container whose network namespace the service joins. It returns the zero Container if the service
+// is not a sidecar, or if the owner belongs to this project and does not exist yet.
 func (d *deployment) owner(ctx context.Context, service string) (Container, error) {
 	s := d.plan.services[service]
 	if i := slices.IndexFunc(d.containers, func(k Container) bool { return k.Name == s.ownerName }); i >= 0 {

@@ -72,7 +72,8 @@ func (c *Compose) up(ctx context.Context) error {
 	return d.follow(ctx)
 }
 
-// newDeployment checks the command line, and adds the override.
+// newDeployment validates the command line, and returns a deployment that knows the project's existing containers. It
+// also adds Stellar's compose override file to nerdctl's arguments.
 func (c *Compose) newDeployment(ctx context.Context) (d *deployment, err error) {
 	d = c.emptyDeployment()
 	d.createOnly = c.line.Verb == "create" || c.line.Switch("no-start")

@@ -91,7 +91,8 @@ func (d *deployment) pause(ctx context.Context) error {
 	return d.refresh(ctx)
 }
 
-// runningOrHealthy is the condition of --wait.
+// runningOrHealthy is the state that `compose up --wait` waits for. A container must be running and, if it has a health
+// check, must have passed it.
 const runningOrHealthy = "running_or_healthy"
 
 // meets reports whether all containers of a service meet a condition. It returns a *conditionError if a container can no longer meet it.

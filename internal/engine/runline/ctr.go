@@ -25,8 +25,8 @@ var ctrFlags = map[string]string{
 	"cap-add": "--cap-add", "cap-drop": "--cap-drop", "device": "--device", "hostname": "--hostname",
 }
 
-// elsewhere lists the flags that ctrArgs skips, because they are irrelevant to ctr or are translated separately.
-var elsewhere = strings.Fields("name network net publish ip mac-address entrypoint interactive quiet pull namespace address host")
+// skippedFlags lists the flags that ctrArgs ignores, because they are irrelevant to ctr or are translated separately.
+var skippedFlags = strings.Fields("name network net publish ip mac-address entrypoint interactive quiet pull namespace address host")
 
 // ctrID matches a valid containerd container ID.
 var ctrID = regexp.MustCompile(`^[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$`)
@@ -41,7 +41,8 @@ func (r Line) Ctr(h Host) (commands, obstacles []string, err error) {
 	obstacles = append(obstacles, missing...)
 	entrypoint := slices.DeleteFunc(r.Values("entrypoint"), func(s string) bool { return s == "" })
 	command := slices.Concat(entrypoint, r.Command[1:])
-	// In ctr, arguments also replace the image's entrypoint. That entrypoint is unknown here, so the user must specify it.
+	// nerdctl appends arguments to the image's entrypoint, but ctr treats them as the complete command. This function
+	// cannot look up the entrypoint, so it can translate arguments only if the user has also passed --entrypoint.
 	if overridden := len(r.Values("entrypoint")) > 0; overridden != (len(command) > 0) {
 		obstacles = append(obstacles, "arguments to the image's entrypoint (give the entrypoint with --entrypoint)")
 	}
@@ -100,7 +101,7 @@ func (r Line) ctrArgs(h Host) (args, obstacles []string) {
 	for _, f := range r.Flags {
 		same, isSwitch := ctrFlags[f.Name], slices.Contains(switches, f.Name)
 		switch {
-		case slices.Contains(elsewhere, f.Name):
+		case slices.Contains(skippedFlags, f.Name):
 		case !slices.Contains(known, same), f.Name == "rm" && r.enabled("rm") && r.Detached():
 			obstacles = append(obstacles, "--"+f.Name)
 		case isSwitch && r.enabled(f.Name):

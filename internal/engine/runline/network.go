@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/agent/labels"
 )
 
-// others reports whether the engine handles a --network value itself. That is true of the built-in networks, the CNI network
-// "stellar", and values such as container:NAME.
-func others(network string) bool {
+// isEngineNetwork reports whether the engine handles a --network value itself. That is true of the built-in networks,
+// the CNI network "stellar", and values such as container:NAME.
+func isEngineNetwork(network string) bool {
 	return slices.Contains([]string{"host", "none", "bridge", "stellar"}, network) || strings.Contains(network, ":")
 }
 
@@ -21,7 +21,7 @@ func (r Line) SplitNetworks() (ours, theirs []string) {
 		for name := range strings.SplitSeq(value, ",") {
 			switch {
 			case name == "" || slices.Contains(ours, name) || slices.Contains(theirs, name):
-			case others(name):
+			case isEngineNetwork(name):
 				theirs = append(theirs, name)
 			default:
 				ours = append(ours, name)
@@ -153,8 +153,9 @@ func (r Line) WithPublishLabel(move, keep func(mapping string) bool) Line {
 
 // WithPublishAllLabel replaces -P with the equivalent Stellar label.
 //
-// It also adds --publish-all=false as a version check. Old versions of nerdctl do not record exposed ports, and the
-// flag makes these versions reject the command.
+// The label works only if nerdctl records the container's exposed ports, which old versions do not. Those versions also
+// reject the flag --publish-all. So the result includes --publish-all=false, which has no effect on a new nerdctl but
+// makes an old one fail visibly.
 func (r Line) WithPublishAllLabel() Line {
 	if r.enabled("publish-all") {
 		off := Flag{"publish-all", "false", []string{"--publish-all=false"}}

@@ -96,8 +96,11 @@ func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpo
 	return up, nil
 }
 
-// isStarting reports whether the container may have been started by this command. A container that was already running
-// before Start is ignored, because the user may have detached it on purpose.
+// isStarting reports whether the container is running and was started after the Watch began. If that cannot be
+// determined, it returns true.
+//
+// Only such containers are worth waiting for. An older container may never be attached, because the user may have
+// detached it from its networks on purpose.
 func (w *Watch) isStarting(ctx context.Context, id string) bool {
 	list, err := w.cli.Inspect(ctx, id)
 	if err != nil {

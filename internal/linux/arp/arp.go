@@ -114,7 +114,7 @@ func send(socket *os.File, packet []byte, to unix.Sockaddr) error {
 	return errors.Join(err, waitErr)
 }
 
-// receive adds the replies that arrive within wait to found.
+// receive reads ARP replies for up to the given duration, and records each sender's MAC address in the map.
 func (q Query) receive(socket *os.File, found map[netip.Addr][]string, wait time.Duration) error {
 	if err := socket.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err

@@ -12,22 +12,26 @@ import (
 	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// After the agent restarts, a reverse proxy still uses the backend addresses that it read earlier. The new agent
-// therefore keeps the previous agent's pins for a limited time.
+// These timeouts limit how long a restarted agent keeps the previous agent's pins.
+//
+// A client, such as a reverse proxy, keeps using the addresses that it has read until it reads them again. Docker may
+// have given those addresses to other containers in the meantime. Only the old pins stop the client from reaching those
+// containers by mistake.
 const (
 	// reconnectTimeout is how long to keep the old pins if a client does not reconnect. Traefik waits up to 90 seconds
 	// between connection attempts.
 	reconnectTimeout = 2 * time.Minute
-	// reloadTime is how long to keep the old pins after a client's first request. Traefik takes up to 2 seconds to
-	// apply the new addresses.
+	// reloadTime is how long to keep the previous agent's pins once a client has reconnected to the new agent. The
+	// delay is needed because Traefik takes up to 2 seconds to apply the addresses that it has read.
 	reloadTime = 5 * time.Second
 )
 
-// Clients manages the pins for discovery clients. A client is a container, such as a reverse proxy, that reads other
-// containers' addresses from a discovery socket.
+// Clients keeps discovery clients from connecting to the wrong container. A discovery client is a container, such as a
+// reverse proxy, that reads other containers' addresses from a discovery socket.
 //
-// Clients need pins because they keep using these addresses while the agent is stopped. Other containers get current
-// addresses from Docker's DNS server.
+// While the agent is stopped, a client gets no updates, but Docker may give one of the addresses to a new container.
+// Each address is therefore pinned: the firewall lets the client connect to it only through the original owner's bridge
+// port. Other containers need no pins, because they get current addresses from Docker's DNS server.
 //
 // The methods are safe for concurrent use. The pins remain in effect after the process exits.
 type Clients struct {
@@ -50,10 +54,12 @@ func NewClients(namespace int, apply func([]noderules.DiscoveryPin) error) *Clie
 	return &Clients{namespace: namespace, apply: apply}
 }
 
-// Set replaces the pins of all clients, and forgets the clients that have stopped.
+// Set records which bridge port currently owns each address, and updates the clients' firewall rules. It also forgets
+// the clients that have stopped.
 //
-// It returns true if an outdated pin from before the agent's restart is still in effect. The caller must then call Set
-// again soon, so that the pin can expire.
+// For a short time after the agent restarts, the previous agent's pins take precedence over the given ones. Set returns
+// true while such an old pin is in effect and differs from the given pins. The caller must then call Set again soon, so
+// that the old pin can expire.
 func (c *Clients) Set(pins []Pin, now time.Time) (holding bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,8 +80,8 @@ func (c *Clients) Set(pins []Pin, now time.Time) (holding bool, err error) {
 	return holding, err
 }
 
-// Add registers a container as a client, given the ID of a process inside it. The pins apply to that container until it
-// stops.
+// Add registers a container as a client of a discovery socket. pid identifies any process in the container. Until the
+// container stops, its connections are checked against the pins that were passed to Set.
 func (c *Clients) Add(pid int, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

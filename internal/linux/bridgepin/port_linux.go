@@ -25,7 +25,8 @@ func withPorts(namespace int, use func(*nlx.Conn, []nlx.Link) error) error {
 	return use(conn, slices.DeleteFunc(links, func(l nlx.Link) bool { return l.MasterIndex == 0 || l.NetNsID == nlx.NoNSID }))
 }
 
-// Observe returns a pin for each IPv4 address that a container has on one of the host's bridges.
+// Observe lists the IPv4 addresses of the containers on the host's bridges. Each returned Pin pairs an address with its
+// container's bridge port.
 func (c *Clients) Observe() (pins []Pin, err error) {
 	err = withPorts(c.namespace, func(conn *nlx.Conn, ports []nlx.Link) error {
 		for _, port := range ports {

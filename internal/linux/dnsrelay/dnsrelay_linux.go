@@ -59,9 +59,13 @@ var address = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 // Failover describes a fallback DNS server. When the heartbeats stop, queries addressed to From are redirected to To.
 type Failover struct{ From, To netip.Addr }
 
-// Open installs the nftables rules in a container's network namespace, and returns the relay's UDP socket. The socket
-// listens on all addresses of the loopback interface, and on no other interface. If f is set, the socket only sends
-// heartbeats and receives no queries.
+// Open redirects a container's DNS queries to a new UDP socket, and returns that socket. It creates both the socket and
+// the necessary nftables rules in the container's network namespace. The socket listens on all addresses of the
+// loopback interface, and on no other interface.
+//
+// Pass a non-zero f for a container that queries Stellar's server directly. Open then installs rules that switch to a
+// fallback server when the heartbeats stop. No queries are redirected to the socket, which serves only to send
+// heartbeats.
 func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPConn, err error) {
 	if err := WriteRules(namespace, f); err != nil {
 		return nil, err

@@ -26,12 +26,13 @@ const (
 type diversion struct {
 	// queries holds the rules that handle DNS queries. They are appended to the "output" chain.
 	queries []rules.Rule
-	// chains holds additional chains that make the relay's answers appear to come from port 53. Without the "output"
-	// chain, these chains do not redirect any queries.
+	// chains holds the other chains that the method needs. They make the relay's answers appear to come from port 53.
+	// They redirect no queries by themselves, so they can stay installed during shutdown to deliver the last answers.
 	chains []rules.Chain
 }
 
-// diversionFor returns the method that the kernel permits in the keeper's network namespace.
+// diversionFor chooses how to redirect queries to the relay. It uses stateless rewriting if the kernel permits that in
+// the keeper's network namespace, and NAT otherwise.
 func diversionFor(keeper *rules.Keeper) diversion {
 	if keeper.CanRewrite() {
 		return byRewriting()
@@ -117,7 +118,8 @@ func outputChain(list ...rules.Rule) rules.Chain {
 	return rules.Chain{Name: "output", Type: rules.Filter, Hook: rules.Output, Priority: beforeConntrack, Rules: slices.Insert(list, 0, others)}
 }
 
-// udpQuery matches the container's UDP queries while there are heartbeats. It excludes the relay's own queries to Docker.
+// udpQuery matches the UDP queries that should go to the relay. The destination must be in aliveSet, whose entry
+// expires when the relay stops sending heartbeats. The relay's own queries to Docker never match.
 func udpQuery() rules.Expr {
 	return slices.Concat(toPort(unix.IPPROTO_UDP, dnsPort), rules.SourcePort.Not(port(Port)...), rules.In(aliveSet, rules.Destination))
 }

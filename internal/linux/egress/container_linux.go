@@ -16,9 +16,9 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// outsideClient is the destination used to look up a container's default route. The address is reserved for
+// externalAddr is a sample destination for looking up a container's default route. The address is reserved for
 // documentation (RFC 5737), so no other route should match it.
-var outsideClient = netip.MustParseAddr("198.51.100.77")
+var externalAddr = netip.MustParseAddr("198.51.100.77")
 
 // plainName matches interface names without characters that are special to iptables, such as the wildcard "+".
 var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
@@ -49,7 +49,7 @@ func ContainerLink(namespace int) (Link, error) {
 	}
 	defer host.Close()
 
-	route, err := guest.LookupRoute(nlx.Query{Dst: outsideClient})
+	route, err := guest.LookupRoute(nlx.Query{Dst: externalAddr})
 	if err != nil || route.Err != nil || route.Type != unix.RTN_UNICAST {
 		return Link{}, err
 	}

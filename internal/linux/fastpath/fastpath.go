@@ -83,8 +83,11 @@ func (p DockerPort) entry() programDockerPort {
 	return out
 }
 
-// portRanges merges ports into at most limit ranges, including as few extra ports as possible. Extra ports still work,
-// but do not use the fast path.
+// portRanges returns port ranges that cover all the given ports. If that would take more ranges than the limit allows,
+// it merges the ranges that are closest together. For example, 80, 82 and 443 with a limit of 2 become 80-82 and 443.
+//
+// The BPF programs then treat port 81 as published too. That is safe, because it only makes the port's packets take the
+// host's normal path.
 func portRanges(ports []uint16, limit int) (ranges [][2]uint16) {
 	ports = slices.Compact(slices.Sorted(slices.Values(ports)))
 	var starts []int // the index in ports at which each range after the first starts

@@ -49,10 +49,11 @@ func (f filter) attach(c *nlx.Conn, index int, has ProgramID) error {
 	return nlx.Sequence(c.AddClsact(index), nlx.Request{Op: "add tc filter", Send: func() error { return c.FilterAdd(bpf) }})
 }
 
-// AttachEndpoint attaches the container program to the host end of a veth. The parameter has is the link's current
-// program, as returned by Attached. Attaching is faster while the link is down.
-func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, has ProgramID) error {
-	return d.container.attach(c, index, has)
+// AttachEndpoint attaches the BPF program that handles a container's outgoing packets. index identifies the host end of
+// the container's veth. currentID identifies the program that is already on that link, as returned by Attached.
+// Attaching is faster while the link is down.
+func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, currentID ProgramID) error {
+	return d.container.attach(c, index, currentID)
 }
 
 // AttachDockerPort attaches the BPF program for Docker containers to the bridge port with the given interface index.

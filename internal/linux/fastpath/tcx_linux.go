@@ -43,7 +43,7 @@ func queryTCX(c *nlx.Conn, index int, direction ebpf.AttachType) (hook tcxHook) 
 	return hook
 }
 
-// programName returns "" for a program that cannot be inspected.
+// programName returns the name of a loaded BPF program, or "" if the program cannot be inspected.
 func programName(id ebpf.ProgramID) string {
 	program, err := ebpf.NewProgramFromID(id)
 	if err != nil {
@@ -57,14 +57,14 @@ func programName(id ebpf.ProgramID) string {
 	return info.Name
 }
 
-// attachTCX attaches a program to a link's ingress hook. If the last argument is not 0, the program with that ID is
-// replaced atomically.
-func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, has ProgramID) error {
+// attachTCX attaches a program to a link's ingress hook. If currentID is not 0, the new program atomically replaces the
+// program with that ID.
+func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, currentID ProgramID) error {
 	options := link.RawAttachProgramOptions{Target: index, Program: program, Attach: ebpf.AttachTCXIngress}
-	if has != 0 {
-		earlier, err := ebpf.NewProgramFromID(ebpf.ProgramID(has))
+	if currentID != 0 {
+		earlier, err := ebpf.NewProgramFromID(ebpf.ProgramID(currentID))
 		if err != nil {
-			return fmt.Errorf("open tcx program %d: %w", has, err)
+			return fmt.Errorf("open tcx program %d: %w", currentID, err)
 		}
 		defer func() { _ = earlier.Close() }() // only releases the descriptor
 		options.Anchor = link.ReplaceProgram(earlier)

@@ -20,8 +20,9 @@ const (
 	InBridgeMode
 	// Optional means that a node works without the feature, except for the function described in Feature.Purpose.
 	Optional
-	// OnDemand means that only some clusters need the feature, such as clusters with IPv6. In such a cluster, other checks
-	// report the failure.
+	// OnDemand means that only some clusters need the feature, such as clusters with IPv6. The kernel check gives only
+	// a note if such a feature is missing. If the cluster does need it, the health checks of the affected function
+	// report the problem.
 	OnDemand
 )
 
@@ -67,7 +68,7 @@ var (
 	ClampMSS     = builtIn("TCP MSS clamping", Optional, "forwarded ports")
 )
 
-// The other features.
+// Kernel features outside nftables, such as link drivers, traffic control and routing.
 var (
 	Veth             = module("veth", Always, "containers' interfaces")
 	Bridge           = module("bridge", InBridgeMode, bridgePurpose)

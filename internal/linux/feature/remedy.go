@@ -55,7 +55,8 @@ func InContainer() bool {
 	if _, err := os.Stat("/run/systemd/container"); err == nil {
 		return true
 	}
-	// Container managers set this variable for the init process, whichever program that is.
+	// Container managers set the environment variable "container" for PID 1. Unlike the file above, this works with any
+	// init program.
 	environment, err := os.ReadFile("/proc/1/environ")
 	if err == nil && strings.Contains("\x00"+string(environment), "\x00container=") {
 		return true

@@ -33,11 +33,14 @@ type DNAT struct {
 
 func (d DNAT) String() string { return d.Where + " (" + d.Rule + ")" }
 
-// ForeignDNAT returns another program's DNAT or REDIRECT rule that would intercept the connection, at least for some
-// clients. It ignores:
-//   - rules that forward to the given container, or mention it in a comment;
-//   - rules that intercept the host's outgoing connections regardless of their destination address;
-//   - rules without a port, unless they are certain to forward all traffic to another machine.
+// ForeignDNAT checks whether another program would intercept connections to a container's published port. `call`
+// describes such a connection, and `own` identifies the container. The result is a DNAT or REDIRECT rule that matches
+// the connection, at least for some clients.
+//
+// A rule counts only if it matches on the port, or if it is certain to forward all traffic to another machine. Even
+// then, two kinds of rules are ignored:
+//   - rules that forward to the same container, or mention it in a comment;
+//   - rules that intercept the host's outgoing connections regardless of their destination address.
 func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 	p := Packet{In: call.In, Dst: call.Addr, Protocol: call.Protocol, Port: call.Port}
 	hook := "prerouting"
@@ -200,7 +203,9 @@ func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool
 	return verdict{}, no, false
 }
 
-// test evaluates one condition of a NAT rule. It adds special cases to walk.one.
+// test reports whether the packet meets one condition of a NAT rule. It is stricter than walk.one in two cases. It
+// assumes that the destination is not in a set with unknown members. It also rules out ports of another protocol,
+// unless w.anyPort is set.
 func (w *natWalk) test(c *Chain, m match) outcome {
 	isOtherProtocolPort := strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport"
 	switch {

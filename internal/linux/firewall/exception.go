@@ -19,7 +19,8 @@ type exception struct {
 	port     uint16
 	// hostPorts matches the connection's original destination port, which is the published port on the host.
 	hostPorts PortRange
-	// established limits the rule to connections that the other side has opened.
+	// established limits the rule to the conntrack states ESTABLISHED and RELATED. The rule then accepts replies, but
+	// no new connections.
 	established bool
 }
 
@@ -27,15 +28,17 @@ func (e exception) ipv6() bool {
 	return slices.ContainsFunc(slices.Concat(e.src, e.dst), func(p netip.Prefix) bool { return p.Addr().Is6() })
 }
 
-// link selects the interfaces that a rule matches. A rule cannot select a single container's veth, because veth names
-// change. It must match the veths of all containers instead.
+// link is the incoming or outgoing interface in a suggested rule. The field `containers` is true if the interface is in
+// containerGroup. For a container's veth, the rule then matches all containers' veths, because an individual veth's
+// name changes.
 type link struct {
 	name       string
 	containers bool
 }
 
-// exceptions returns the narrowest rules that let p pass a hook. The rules also accept the equivalent packets of other
-// containers.
+// exceptions returns the accept rules that a firewall needs to let p pass the hook h. The packet serves as a sample, so
+// the rules cover the same kind of traffic for other containers too. For example, a container's address is usually
+// widened to its cluster prefix. Beyond that, the rules accept as little as possible.
 func exceptions(h Hook, p Packet) []exception {
 	e := exception{
 		in: p.link(p.In), out: p.link(p.Out), src: p.scope(p.Src), dst: p.scope(p.Dst),

@@ -38,8 +38,8 @@ func nftMatch(body json.RawMessage) match {
 	return out
 }
 
-// isForeignLabel reports whether a conntrack label is not one of Stellar's port forwarding labels. Any packet may carry
-// such a label.
+// isForeignLabel reports whether v is a conntrack label other than Stellar's two port forwarding labels. A match on
+// such a label cannot be evaluated, because this package does not know which packets carry it.
 func isForeignLabel(v value) bool {
 	return v.word != strconv.Itoa(publish.ListenerLabel) && v.word != strconv.Itoa(publish.TargetLabel)
 }

@@ -133,9 +133,10 @@ type update struct {
 	networks []string
 	// exemptions lists the new subnets that the rule must exclude, as with "! -s SUBNET".
 	exemptions []substitution
-	// copies lists the rules to add. Each is a copy of the original rule, rewritten for the new addresses or bridge.
+	// copies describes the rules to add. An outdated rule is fixed by adding copies of it that match the new addresses
+	// or bridge. Each element holds the substitutions that produce one copy.
 	copies [][]substitution
-	// position is the index in the chain at which the copies must be inserted.
+	// position is the index in the chain at which the new rules must be inserted.
 	position int
 	// mustPrecede means that the copies cannot be appended to the chain, because another rule could match their packets
 	// first.
@@ -143,8 +144,8 @@ type update struct {
 	// lastConflict is the index of the last rule that must stay above the inserted copies, or -1 if there is none.
 	// noteConflicts computes it.
 	lastConflict int
-	// hasShadowedCopy means that the chain already contains a copy for the new addresses, but an earlier rule matches
-	// the copy's packets first.
+	// hasShadowedCopy means that the chain already has a version of the outdated rule for the new addresses, but too
+	// far down. A rule above it matches the packets first.
 	hasShadowedCopy bool
 	// needsEdit means that no fix command can be generated, so the user must edit the rule by hand.
 	needsEdit bool
@@ -156,8 +157,10 @@ func (u *update) addNetwork(name string) {
 	}
 }
 
-// addExemptions records the new subnets that the rule must exclude. For example, a rule with "! -s 172.16.0.0/12" stops
-// excluding a network when the network moves out of that range.
+// addExemptions finds the negated matches that renumbering breaks, and records the new subnets in u.exemptions.
+//
+// For example, "! -s 172.16.0.0/12 -j DROP" spares the networks in that range. If a network moves to 10.1.0.0/24, the
+// rule starts to drop its packets. So 10.1.0.0/24 must be exempted too.
 func (u *update) addExemptions(own clause, changes []Renumbering) {
 	for _, s := range sides {
 		for _, change := range changes {
@@ -179,8 +182,10 @@ func (u *update) addExemptions(own clause, changes []Renumbering) {
 	}
 }
 
-// addCopies records the copies of the rule that the renumbered networks need. Each combination of source and
-// destination gets one copy, unless the chain already has an equivalent rule.
+// addCopies works out which rules must be added so that the clause `own` also covers the new addresses. It records them
+// in u.copies. For example, "-s OLD_SUBNET -j ACCEPT" needs the copy "-s NEW_SUBNET -j ACCEPT".
+//
+// Each combination of source and destination needs its own copy, unless the chain already has an equivalent rule.
 func (u *update) addCopies(own clause, changes []Renumbering) {
 	for _, source := range own.alternatives(sides[0], changes) {
 		for _, destination := range own.alternatives(sides[1], changes) {
@@ -198,8 +203,11 @@ func (u *update) addCopies(own clause, changes []Renumbering) {
 	}
 }
 
-// noteConflicts finds the rules that must stay above a new copy of the original rule. These are the earlier rules that
-// treat some of the copy's packets differently. The highest index is stored in u.lastConflict.
+// noteConflicts determines how high in the chain a new rule may be inserted. `copied` is the new rule: the outdated
+// rule, rewritten for the new addresses.
+//
+// A rule above the outdated rule is a conflict if it partly overlaps the new rule and has a different effect. The new
+// rule must stay below all conflicts, so noteConflicts stores the index of the last one in u.lastConflict.
 func (u *update) noteConflicts(copied clause) {
 	for _, other := range u.clauses {
 		isEarlier := other.index < u.index && isUsersRule(u.chain, u.chain.Rules[other.index])
@@ -211,10 +219,11 @@ func (u *update) noteConflicts(copied clause) {
 	}
 }
 
-// hasEquivalent reports whether the chain already treats a network's new addresses like its old addresses. If not, the
-// rule needs a copy, and hasEquivalent records the copy's position in u.
+// hasEquivalent reports whether the chain already treats a network's new addresses like its old ones. `original` is an
+// existing clause for the old addresses, and `wanted` is the same clause for the new addresses.
 //
-// `original` is the existing clause. `wanted` is the same clause with the new addresses.
+// If the result is false, `wanted` must be added to the chain. The search also reveals where to add it, so
+// hasEquivalent updates u.position, u.mustPrecede and u.hasShadowedCopy as a side effect.
 func (u *update) hasEquivalent(original, wanted clause) bool {
 	// contested becomes true when the loop finds a conflict below the original rule. A conflict is a rule that overlaps
 	// `wanted` but has a different effect.
@@ -226,8 +235,9 @@ func (u *update) hasEquivalent(original, wanted clause) bool {
 		case decidesEarlier && other.subsumes(original) && other.subsumes(wanted):
 			return true // An earlier rule gives the old and the new addresses the same verdict.
 		case sameEffect && other.subsumes(wanted):
-			// `other` already has the wanted effect. An allow rule with explicit addresses always suffices. A deny rule
-			// does not suffice below a conflicting rule, which could let packets through first.
+			// `other` covers the new addresses and has the right effect. It normally counts as equivalent only if no
+			// conflict precedes it, because a conflicting rule could, for example, accept packets that should be
+			// denied. An allow rule with explicit addresses counts even after a conflict.
 			isCopiedAllowRule := other.namesAddress() && !wanted.denies()
 			if !contested || isCopiedAllowRule {
 				return true
@@ -243,8 +253,9 @@ func (u *update) hasEquivalent(original, wanted clause) bool {
 			return false
 		case other.index > original.index && other.verdict.kind != "":
 			contested = contested || other.intersects(wanted)
-			// If `other` overlaps the original rule, both rules get a copy. The copies must be in the same order as the
-			// rules.
+			// The new rule cannot simply be appended if a later rule conflicts with it. The same holds if `other`
+			// overlaps `original`: both will be duplicated for the new addresses, and the duplicates must keep the same
+			// order.
 			u.mustPrecede = u.mustPrecede || contested || other.intersects(original)
 		}
 	}

@@ -37,8 +37,9 @@ func firewalldSourceZone(r Rule) string {
 // firewalldCommands returns the firewall-cmd commands that apply the update, or nil if it cannot generate equivalent
 // rules.
 func (u *update) firewalldCommands() (commands []string) {
-	// The kernel's ruleset does not show the priorities of rich rules. A copy of a prioritized rule therefore cannot be
-	// placed correctly if its order relative to other rules matters.
+	// Suggest no command if the new rule needs an exact priority. That is the case if the outdated rich rule has a
+	// priority and the order of the rules matters. The right value is unknown, because the kernel's ruleset does not
+	// show firewalld's priorities.
 	hasPriority := strings.HasSuffix(u.chain.Name, "_pre") || strings.HasSuffix(u.chain.Name, "_post")
 	orderMatters := u.mustPrecede || u.lastConflict >= 0
 	needsExactPriority := hasPriority && orderMatters
@@ -49,7 +50,7 @@ func (u *update) firewalldCommands() (commands []string) {
 	for _, substitutions := range u.copies {
 		var options string
 		if isFirewalldDispatch(u.chain) {
-			options = fmt.Sprintf("--zone=%s --add-source=%s", firewalldSourceZone(rule), substitutions[0].written())
+			options = fmt.Sprintf("--zone=%s --add-source=%s", firewalldSourceZone(rule), substitutions[0].newPrefix())
 		} else if options = richRuleOptions(u.chain, rule, substitutions); options == "" {
 			return nil
 		}
@@ -87,7 +88,7 @@ func richRuleOptions(c *Chain, r Rule, substitutions []substitution) string {
 		return ""
 	}
 	for _, s := range substitutions {
-		fields[s.side.address] = s.written().String()
+		fields[s.side.address] = s.newPrefix().String()
 	}
 	name := firewalldRichChain.FindStringSubmatch(c.Name)
 	isPolicy, owner, stage := name[1] != "", name[2], name[3]

@@ -19,7 +19,8 @@ func (u *update) describe() OutdatedRule {
 	case isFirewalldDispatch(c) || firewalldRichChain.MatchString(c.Name):
 		commands = u.firewalldCommands()
 	case u.lastConflict >= u.position:
-		// Suggest no command, because the new rule has no correct position in the chain.
+		// Suggest no fix. The new rule would have to be both below the rule at u.lastConflict and above the rule at
+		// u.position, which is impossible here.
 	case len(u.exemptions) > 0 && u.position < u.index:
 		// Suggest no command. The command would have to identify the rule by its number, and an insertion suggested for
 		// another rule could change that number first.
@@ -70,9 +71,9 @@ func substituteIptables(rule []string, substitutions []substitution) []string {
 			switch option := rule[i]; {
 			case i > 0 && rule[i-1] == "!":
 			case option == s.side.addressOption && s.address.IsValid():
-				rule[i+1] = s.written().String()
+				rule[i+1] = s.newPrefix().String()
 			case option == s.side.rangeOption && s.address.IsValid():
-				first, last := value{block: s.written()}.bounds()
+				first, last := value{block: s.newPrefix()}.bounds()
 				rule[i+1] = first.String() + "-" + last.String()
 			case option == s.side.linkOption && s.bridge != "":
 				rule[i+1] = s.bridge
@@ -122,7 +123,7 @@ func substituteNFT(rule string, substitutions []substitution) (result string, ok
 			rule = substituteElements(rule, s)
 			ok = ok && rule != before && len(substitutions) == 1
 		case s.address.IsValid():
-			replace(s.side.address, s.written().String())
+			replace(s.side.address, s.newPrefix().String())
 		}
 		if s.bridge != "" {
 			replace(s.side.link, `"`+s.bridge+`"`)
@@ -133,11 +134,13 @@ func substituteNFT(rule string, substitutions []substitution) (result string, ok
 
 var nftAddress = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(/\d+|-[\d.]+)?`)
 
-// substituteElements replaces the old network's addresses among the elements of a concatenation or a verdict map.
+// substituteElements replaces each of the old network's addresses with the new prefix, wherever it appears in the
+// rule's text. This is needed for concatenations and verdict maps, where an address does not directly follow "ip saddr"
+// or "ip daddr".
 func substituteElements(rule string, s substitution) string {
 	return nftAddress.ReplaceAllStringFunc(rule, func(address string) string {
 		if s.change.concerns(match{values: []value{valueOf(address)}}) {
-			return s.written().String()
+			return s.newPrefix().String()
 		}
 		return address
 	})

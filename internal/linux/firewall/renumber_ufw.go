@@ -71,7 +71,8 @@ func (r ufwRule) command(verb string) string {
 	return w.String()
 }
 
-// ufwCommands returns the ufw commands that add the copies of the rule.
+// ufwCommands returns the ufw commands that duplicate the outdated rule for the new addresses or bridge. It returns nil
+// if no position in the chain would give the right order.
 func (u *update) ufwCommands() (commands []string) {
 	if u.lastConflict >= u.position {
 		return nil
@@ -96,5 +97,6 @@ func (u *update) ufwCommands() (commands []string) {
 	return commands
 }
 
-// ufwNeedsNumber reports whether the copies must be inserted between existing rules, for which ufw needs a rule number.
+// ufwNeedsNumber reports whether the fix must use `ufw insert NUMBER`. That is the case if the new rules belong between
+// existing rules, so that they can be neither prepended nor appended.
 func (u *update) ufwNeedsNumber() bool { return u.mustPrecede && u.lastConflict >= 0 }

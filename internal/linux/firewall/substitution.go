@@ -37,8 +37,8 @@ type substitution struct {
 	isGuess bool
 }
 
-// written returns the prefix to write into the copy of the rule.
-func (s substitution) written() netip.Prefix {
+// newPrefix returns the prefix that replaces the old addresses in the suggested rule.
+func (s substitution) newPrefix() netip.Prefix {
 	if s.allContainers {
 		return s.change.Cluster
 	}
@@ -55,8 +55,10 @@ func (r Renumbering) concerns(m match) bool {
 	return m.contains(old) || m.overlaps(old)
 }
 
-// alternatives returns the ways to rewrite the clause's source or destination, as selected by s. There is one element
-// for each affected network. A final nil element, if present, means "no rewrite".
+// alternatives lists the ways to rewrite one side of the clause. s selects the side: source or destination.
+//
+// The result has one element for each renumbering that requires a rewrite. If the unchanged side can still match
+// packets afterwards, the result ends with a nil element, which means "no rewrite".
 func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]substitution) {
 	stillMatches := true
 	for _, change := range changes {
@@ -72,8 +74,9 @@ func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]su
 	return alternatives
 }
 
-// substitute returns the substitution that makes the clause's source or destination match the renumbered network.
-// needed is false if that side did not match the old network, or already matches the new network.
+// substitute works out which address or bridge name the clause needs in order to keep matching a renumbered network. It
+// looks only at the side s, which is the source or the destination. The second result is false if there is nothing to
+// rewrite, because the side never matched the old network or already matches the new one.
 func (c clause) substitute(s side, change Renumbering) (result substitution, needed bool) {
 	result = substitution{side: s, change: change}
 	if !c.admitsBridge(s, change.Old.Bridge) {

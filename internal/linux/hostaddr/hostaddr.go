@@ -23,7 +23,7 @@ import (
 // Outward returns the source address of the host's outgoing IPv4 traffic. If that traffic goes through a VPN, Outward
 // prefers the physical interface's address, because the VPN may disconnect and other nodes may not be in it.
 func Outward() netip.Addr {
-	a := leaving(net.Dialer{}, "192.0.2.1:9")
+	a := sourceAddrFor(net.Dialer{}, "192.0.2.1:9")
 	if name := InterfaceOf(a); name == "" || isWire(name) {
 		return a
 	}
@@ -49,7 +49,7 @@ func OutwardIPv6() netip.Addr {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic) // only a preference
 		})
 	}}
-	if a := leaving(stable, "[2001:db8::1]:9"); a.IsGlobalUnicast() {
+	if a := sourceAddrFor(stable, "[2001:db8::1]:9"); a.IsGlobalUnicast() {
 		return a
 	}
 	return netip.Addr{}
@@ -61,8 +61,9 @@ func isWire(name string) bool {
 	return err == nil && len(i.HardwareAddr) > 0
 }
 
-// defaultInterfaces returns the interfaces of the main table's default routes, most preferred first. VPNs usually leave
-// these routes in place.
+// defaultInterfaces returns the interfaces that have a default route in the main table, most preferred first. This
+// finds the physical uplink even while a VPN carries the traffic, because VPNs usually leave the original default route
+// in place.
 func defaultInterfaces() (names []string) {
 	// Avoid /proc/net, because it shows the main thread's namespace, which a library may have changed.
 	text, _ := os.ReadFile("/proc/thread-self/net/route") // empty after an error
@@ -74,8 +75,8 @@ func defaultInterfaces() (names []string) {
 	return names
 }
 
-// leaving returns the source address that the kernel would choose for a packet to the given external address.
-func leaving(d net.Dialer, outside string) netip.Addr {
+// sourceAddrFor returns the source address that the kernel would choose to reach the given external address.
+func sourceAddrFor(d net.Dialer, outside string) netip.Addr {
 	// Connecting a datagram socket sends nothing; the kernel only picks the address.
 	c, err := d.Dial("udp", outside)
 	if err != nil {

@@ -19,7 +19,8 @@ func Monitor(ctx context.Context) (changed func() bool, stop func()) {
 }
 
 func monitor(ctx context.Context, ns netns.NsHandle) (changed func() bool, stop func()) {
-	// The kernel announces the IPv4 addresses of an interface again when it is renamed.
+	// Address notifications are enough to detect renames too. When an interface is renamed, the kernel announces its
+	// IPv4 addresses again.
 	sub, err := nlx.Subscribe(ns, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 	if err != nil {
 		return func() bool { return true }, func() {}

@@ -14,7 +14,7 @@ import (
 )
 
 // WithoutStaleFlows calls remove, and then deletes the conntrack entries of any IPv4 addresses that the host lost
-// during the call. Look would otherwise mistake those entries for forwarded connections.
+// during the call. If those entries remained, the function [Look] would mistake them for forwarded connections.
 func WithoutStaleFlows(remove func() error) error {
 	before, err := hostAddresses()
 	removeErr := remove()

@@ -139,8 +139,9 @@ func (c *Conn) HasAddrIn(nsid, index int, a netip.Addr) (bool, error) {
 
 // AddrsIn returns the addresses of one family on an interface in the namespace with the ID nsid.
 func (c *Conn) AddrsIn(nsid, index, family int) ([]netip.Addr, error) {
-	// Use a dump, because the kernel would send the reply to a single-address request into the other namespace. A dump
-	// honours the interface and namespace filters only with strict checking.
+	// Request a dump. Querying a single address does not work across namespaces, because the kernel sends the reply to
+	// the queried namespace instead of ours. Enable strict checking for the dump, because the kernel otherwise ignores
+	// the interface and namespace filters.
 	strict := func(on int) error {
 		return unix.SetsockoptInt(c.raw.Socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, on)
 	}

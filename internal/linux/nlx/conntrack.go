@@ -16,8 +16,9 @@ import (
 // and load the whole table, which can take gigabytes on a busy router. The methods here need a unix.NETLINK_NETFILTER
 // connection.
 
-// maxPortFilters is the maximum number of ports for which one filtered dump per port is used instead of a full dump. A
-// filtered dump costs about a tenth as much.
+// maxPortFilters decides how DeleteFlowsTo reads the conntrack table. Up to this many ports, it requests a filtered
+// dump for each port. With more ports, it dumps the whole table once. A filtered dump costs about a tenth of a full
+// dump.
 const maxPortFilters = 4
 
 // Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
@@ -53,7 +54,8 @@ func (f Flow) HasLabel(label int) bool { return f.labels[label/64]&(1<<(label%64
 // the families of its arguments.
 func (c *Conn) IncludeIPv6() { c.ipv6Flows = true }
 
-// allFlows returns a filter that selects all IPv4 connections, and all IPv6 connections after IncludeIPv6.
+// allFlows returns a filter that selects all IPv4 connections. If IncludeIPv6 has been called, the filter selects all
+// IPv6 connections too.
 func (c *Conn) allFlows() flowFilter {
 	if c.ipv6Flows {
 		return flowFilter{family: unix.AF_UNSPEC}
@@ -77,8 +79,9 @@ func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
 	for _, a := range addrs {
 		set[a] = true
 	}
-	// The kernel accepts one filter per dump, so each address needs two dumps. Together they cost half as much as a
-	// full dump, so use a full dump for several addresses.
+	// Filtering in the kernel pays off only for a single address. An address needs one dump for each direction, because
+	// the kernel accepts one filter per dump. That pair costs half as much as a full dump, so two addresses would
+	// already save nothing.
 	var filters []flowFilter
 	v4 := slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6)
 	if len(v4) > 1 {

@@ -44,7 +44,8 @@ type MarkedNeigh struct {
 	Protocol uint8
 }
 
-// MarkedNeighbours returns the IPv4 neighbours with their protocols.
+// MarkedNeighbours returns all IPv4 neighbour entries, each with its mark. The mark is the NDA_PROTOCOL attribute, a
+// number that identifies the entry's creator; see NeighSetMarked.
 func (c *Conn) MarkedNeighbours() ([]MarkedNeigh, error) {
 	list, err := dump(c, func(b []byte) (MarkedNeigh, bool) {
 		n, err := netlink.NeighDeserialize(b)

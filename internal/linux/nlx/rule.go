@@ -28,7 +28,8 @@ type PolicyRule struct {
 
 	// MinBits makes the lookup ignore routes with shorter prefixes (suppress_prefixlength).
 	MinBits int
-	// Grouped makes the lookup ignore routes through interfaces in the default group (suppress_ifgroup 0).
+	// Grouped makes the lookup accept a route only if its interface has been assigned to an interface group. The
+	// default group, 0, does not count (suppress_ifgroup 0).
 	Grouped bool
 }
 

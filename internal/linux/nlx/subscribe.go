@@ -43,8 +43,8 @@ func (s *Subscription) open() error {
 	if err != nil {
 		return fmt.Errorf("subscribe to netlink notifications: %w", err)
 	}
-	// Exceeding rmem_max takes CAP_NET_ADMIN in the initial user namespace. A smaller
-	// buffer only overruns sooner.
+	// Try to force a buffer size above rmem_max, which requires CAP_NET_ADMIN in the initial user namespace. If that
+	// fails, settle for what rmem_max allows. A smaller buffer overflows sooner, but Run recovers from overflows.
 	if s.socket.SetReceiveBufferSize(subscriptionBuffer, true) != nil {
 		_ = s.socket.SetReceiveBufferSize(subscriptionBuffer, false)
 	}

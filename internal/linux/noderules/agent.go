@@ -73,7 +73,7 @@ func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
 	return list
 }
 
-// protectOtherAgents checks the packets that leave this node's containers for other machines.
+// protectOtherAgents returns rules that keep this node's containers from connecting to the agents of other nodes.
 func (b *builder) protectOtherAgents() []rules.Rule {
 	return []rules.Rule{
 		rule("from containers", fromContainers(), rules.Jump(b.otherAgentsChain())),
@@ -84,8 +84,9 @@ func (b *builder) protectOtherAgents() []rules.Rule {
 // otherAgentsChain declares a chain that blocks connections from local containers to other nodes' agents. The check
 // runs on the sending node, because masquerading hides the container's address from the receiver.
 //
-// The chain drops packets to the agents' known addresses. An agent may have other addresses too, so the chain tags the
-// remaining packets to agent ports with containerDSCP.
+// The chain drops packets to the agents' known addresses, but an agent may have other addresses too. So if a packet
+// merely has an agent's port number, the chain tags it with containerDSCP. If the packet does arrive at an agent, that
+// node sees the tag and drops it.
 func (b *builder) otherAgentsChain() string {
 	agents := b.ip.set(rules.Set{Name: agentSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}})
 	ports := b.ip.set(rules.Set{Name: agentPortSet, Key: []rules.Type{rules.Port}})

@@ -21,7 +21,8 @@ const (
 	afterContainerDNAT, afterContainerSNAT = usualDNAT + 1, usualSNAT + 1
 )
 
-// ResolverTable returns the table that sends a container's DNS queries for one address to another server.
+// ResolverTable returns a NAT table that redirects a container's DNS queries. Queries that the container sends to
+// `resolver` go to `server` instead.
 func ResolverTable(resolver, server netip.Addr) []rules.Table {
 	chain := rules.Chain{Name: layout.Resolver, Type: rules.NAT, Hook: rules.Output, Priority: usualDNAT - 1}
 	for _, protocol := range udpAndTCP {
@@ -30,8 +31,9 @@ func ResolverTable(resolver, server netip.Addr) []rules.Table {
 	return []rules.Table{{Family: rules.IPv4, Chains: []rules.Chain{chain}, IPv4Only: true}}
 }
 
-// ConnectedLink describes Stellar's interface in a container of a connected Docker network. The container's programs
-// know only DockerAddr, but other machines know only Lease.
+// ConnectedLink describes the second interface that a container gets when its Docker network is connected to Stellar.
+// Such a container has two addresses. Its own programs know only the address from Docker (DockerAddr). Other machines
+// know only the address from Stellar (Lease).
 type ConnectedLink struct {
 	Ifname     string
 	Lease      netip.Addr
@@ -48,9 +50,11 @@ func (l ConnectedLink) Table() []rules.Table {
 	sources := rules.Chain{Name: "sources", Type: rules.NAT, Hook: rules.Postrouting, Priority: afterContainerSNAT, Rules: []rules.Rule{
 		rule("other local addresses", rules.OutName.Is(name...), rules.Source.Not(l.Lease.AsSlice()...), rules.FromHost(), rules.SendAs(l.Lease)),
 	}}
-	// Conntrack applies the NAT decision for a flow's first packet to the whole flow. That decision may be wrong if the
-	// server has not bound its socket yet. So reject datagrams to closed ports here, which leaves no conntrack entry.
-	// The chain has the type NAT, so that only the first packet of a flow passes it.
+	// Reject datagrams to closed ports here, so that they leave no conntrack entry. requestChains decides whether to
+	// translate a flow by looking at the server's socket, and conntrack keeps that decision for the whole flow. A
+	// datagram that arrived before the server had bound its socket could therefore lock in the wrong decision.
+	//
+	// Only a flow's first packet needs this check. The chain has the type NAT because such chains see no later packets.
 	newDatagram := slices.Concat(udp, rules.InName.Is(name...), rules.ConnState.Has(rules.StateNew))
 	closedPorts := rules.Chain{Name: "closed-ports", Type: rules.NAT, Hook: rules.Input, Priority: afterContainerSNAT, Rules: []rules.Rule{
 		rule("open UDP ports", newDatagram, rules.HasAnySocket(), rules.Accept()),
@@ -62,19 +66,22 @@ func (l ConnectedLink) Table() []rules.Table {
 	return []rules.Table{{Family: rules.IPv4, IPv4Only: true, Chains: append(l.requestChains(), sources, closedPorts)}}
 }
 
-// requestChains returns the chains that DNAT requests from the lease to Docker's address, for servers that listen only
-// there.
+// requestChains returns the chains that make a server reachable even if it listens only on the Docker-assigned address.
+// When a request arrives for the container's Stellar address (l.Lease), they change its destination to l.DockerAddr.
 //
-// A request is normally not translated if a socket listens on the lease or on 0.0.0.0. There are two reasons: a UDP
-// server on 0.0.0.0 replies from the lease, and a VPN container's firewall expects the lease on this interface.
+// If the server listens on l.Lease or on 0.0.0.0, the request is normally left alone, because translating it can do
+// harm:
+//   - A UDP server on 0.0.0.0 replies from l.Lease, so its replies would not match the translated flow.
+//   - A VPN container's firewall expects the packets on this interface to be addressed to l.Lease.
 func (l ConnectedLink) requestChains() []rules.Chain {
 	if !l.DockerAddr.IsValid() {
 		return nil
 	}
 	const chainTranslate, chainWildcard = "to-docker", "wildcard-udp"
 	udp, toLease := rules.Protocol.Is(unix.IPPROTO_UDP), rules.Destination.Is(l.Lease.AsSlice()...)
-	// If a UDP server listens on 0.0.0.0, translate the requests from clients outside l.Routed. Replies to those
-	// clients take the default route, so their source is the Docker-assigned address.
+	// A UDP server on 0.0.0.0 must receive a request at the address from which it will reply. If the client is outside
+	// l.Routed, the reply takes the default route and gets the source l.DockerAddr. So translate the destination to
+	// l.DockerAddr for those clients only.
 	var wildcard []rules.Rule
 	for _, prefix := range l.Routed {
 		wildcard = append(wildcard, rule("clients in "+prefix.String(), rules.Source.Within(prefix), rules.Accept()))
@@ -96,7 +103,8 @@ func (l ConnectedLink) requestChains() []rules.Chain {
 		{Name: "replies", Type: rules.Route, Hook: rules.Output, Rules: []rules.Rule{
 			rule("translated connections", rules.Source.Is(l.DockerAddr.AsSlice()...), rules.HasLabel(translatedLabel), rules.SetMark(l.ReplyMark)),
 		}},
-		// The output hook cannot look up the server's socket, so it translates every TCP connection to the lease.
+		// When the container opens a TCP connection to its own Stellar address, always redirect it to l.DockerAddr. The
+		// output hook cannot check which address the listening socket is bound to.
 		{Name: "own-requests", Type: rules.NAT, Hook: rules.Output, Priority: afterContainerDNAT, Rules: []rules.Rule{
 			rule("the container's own lease", toLease, rules.IsTCP(), rules.SendToAddr(l.DockerAddr)),
 		}},

@@ -28,7 +28,8 @@ func (h Host) dnsInputPorts() []uint16 {
 	return []uint16{dnsPort}
 }
 
-// dropForeignQueries drops queries to a gateway that come neither from this node's containers nor from the host.
+// dropForeignQueries returns rules that let only the host and its containers send DNS queries to the gateway address.
+// The rules drop queries from anywhere else.
 func dropForeignQueries(gateway netip.Addr, port uint16) (list []rules.Rule) {
 	for _, protocol := range udpAndTCP {
 		list = append(list, rule("names are for this node's containers", toAddr(gateway), notFromContainers(), notIn("lo"), toPort(protocol, port), deny()))
@@ -123,8 +124,9 @@ func (b *builder) limitInternalDNS() (list []rules.Rule) {
 	return list
 }
 
-// limitInternalDNSToHost is like limitInternalDNS, but checks the queries that are delivered to the host. It catches
-// queries whose destination is not one of the host's addresses, such as broadcasts.
+// limitInternalDNSToHost returns an input rule that keeps internal networks from querying any DNS server on the host
+// except Stellar's. It closes a gap in limitInternalDNS, which recognises the host by its addresses. A broadcast, for
+// example, reaches the host's servers without using one of those addresses.
 func (b *builder) limitInternalDNSToHost() []rules.Rule {
 	if !b.hasInternalNetwork() {
 		return nil
@@ -150,8 +152,9 @@ func (b *builder) ownDNSOnlyChain() string {
 	return b.ip.chain("own-dns-only", list...)
 }
 
-// keepInternalDNS ensures that queries from internal networks reach Stellar's DNS server. It translates them to their
-// original destination, so that other programs' NAT rules cannot redirect them elsewhere.
+// keepInternalDNS returns rules that stop other programs from redirecting the queries that internal networks send to
+// Stellar's DNS server. The rules apply a DNAT that leaves the destination unchanged. This works because the kernel
+// skips all later DNAT rules once one has matched.
 func (b *builder) keepInternalDNS() (list []rules.Rule) {
 	if !b.hasInternalNetwork() {
 		return nil
@@ -162,7 +165,8 @@ func (b *builder) keepInternalDNS() (list []rules.Rule) {
 	return list
 }
 
-// toOwnDNS matches packets to the gateway while Node.OwnDNS is true. The server has no IPv6 address.
+// toOwnDNS matches packets addressed to Stellar's DNS server, which listens only on the gateway's IPv4 address. It
+// matches nothing while Node.OwnDNS is false.
 func (b *builder) toOwnDNS() rules.Expr {
 	var servers []netip.Addr
 	if b.OwnDNS {

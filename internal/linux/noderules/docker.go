@@ -18,7 +18,7 @@ import (
 const (
 	// DockerDefaultBridge is the name of Docker's default bridge.
 	DockerDefaultBridge = "docker0"
-	// DockerBridgePrefix begins the names of Docker's other bridges.
+	// DockerBridgePrefix is the name prefix of the bridges that Docker creates for user-defined networks.
 	DockerBridgePrefix = "br-"
 	// ManagedBridgePrefix begins the names of the Docker bridges that Stellar has created for its networks.
 	ManagedBridgePrefix = "br-st"
@@ -29,7 +29,8 @@ const (
 
 	// approvedMark is the bit of the packet mark that iptables accepts. It is removed right after iptables' forward chain.
 	approvedMark = 1 << 26
-	// leaseLabel is the conntrack label of the connections to a lease. Its number is just below the range of package uplinks.
+	// leaseLabel is the conntrack label for connections that were addressed to a Docker container's Stellar address
+	// (Lease.Addr). The label numbers above it are reserved for package uplinks.
 	leaseLabel = 127 - uplinks.MaxSourceRoutes
 )
 
@@ -39,7 +40,8 @@ type Docker struct {
 	Bridges []DockerBridge
 	Leases  []Lease
 	Uplinks []string // The interfaces through which other machines may reach the bridges.
-	// NoGuests lists the networks to which the containers on Docker's other bridges may not connect.
+	// NoGuests lists the Stellar networks that refuse connections from guests. A guest is a container on a Docker
+	// bridge that Stellar does not manage, such as docker0.
 	NoGuests []netip.Prefix
 }
 
@@ -68,12 +70,16 @@ func notToManagedBridge() rules.Expr   { return rules.OutName.LacksPrefix(Manage
 
 func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
 
-// translatedToPort matches the connections with destination NAT, except the connections to a lease.
+// translatedToPort matches connections to published ports, which it recognises by their destination NAT. Connections to
+// a Docker container's Stellar address have destination NAT too, so it excludes them by their conntrack label.
 func translatedToPort() rules.Expr { return slices.Concat(translated(), rules.LacksLabel(leaseLabel)) }
 
 // toPublishedPort matches connections to published ports. Unlike translatedToPort, it works on kernels without
-// conntrack labels, because it tests approvedMark instead. It must be used after checkDockerBridges, which sets that
-// mark on connections to a container's Stellar address.
+// conntrack labels.
+//
+// It matches packets that have destination NAT but lack approvedMark. The second condition excludes connections to a
+// Docker container's Stellar address, which are translated too. Use it only after checkDockerBridges, because that
+// check sets the mark.
 func toPublishedPort() rules.Expr {
 	return slices.Concat(translated(), rules.LacksMarkBit(approvedMark))
 }
@@ -92,8 +98,10 @@ func (b *builder) pools() (pools []netip.Prefix) {
 	return pools
 }
 
-// onPassage matches if an interface is a managed bridge or an uplink.
-func (b *builder) onPassage(ifname rules.Value) rules.Expr { return rules.In(passageSet, ifname) }
+// isBridgeOrUplink matches if an interface is a managed bridge or an uplink.
+func (b *builder) isBridgeOrUplink(ifname rules.Value) rules.Expr {
+	return rules.In(passageSet, ifname)
+}
 
 // checkDockerBridges sets approvedMark on the packets between a managed bridge and the rest of the cluster. It also drops
 // spoofed packets from such a bridge, and implements Docker.NoGuests.
@@ -109,7 +117,7 @@ func (b *builder) checkDockerBridges() []rules.Rule {
 		rule("from a bridge", fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
 		rule("published ports", translatedToPort(), rules.Return()),
 		rule("from containers to a bridge", toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
-		rule("from uplinks to a bridge", toManagedBridge(), b.onPassage(rules.InName), rules.Goto(b.approveChain())),
+		rule("from uplinks to a bridge", toManagedBridge(), b.isBridgeOrUplink(rules.InName), rules.Goto(b.approveChain())),
 		rule("from other interfaces to a lease", rules.HasLabel(leaseLabel), request(), deny()),
 		rule("from Docker's default bridge", in(DockerDefaultBridge), guestRequest, deny()),
 		rule("from Docker's other networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny())))
@@ -141,11 +149,12 @@ func (b *builder) leavingBridgeChain() string {
 
 func (b *builder) approveChain() string {
 	return b.ip.ipv4Chain("approve",
-		rule("to bridges and uplinks", b.onPassage(rules.OutName), approve(), rules.Return()),
+		rule("to bridges and uplinks", b.isBridgeOrUplink(rules.OutName), approve(), rules.Return()),
 		rule("to containers", toContainers(), approve()))
 }
 
-// unmarkApproved removes approvedMark. It leaves the bit alone on other interfaces, where another program may use it.
+// unmarkApproved returns rules that clear approvedMark on packets from or to a managed bridge. All other packets keep
+// the bit, because another program may use it for its own purposes.
 func (b *builder) unmarkApproved() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
@@ -169,5 +178,5 @@ func (b *builder) protectDockerGateways() []rules.Rule {
 		gateways = append(gateways, pool.Addr())
 	}
 	toGateway := slices.Concat(nearby(rules.Destination, b.pools()...), rules.In(b.ip.addressSet("gateways", gateways), rules.Destination))
-	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, notFromManagedBridge(), b.onPassage(rules.InName), request(), deny()))
+	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, notFromManagedBridge(), b.isBridgeOrUplink(rules.InName), request(), deny()))
 }

@@ -14,13 +14,13 @@ const (
 	// These sets repeat the keys of the two maps, because old kernels cannot test whether a map has a key.
 	leaseSet, dockerAddrSet = "leases", "translated"
 
-	// fromLeaseLabel is the conntrack label of the connections whose source is translated to a lease. Its number is
-	// just below the range of package portforward.
+	// fromLeaseLabel is the conntrack label for connections whose source was changed to a Docker container's Stellar
+	// address (Lease.Addr). The label numbers directly above it are reserved for package portforward.
 	fromLeaseLabel = 76
 )
 
-// leases returns the entries of Docker.Leases that belong to a bridge in b.bridges. The ruleset isolates the networks
-// of those bridges.
+// leases returns the entries of Docker.Leases that belong to a bridge in b.bridges. The other entries are omitted,
+// because the ruleset has no isolation rules for their networks.
 func (b *builder) leases() []Lease {
 	return slices.DeleteFunc(slices.Clone(b.Docker.Leases), func(l Lease) bool {
 		return !slices.ContainsFunc(b.bridges, func(bridge DockerBridge) bool { return bridge.Prefixes[0].Contains(l.Addr) })
@@ -46,7 +46,8 @@ func (t *table) addressMap(name, keySet string) (add func(from, to netip.Addr)) 
 	}
 }
 
-// translateLeases sends the connections for a lease to the address that Docker has assigned.
+// translateLeases returns DNAT rules that make Docker containers reachable at their Stellar addresses. The rules
+// replace the destination Lease.Addr with the same container's Lease.DockerAddr.
 func (b *builder) translateLeases() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
@@ -60,9 +61,11 @@ func (b *builder) translateLeases() []rules.Rule {
 		rule("leases", rules.SendToMapped(toDockerMap, rules.Destination))))
 }
 
-// translateDockerSources translates the source from Docker's address to the lease when a container connects into the
-// cluster. It also exempts the other connections inside the cluster from Docker's masquerading, which would otherwise
-// apply to every source in the network's prefix.
+// translateDockerSources returns the SNAT rules for managed bridges. When a Docker container connects to the cluster,
+// the rules replace its Docker-assigned source address with its Stellar address.
+//
+// If a connection inside the cluster needs no translation, the rules explicitly keep its source. Docker would otherwise
+// masquerade it, because Docker's rule covers every source in the network's prefix.
 func (b *builder) translateDockerSources() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil

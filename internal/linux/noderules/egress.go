@@ -9,8 +9,9 @@ import (
 
 // masquerade returns rules that masquerade traffic from this node's subnets to destinations outside the cluster.
 //
-// Packets that enter the tunnel are not masqueraded. Their source would become the node's own Stellar address, and
-// other nodes allow that address to reach every network.
+// Packets that enter the tunnel are exempt, because masquerading them would break the isolation between networks. It
+// would give a container's packets the node's own Stellar address, and other nodes let that address reach every
+// network.
 func (b *builder) masquerade() []rules.Rule {
 	if !b.Masquerade {
 		return nil
@@ -25,8 +26,8 @@ func (b *builder) masquerade() []rules.Rule {
 // translateHostQueries returns SNAT rules for DNS queries from the host to a container. Stellar's DNS server sends such
 // queries when one container uses another as its resolver.
 //
-// The rules choose a source address in the destination's network, because dnsmasq and Pi-hole ignore queries from other
-// subnets. The host has no address of its own in a routed network.
+// dnsmasq and Pi-hole answer only queries from their own subnet, but the host has no address in a routed network. The
+// rules therefore borrow a source address from the resolver's network.
 func (b *builder) translateHostQueries() (list []rules.Rule) {
 	const sourceMap = "dns-sources"
 	add := func(first, last, source netip.Addr) {
@@ -50,12 +51,12 @@ func (b *builder) translateHostQueries() (list []rules.Rule) {
 	return ipv4Only(list...)
 }
 
-// chooseQuerySources chooses the source address for the host's DNS queries to servers in network w. It calls add once
+// chooseQuerySources chooses the source address that the host uses to query DNS servers in network w. It calls add once
 // for each range of server addresses.
 //
-// The source must be in this node's subnet, so that replies come back. The subnet's first or last address is preferred,
-// because no container uses it. If the subnet is the whole network, containers treat both as broadcast addresses, so
-// the second address is used instead.
+// The source must be in this node's subnet, so that replies come back. For the subnet 10.1.0.0/24, the best choices are
+// 10.1.0.0 and 10.1.0.255, because no container uses them. But if the subnet is the whole network, containers treat
+// these two as broadcast addresses. The source is then 10.1.0.1.
 func chooseQuerySources(w Network, servers netip.Prefix, add func(first, last, source netip.Addr)) {
 	switch first := w.Subnet.Addr(); {
 	case !w.Subnet.IsValid():

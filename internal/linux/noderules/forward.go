@@ -10,13 +10,15 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// This file has the rules for forwarded ports that both the listener and the container's node need. Package portforward
-// explains how such a port works. Forwarded ports serve only IPv4 clients.
+// A forwarded port involves two nodes: the listener, which clients connect to, and the node that runs the container.
+// This file has the rules that are common to both. Package portforward explains the design. Forwarded ports serve only
+// IPv4 clients.
 
 // forwardedMark is the bit of the packet mark that makes iptables accept a forwarded port's packets on Docker's bridges.
 const forwardedMark = 1 << 27
 
-// Forwards describes this node's part in forwarded ports.
+// Forwards is this node's port forwarding configuration. It covers the ports on which the node listens, and the ports
+// that other nodes forward to its containers.
 type Forwards struct {
 	Spec portforward.Spec
 	Host portforward.Host
@@ -33,7 +35,8 @@ func (f Forwards) pinned() []portforward.Delivery { return portforward.PinnedDel
 func ofListener() rules.Expr { return rules.HasLabel(publish.ListenerLabel) }
 func ofTarget() rules.Expr   { return rules.HasLabel(publish.TargetLabel) }
 
-// forBothRoles returns a rule twice: once for ofListener, and once for ofTarget.
+// forBothRoles returns two versions of a rule, one for each role that this node can have in a forwarded connection. The
+// first applies if the client connected to this node. The second applies if another node forwarded the connection here.
 func forBothRoles(comment string, parts ...rules.Expr) []rules.Rule {
 	return []rules.Rule{rule(comment, ofListener(), slices.Concat(parts...)), rule(comment, ofTarget(), slices.Concat(parts...))}
 }
@@ -45,8 +48,11 @@ func (b *builder) memberAddrs() string {
 	return b.ip.addressSet("member-addresses", b.Forwards.Spec.Members)
 }
 
-// checkForwardedPorts marks the packets of forwarded ports, so that Docker's rules do not drop them. It drops all other
-// packets from or to the transit addresses, because the exception in iptables accepts those addresses.
+// checkForwardedPorts returns rules that mark the packets of forwarded ports, so that Docker's rules do not drop them.
+//
+// The rules also guard the transit addresses, at which other nodes receive forwarded connections. Stellar's iptables
+// rules accept all traffic from or to these addresses, which is more than forwarded ports need. So any unrelated
+// traffic is dropped here first.
 func (b *builder) checkForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
@@ -73,8 +79,10 @@ func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
 	return list
 }
 
-// pinForwardedPorts returns rules that clear forwardedMark. The rules also ensure that a request to a Docker container
-// can leave only through that container's bridge port.
+// pinForwardedPorts returns rules that keep a forwarded request from reaching the wrong Docker container. The request
+// may leave only through the intended container's bridge port.
+//
+// The rules first clear forwardedMark, which was needed only to get the packet through iptables.
 func (b *builder) pinForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
@@ -95,7 +103,9 @@ func (b *builder) pinOwnForwardedPorts() []rules.Rule {
 	return oneRule("forwarded ports", ofListener(), request(), b.jumpToDeliveryPins())
 }
 
-// jumpToDeliveryPins drops requests that leave through the wrong bridge, and marks the others for checkPins.
+// jumpToDeliveryPins declares a chain that checks forwarded requests to Docker containers, and returns a jump to it.
+// The chain drops a request unless it is routed to the intended container's bridge. A request that passes gets pinMark,
+// so that checkPins later verifies the bridge port too.
 func (b *builder) jumpToDeliveryPins() rules.Expr {
 	var list []rules.Rule
 	for _, d := range b.Forwards.pinned() {
@@ -123,7 +133,9 @@ func (b *builder) checkForwardedOut() []rules.Rule {
 	return oneRule("forwarded ports", b.ip.jumpIPv4(layout.ForwardedOut, list...))
 }
 
-// translateForwardedSources decides which source address a container sees. It precedes other programs' masquerading.
+// translateForwardedSources returns the SNAT rules for connections to forwarded ports. A client keeps its address
+// unless it is inside the cluster or the container needs masquerading. The rules run before other programs' SNAT rules,
+// so that those cannot masquerade the client.
 func (b *builder) translateForwardedSources() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
@@ -154,7 +166,8 @@ func (b *builder) sendToDestination(role string, index int, d portforward.Destin
 	return rules.SendTo(name, rules.DestPort)
 }
 
-// toPorts matches the packets for a range of ports, before their translation.
+// toPorts matches packets addressed to the host ports in r. Use it before destination NAT, which replaces the port
+// number.
 func toPorts(r publish.Range) rules.Expr {
 	var at rules.Expr
 	if r.Host.IsValid() {

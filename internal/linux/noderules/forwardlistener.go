@@ -30,8 +30,8 @@ func (b *builder) passOtherDestinations() []rules.Rule {
 	return append(oneRule("to other hosts", rules.NotToHost(), rules.Return()), passLocalResolvers(b.Forwards.Host.DNS, rules.Return())...)
 }
 
-// translateListener returns the rules that label and translate connections to Spec.Listeners[index]. The rules apply
-// only to packets that match clients.
+// translateListener returns the rules that label connections to Spec.Listeners[index] and apply destination NAT to
+// them. The argument `clients` is an extra condition, such as a match on private source addresses. It may be nil.
 func (b *builder) translateListener(index int, clients rules.Expr) []rules.Rule {
 	l := b.Forwards.Spec.Listeners[index]
 	return []rules.Rule{
@@ -40,7 +40,9 @@ func (b *builder) translateListener(index int, clients rules.Expr) []rules.Rule 
 	}
 }
 
-// translateListenerPorts translates the connections that arrive from other machines and from containers.
+// translateListenerPorts returns the DNAT rules for the forwarded ports on which this node listens. The rules send each
+// connection on to the port's container, or to the node that runs it. They apply to clients on other machines and in
+// containers.
 func (b *builder) translateListenerPorts() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
@@ -61,7 +63,8 @@ func (b *builder) translateListenerPorts() []rules.Rule {
 	return oneRule("forwarded ports", b.ip.jumpIPv4("listen", list...))
 }
 
-// translateOwnListenerPorts translates the connections of the host's own programs.
+// translateOwnListenerPorts returns the DNAT rules that let the host's own programs use this node's forwarded ports. It
+// is the counterpart of translateListenerPorts for the output hook.
 func (b *builder) translateOwnListenerPorts() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
@@ -78,8 +81,9 @@ func (b *builder) translateOwnListenerPorts() []rules.Rule {
 // checkListenerPackets returns rules that drop spoofed requests to this node's forwarded ports. The rules also make
 // replies to 127.0.0.1 routable.
 //
-// If this node shares a link with the destination node, that node trusts source addresses in the link's subnet. A
-// request with such a source must therefore have arrived on that link.
+// A request must pass a reverse path check if its source is in the cluster. The same applies if this node shares a link
+// with the container's node, and the source is in that link's subnet. The container's node trusts such sources, so they
+// have to be verified here.
 func (b *builder) checkListenerPackets() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
@@ -98,7 +102,9 @@ func (b *builder) checkListenerPackets() []rules.Rule {
 	return oneRule("forwarded ports", ofListener(), b.ip.jumpIPv4("listener-packets", list...))
 }
 
-// hideClusterSources replaces the source of clients inside the cluster, because the container's node refuses such sources.
+// hideClusterSources returns SNAT rules for clients that connect to a forwarded port from inside the cluster. The rules
+// replace the client's address with one of this node's addresses. This is needed because the receiving node refuses
+// forwarded connections from other cluster addresses.
 func (b *builder) hideClusterSources() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
@@ -143,9 +149,11 @@ func (b *builder) restoreLoopbackReplies() []rules.Rule {
 	return oneRule("forwarded ports", rules.Source.Within(loopback), ofListener(), reply(), rules.SetDestination(localhost))
 }
 
-// protectLoopback drops packets from or to a loopback address that arrive on an interface other than lo. It is needed
-// only where the kernel refuses to rewrite packets, because the listener then enables route_localnet.
-// tcfilter.DropUnmarkedLoopback does the same job, so that one filter remains if the other is deleted.
+// protectLoopback returns rules that drop packets with a loopback source or destination, unless they arrive on lo.
+//
+// The kernel normally drops such packets itself. But if Host.RewriteRefused is set, this node must enable
+// route_localnet to serve forwarded ports at 127.0.0.1, and that sysctl turns off the kernel's check.
+// tcfilter.DropUnmarkedLoopback duplicates these rules, so that the host stays protected if either filter is deleted.
 func (b *builder) protectLoopback() []rules.Rule {
 	if !b.Forwards.listens() || !b.RewriteRefused {
 		return nil

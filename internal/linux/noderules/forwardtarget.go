@@ -23,8 +23,9 @@ func (b *builder) limitTunnelSources() []rules.Rule {
 		in(b.Tunnel), b.notInCluster(rules.Source), rules.Destination.Not(b.Forwards.Host.Transit.AsSlice()...), deny()))
 }
 
-// admitForwardedClients drops packets to the transit address unless they belong to a forwarded port. It checks every
-// packet, so removing a port also cuts off its open connections.
+// admitForwardedClients returns rules that filter the packets to this node's transit address, where forwarded
+// connections from other nodes arrive. The rules admit the permitted clients of each forwarded port, and drop other
+// requests. Every packet is checked, so removing a port also cuts off its open connections.
 func (b *builder) admitForwardedClients() []rules.Rule {
 	if !b.Forwards.hasTargets() {
 		return nil
@@ -43,8 +44,13 @@ func (b *builder) admitForwardedClients() []rules.Rule {
 	return oneRule("forwarded ports", toAddr(b.Forwards.Host.Transit), b.ip.jumpIPv4("admit", append(list, rule("everything else", deny()))...))
 }
 
-// admitClientsOf returns rules that accept the same clients for t as portforward.Host.Admits does. The packets must
-// come from the node that listens on the forwarded port. That node is authenticated by the tunnel or, on a shared link,
+// admitClientsOf returns rules that admit the permitted clients of the forwarded port t. The rules must agree with
+// portforward.Host.Admits. They admit these sources:
+//   - The listening node's own addresses.
+//   - Addresses outside the cluster, unless t.HostOnly is set. An address in this node's LAN qualifies only if it is on
+//     the link to the listening node.
+//
+// Every packet must also arrive from the listening node. The tunnel authenticates that node. On a shared link, it is
 // identified only by its MAC address.
 func (b *builder) admitClientsOf(t portforward.Target, route portforward.ReplyRoute) (list []rules.Rule) {
 	fromListener := in(route.Link)
@@ -108,7 +114,9 @@ func (b *builder) unmarkForwardedReplies() []rules.Rule {
 	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-unmark", append(list, rule("the mark is used up", rules.SetMark(0)))...))
 }
 
-// dropForwardedErrors drops the host's ICMP errors to the clients, because they would leave by this node's own uplink.
+// dropForwardedErrors returns a rule that stops this host from sending ICMP errors about connections that another node
+// has forwarded here. All replies must return through that node, because the client connected to its address. The
+// host's ICMP errors would leave through the local uplink instead.
 func (b *builder) dropForwardedErrors() []rules.Rule {
 	if !b.Forwards.hasTargets() {
 		return nil

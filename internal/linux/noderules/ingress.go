@@ -33,10 +33,12 @@ type Ingress struct {
 // should share one Allowance, because inserting into an nftables set gets slower as the set grows.
 type Allowance struct{ Sources, Networks []netip.Prefix }
 
-// checkAllowFrom implements Ingress for IPv4. For IPv6, dropPlainIPv6 admits no outside source at all.
+// checkAllowFrom returns rules that enforce --allow-from. They drop IPv4 connections to containers and WireGuard
+// clients unless Node.Ingress permits the source. IPv6 needs no such rules, because dropPlainIPv6 blocks all outside
+// sources.
 //
-// Packets for other nodes are checked too. Another program, such as Docker, may masquerade them, and
-// the receiver would then take them for this node's own packets.
+// Packets on their way to other nodes are checked here too. Another program, such as Docker, may masquerade them, and
+// the receiver would then mistake them for this node's own packets.
 func (b *builder) checkAllowFrom() []rules.Rule {
 	ingress := b.Ingress
 	if ingress == nil {
@@ -76,8 +78,9 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 	return oneRule("allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
 }
 
-// fromMember matches IPv4 sources in Ingress.Members, which checkAllowFrom always lets pass. If the node has no Ingress,
-// it matches all packets.
+// fromMember is the condition under which a shortcut may skip the --allow-from check. An IPv4 packet must come from
+// Ingress.Members, because those sources are always allowed. If Node.Ingress is nil, every source is allowed, so the
+// condition is empty.
 func (b *builder) fromMember() rules.Expr {
 	if b.Ingress == nil {
 		return nil

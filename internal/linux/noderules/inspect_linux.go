@@ -52,7 +52,8 @@ func Inspect(keeper *rules.Keeper, want Expected) (Inspection, error) {
 	return Inspection{Missing: missing, Endpoints: installed.Endpoints}, err
 }
 
-// SourceFilterIntact reports whether the kernel has all rules that check the sources of routed endpoints, or of bridge ports.
+// SourceFilterIntact reports whether all anti-spoofing rules are present in the kernel. If routed is true, it checks
+// the rules for routed endpoints. Otherwise it checks the rules for bridge ports.
 func (i Inspection) SourceFilterIntact(routed bool) bool {
 	family := rules.Bridge
 	if routed {

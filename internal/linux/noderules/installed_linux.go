@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// formerINet is the table in which earlier releases restricted the opened uplinks.
+// formerINet is a table of earlier releases. It kept the host from acting as a router after Stellar had enabled IP
+// forwarding on an uplink.
 var formerINet = rules.TableID{Family: rules.INet, Name: layout.Table}
 
 func formerTables() []rules.TableID {
@@ -27,16 +28,17 @@ func formerTables() []rules.TableID {
 	return tables
 }
 
-// Installed holds the settings that can be recovered from the kernel's nftables sets, whichever release has written
-// them. A starting agent keeps these settings until it has read the cluster's state.
+// Installed holds the previous agent's settings, as recovered from the kernel's nftables sets. The formats of earlier
+// releases are understood too. A starting agent keeps these settings until it has read the cluster's state.
 type Installed struct {
-	// Node holds the recovered settings. Fields that the agent can determine by inspecting the host are left unset. In
-	// Node.Docker, only NoGuests is set.
+	// Node holds the settings that were read from the nftables sets. It is incomplete, because the agent can determine
+	// the rest by inspecting the host. For example, Node.Docker contains only NoGuests.
 	Node
 	DockerBridges []string                  // The names of the managed bridges.
 	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
-	// OpenedUnmarked is true if an early release of Stellar enabled IP forwarding, and no other program depends on it.
-	// Those releases set the sysctl to 1, rather than to the recognisable value uplinks.Opened.
+	// OpenedUnmarked is true if an early release of Stellar enabled IP forwarding, and no other program needs
+	// forwarding. The sysctl alone cannot show this, because that release wrote a plain 1. Later releases write the
+	// recognisable value uplinks.Opened.
 	OpenedUnmarked bool
 }
 
@@ -76,14 +78,16 @@ func (w *Writer) Installed(h Host) (Installed, error) {
 	return installed, err
 }
 
-// ReadInstalled is like Writer.Installed for callers without a Writer. The namespace -1 is the calling thread's.
+// ReadInstalled is like Writer.Installed, but needs no Writer. `namespace` is the file descriptor of a network
+// namespace. Pass -1 to use the calling thread's namespace.
 func ReadInstalled(namespace int, h Host) (Installed, error) {
 	keeper := rules.New(namespace)
 	defer keeper.Close()
 	return NewWriter(keeper, nil).Installed(h)
 }
 
-// Discard deletes all of Stellar's tables from a host, except the rules that restrict the opened interfaces.
+// Discard deletes Stellar's nftables rules from a host, with one exception. If Stellar has enabled IP forwarding on
+// some interfaces, the rules that keep the host from acting as a router remain. `opened` lists those interfaces.
 func Discard(namespace int, opened Opened) error {
 	keeper := rules.New(namespace)
 	defer keeper.Close()
@@ -97,7 +101,8 @@ func Discard(namespace int, opened Opened) error {
 	if opened.hasIPv6() {
 		tables = append(tables, b.tableWithoutIPv6())
 	}
-	// The starting agent still needs formerINet for Installed.OpenedUnmarked.
+	// List the tables of earlier releases for deletion, but spare formerINet. The starting agent still has to read that
+	// table to learn whether an early release enabled IP forwarding.
 	former := slices.DeleteFunc(formerTables(), func(id rules.TableID) bool { return id == formerINet })
 	return errors.Join(err, newSection(keeper, nil, former).Sync(tables, b.elements))
 }

@@ -16,7 +16,8 @@ import (
 // LocalChain is the iptables chain for Exception.Local.
 const LocalChain = "STELLAR-LOCAL"
 
-// Exception holds the rules of Stellar's chains in iptables.
+// Exception holds the iptables rules that exempt Stellar's traffic from being dropped by the host's policy or by
+// Docker. Each field lists the rules of one chain.
 type Exception struct {
 	Forward []string // Accepts packets that the host forwards from or to containers.
 	// Local holds the rules of LocalChain, which accept packets to containers. The Forward rules jump to that chain for
@@ -27,17 +28,19 @@ type Exception struct {
 	Raw    []string // Exempts the managed bridges from Docker's rules in the table raw.
 }
 
-// Iptables describes what the exception depends on, besides the Node.
+// Iptables holds the facts about the host that are needed, together with a Node, to generate Stellar's iptables rules.
 type Iptables struct {
 	LinkPrefix string // It begins the names of the containers' host-side interfaces.
 	Uplinks    []string
-	// UplinksUnknown makes the exception accept packets from and to any interface.
+	// UplinksUnknown means that the host's uplinks could not be determined. The generated rules then accept traffic
+	// between containers and any interface.
 	UplinksUnknown bool
 	DNS            bool // The node runs a DNS server.
 	DockerPresent  bool // The host has a Docker bridge.
 }
 
-// selector identifies some containers in an iptables rule.
+// selector describes how an iptables rule matches a group of containers: by their interface, and optionally by their
+// address range.
 type selector struct {
 	link  string       // The bridge, or a pattern for the host-side interfaces.
 	addrs netip.Prefix // It is zero if the link is enough.
@@ -55,7 +58,8 @@ func (s selector) match(option string) string {
 	return option + " " + s.addrs.String() + " "
 }
 
-// Exception returns the rules for iptables. It is pure.
+// Exception returns the rules that let n's IPv4 traffic through iptables, where the host's policy or Docker would
+// otherwise drop it. It has no side effects.
 func (ipt Iptables) Exception(n Node) Exception {
 	selectors := ipt.selectors(n)
 	e := ipt.acceptContainers(selectors, n.Tunnel, n.Subnet)
@@ -107,7 +111,8 @@ func (ipt Iptables) Exception(n Node) Exception {
 	return e
 }
 
-// IPv6Exception returns the rules for ip6tables. It is pure.
+// IPv6Exception returns the rules that let the containers' IPv6 traffic through ip6tables, even if the host drops
+// forwarded packets by default. It has no side effects.
 func (ipt Iptables) IPv6Exception(n Node, prefix ula.Prefix) Exception {
 	selectors := ipt.selectors(n)
 	for i, s := range selectors {
@@ -139,8 +144,9 @@ func (ipt Iptables) selectors(n Node) (selectors []selector) {
 // acceptContainers returns iptables rules that accept traffic between containers, and between containers and uplinks.
 // The rules also accept relayed tunnel traffic and the traffic of WireGuard clients.
 //
-// Isolation between networks is left to isolateNetworks. To enforce it, iptables would have to distinguish published
-// ports from direct connections. That requires a match that nft(8) cannot save and reload.
+// These rules do not isolate networks from each other; isolateNetworks does that in nftables. Isolation has to tell
+// published ports from direct connections, and an iptables rule that did so could not be saved and reloaded with
+// nft(8).
 func (ipt Iptables) acceptContainers(selectors []selector, tunnel string, subnet netip.Prefix) (e Exception) {
 	for _, s := range selectors {
 		src, in := s.from()

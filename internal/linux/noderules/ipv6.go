@@ -21,9 +21,11 @@ func (b *builder) toUplink() rules.Expr {
 	return slices.Concat(notToContainers(), notOut("lo"), notOut(b.Tunnel))
 }
 
-// dropPlainIPv6 returns rules that drop packets on an uplink if either address is in the cluster's IPv6 prefix. Valid
-// traffic never uses that prefix there: nodes use the tunnel, and other machines see only the host's addresses. Replies
-// from the outside and requests to published ports still pass.
+// dropPlainIPv6 returns rules that drop packets on an uplink if either address is in the cluster's IPv6 prefix.
+//
+// Valid traffic never shows that prefix on an uplink. Traffic between nodes uses the tunnel. Masqueraded connections
+// and published ports use the host's addresses on the wire. The rules see those host addresses, because they run before
+// NAT on the way in and after NAT on the way out.
 func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
 	v6, prefix := rules.Only(rules.IPv6), anyAddress // Package rules maps 0.0.0.0/0 to the cluster's IPv6 prefix.
 	return []rules.Rule{
@@ -42,7 +44,8 @@ func (b *builder) refuseUnroutableIPv6() []rules.Rule {
 	return refuseIPv6("without a route", slices.Concat(rules.NotToHost(), rules.NoRoute()))
 }
 
-// refuseIPv6WithoutMasquerade refuses connections out of the cluster, because containers have no routable IPv6 address.
+// refuseIPv6WithoutMasquerade returns rules that reject containers' IPv6 connections to the outside if masquerading is
+// off. Such connections cannot work, because the containers' IPv6 addresses are not routable outside the cluster.
 func (b *builder) refuseIPv6WithoutMasquerade() []rules.Rule {
 	if b.Masquerade {
 		return nil
@@ -50,8 +53,11 @@ func (b *builder) refuseIPv6WithoutMasquerade() []rules.Rule {
 	return refuseIPv6("without masquerading", b.toUplink())
 }
 
-// refuseIPv6 makes containers' new TCP and UDP connections fail at once. After the kernel's own "no route" error,
-// TCP would retry for a second, and UDP would report nothing.
+// refuseIPv6 returns rules that reject a container's new IPv6 connections if they meet the given condition. The rules
+// cover TCP and UDP.
+//
+// An explicit rejection makes the client fail at once. If the client got only the kernel's "no route" error, TCP would
+// retry for a second, and UDP would report nothing.
 func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
 	opening := slices.Concat(rules.Only(rules.IPv6), rules.ConnState.Has(rules.StateNew), fromContainers(), match)
 	return []rules.Rule{
@@ -60,8 +66,8 @@ func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
 	}
 }
 
-// tableWithoutIPv6 returns the ip6 table to use while IPv6 is disabled on the node. When IPv6 is enabled, package rules
-// ignores this table and generates the ip6 table from the IPv4 rules.
+// tableWithoutIPv6 returns the ip6 table that protects the node while Stellar's IPv6 support is off. Once IPv6 is on,
+// this table is replaced by one that the "rules" package derives from the IPv4 table.
 func (b *builder) tableWithoutIPv6() rules.Table {
 	t := newTable(rules.IPv6, b.elements)
 	t.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule("containers have no IPv6", fromContainers(), rules.Drop()))
@@ -70,7 +76,8 @@ func (b *builder) tableWithoutIPv6() rules.Table {
 		t.chain(chainAgent, dropAgentPorts(ports)...)
 		t.filter(layout.Input, rules.Input, beforeConntrack, []rules.Rule{fromMasqueradedContainers()})
 	}
-	// Interfaces still forward IPv6 for a moment after the kernel has refused an IPv6 rule.
+	// Keep the host from routing IPv6 as long as Stellar has forwarding enabled. If the kernel refuses an IPv6 rule,
+	// the node falls back to this table, but forwarding is disabled only a moment later.
 	if b.Opened.hasIPv6() {
 		opened := b.Opened.matchIPv6(t.interfaceSet(rules.IPv6Set(openedSet), b.Opened.IPv6))
 		t.chain(layout.OpenedUplinks, append(b.Opened.passBridged(), rule("forward only to containers", opened, rules.Drop()))...)

@@ -51,8 +51,12 @@ type networkMatch struct {
 
 // networkMatches returns conditions that match packets whose source and destination are in the same named network.
 //
-// There is one hash set lookup per prefix length. The lookups are sorted by their number of local subnets, highest
-// first. A lookup in withinSet is three times slower, so it is added only if a network has several prefixes.
+// Each condition covers all networks of one prefix length with a single hash lookup. The length that is most common
+// among this node's networks comes first.
+//
+// A hash lookup cannot match traffic between two different prefixes of one network. If any network has several
+// prefixes, a final condition therefore searches the interval set withinSet. It is omitted otherwise, because it is
+// three times slower than a hash lookup.
 func (b *builder) networkMatches() (matches []networkMatch) {
 	byLength, local := map[int][]netip.Prefix{}, map[int]int{}
 	for _, w := range b.Networks.Named {

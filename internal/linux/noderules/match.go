@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// The kernel compares an address several times faster than it compares an interface's name or searches a set.
-// So the rules that most packets pass begin with an address.
+// Frequently evaluated rules should test an address first. The kernel compares an address several times faster than it
+// compares an interface name or searches a set.
 
 var (
 	anyAddress = netip.MustParsePrefix("0.0.0.0/0")
@@ -39,7 +39,7 @@ func ipv4Only(list ...rules.Rule) (restricted []rules.Rule) {
 // deny counts a packet and drops it.
 func deny() rules.Expr { return slices.Concat(rules.Count(), rules.Drop()) }
 
-// EncodedLinkGroup returns LinkGroup as nftables compares it.
+// EncodedLinkGroup returns LinkGroup as four bytes in host byte order, which is the format that nftables rules need.
 func EncodedLinkGroup() []byte { return binary.NativeEndian.AppendUint32(nil, LinkGroup) }
 
 func fromContainers() rules.Expr    { return rules.InGroup.Is(EncodedLinkGroup()...) }

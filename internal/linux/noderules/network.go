@@ -77,7 +77,8 @@ func (n Node) subnets() []netip.Prefix {
 	return subnets
 }
 
-// defaultOnlyPrefix returns the widest prefix around this node's subnet that contains only the default network.
+// defaultOnlyPrefix widens this node's subnet as far as possible without overlapping a named network or leaving the
+// cluster's range. Every address in the resulting prefix belongs to the default network.
 func (n Node) defaultOnlyPrefix() netip.Prefix {
 	for bits := n.Range.Bits(); bits < n.Subnet.Bits(); bits++ {
 		p := netip.PrefixFrom(n.Subnet.Addr(), bits).Masked()

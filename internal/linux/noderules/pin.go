@@ -9,20 +9,27 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// Docker gives a stopped container's address to the next container that starts, but each start gets a bridge port with
-// a new name. A pin ties an address to one bridge port. The kernel checks the pins, so they hold without the agent.
+// Docker gives a stopped container's address to the next container that starts. Traffic for the old container could
+// then reach the new one. This file prevents that with pins.
+//
+// A pin ties an address to the bridge port of its owner. The new container cannot satisfy the old pin, because each
+// container start creates a bridge port with a new name. The kernel checks the pins, so they work even while the agent
+// is stopped.
 
 const (
-	// pinMark is the packet mark bit that selects packets for checkPins. An IP chain must set it, because the selection
-	// needs conntrack, which bridge rules cannot use. The check itself must be a bridge rule in order to match a bridge
-	// port. The kernel clears the mark when the packet enters a container.
+	// pinMark is the packet mark bit that tells checkPins to verify a packet's bridge port.
 	//
-	// Forwarded packets are marked in the forward hook. With br_netfilter, the IP postrouting hook could run too late,
-	// after the bridge's postrouting hook. The mark is set after iptables has run, because iptables would mistake it
-	// for forwardedMark.
+	// A mark is needed because the work is split between two tables. Only IP rules can use conntrack to select the
+	// packets, and only bridge rules can see the bridge port. The kernel clears the mark when the packet enters a
+	// container.
+	//
+	// Forwarded packets are marked at the end of the forward hook. Any earlier, iptables would misread the mark,
+	// because it uses the same bit as forwardedMark. The IP postrouting hook would be too late, because with
+	// br_netfilter it can run after the bridge's postrouting hook.
 	pinMark = forwardedMark
-	// reassignedMark is a packet mark bit. It is set if the sender's Docker-assigned address is still mapped to another
-	// container's Stellar address.
+	// reassignedMark is the packet mark bit for a sender that has inherited a stopped container's Docker address. Until
+	// the agent updates the NAT map, that address still maps to the stopped container's Stellar address. The mark
+	// prevents this translation.
 	reassignedMark = 1 << 29
 
 	leasePinSet, forwardPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
@@ -36,10 +43,14 @@ type DiscoveryPin struct {
 	Port   string // The bridge port of the container that had the address.
 }
 
-// pinnedSet returns the name of the companion set of pinSet. That set lists the pinned keys without their bridge ports.
+// pinnedSet takes the name of a set of pins, and returns the name of its keys-only companion; see table.pinSet.
 func pinnedSet(pinSet string) string { return pinSet + "-keys" }
 
-// pinSet declares a set of pins and its pinnedSet. It returns a function that adds a pin to both.
+// pinSet declares the two nftables sets that store pins, and returns a function that adds a pin to both.
+//
+// A pin ties a key, such as an IP address, to a bridge port. One set holds only the keys, so that a rule can test
+// whether a key is pinned at all. The other holds each key with its port, so that the rule can test whether the port is
+// right.
 func (t *table) pinSet(name string, key ...rules.Type) (add func(port string, key ...[]byte)) {
 	keys := t.set(rules.Set{Name: pinnedSet(name), Key: key})
 	pins := t.set(rules.Set{Name: name, Key: append(slices.Clip(key), rules.Ifname)})
@@ -49,12 +60,15 @@ func (t *table) pinSet(name string, key ...rules.Type) (add func(port string, ke
 	}
 }
 
-// reassigned matches an IPv4 frame if pinSet ties the frame's key to a bridge port other than port.
+// reassigned matches an IPv4 frame if its address now belongs to a different container: the address is pinned to one
+// bridge port, but the frame uses another. `key` selects the fields to look up in pinSet, such as the destination
+// address. `port` selects the frame's incoming or outgoing bridge port.
 func reassigned(pinSet string, port rules.Value, key ...rules.Value) rules.Expr {
 	return slices.Concat(rules.In(pinnedSet(pinSet), key...), rules.NotIn(pinSet, append(slices.Clip(key), port)...))
 }
 
-// pinLeases sets pinMark on the packets that were addressed to a lease. Traffic to Docker's own address is not affected.
+// pinLeases returns rules that set pinMark on packets sent to a Docker container's Stellar address. checkPins then
+// verifies that they reach the right container. Packets sent directly to a Docker-assigned address are not marked.
 func (b *builder) pinLeases() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
@@ -65,7 +79,9 @@ func (b *builder) pinLeases() []rules.Rule {
 		rule("pin replies to leases", toBridge, reply(), rules.HasLabel(fromLeaseLabel), pin))
 }
 
-// checkPins drops each marked packet for a pinned address, unless the packet leaves by the pinned port.
+// checkPins returns bridge rules that drop a packet if Docker has given its destination address to another container.
+// They detect this by comparing the outgoing bridge port with the port recorded for that address. Only packets with
+// pinMark are checked.
 func (b *builder) checkPins() []rules.Rule {
 	var list []rules.Rule
 	if len(b.bridges) > 0 {
@@ -88,9 +104,9 @@ func (b *builder) checkPins() []rules.Rule {
 	return ipv4Only(slices.Insert(list, 0, rule("not marked", rules.LacksMarkBit(pinMark), rules.Return()))...)
 }
 
-// markReassignedSenders returns rules that set reassignedMark if Docker has reused the sender's address. The mark stops
-// the sender from impersonating the address's previous owner. Packets that leave the cluster are not marked, because a
-// mark could change their routing.
+// markReassignedSenders returns rules that set reassignedMark if the sender has inherited its address from a stopped
+// container. The mark keeps the sender from impersonating that container. Packets that leave the cluster are not
+// marked, because a mark could change their routing.
 func (b *builder) markReassignedSenders() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
@@ -103,8 +119,10 @@ func (b *builder) markReassignedSenders() []rules.Rule {
 		reassigned(leasePinSet, rules.InName, rules.Source), b.bridge.jumpIPv4("reassigned-sender", mark...))
 }
 
-// checkDiscoveryPins drops a client's UDP and new TCP connections to a reassigned address. Other TCP segments pass, so the
-// container that has taken the address can still connect to the client.
+// checkDiscoveryPins returns rules that enforce Node.DiscoveryPins. Suppose a reverse proxy has read an address from a
+// discovery socket, and Docker then gives the address to a new container. The rules keep the proxy from sending UDP or
+// opening TCP connections to that container. Other TCP segments pass, so that the new container can still connect to
+// the proxy.
 func (b *builder) checkDiscoveryPins() []rules.Rule {
 	if len(b.DiscoveryPins) == 0 {
 		return nil

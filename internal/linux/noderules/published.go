@@ -20,7 +20,7 @@ const (
 	PublisherSet   = "publishers" // Has each container with a published port, in the bridge table.
 )
 
-// Published describes a host for the tables of its published ports.
+// Published is the input of PublishedTables. It holds the host settings that the rules for published ports depend on.
 type Published struct {
 	Gateway        netip.Addr       // An address of the host that all containers can answer.
 	DNS            netip.Addr       // The address of Stellar's DNS server, if the node has one.
@@ -30,11 +30,13 @@ type Published struct {
 	RewriteRefused bool
 }
 
-// PublishedTables returns the tables named layout.PortsTable. It is pure. Only a node on which Stellar itself
-// publishes a port has them; Docker publishes the ports of its own containers.
+// PublishedTables returns the nftables tables that forward published host ports to containers. It has no side effects.
 //
-// The kernel forwards nothing from ::1 or from a link-local address. Such connections are
-// not translated, so that they are refused instead of hanging.
+// The tables are named layout.PortsTable. A node needs them only if Stellar itself publishes a port there. Docker
+// publishes the ports of its own containers.
+//
+// Connections from ::1 or from a link-local address are not translated, because the kernel cannot forward them. This
+// way they are refused instead of hanging.
 func PublishedTables(p Published) []rules.Table {
 	t := newTable(rules.IPv4, rules.Elements{})
 	container := []rules.Type{rules.IPv4Addr, rules.Port}
@@ -89,9 +91,11 @@ func translatePrivatePorts() (list []rules.Rule) {
 	return list
 }
 
-// bridgeTable returns a table that forces a container's IPv4 traffic through the host if the container publishes a
-// port. Otherwise, a reply to a neighbour on the bridge would bypass the host's NAT. IPv6 needs no such table, because
-// it is always routed.
+// bridgeTable returns a table that lets containers on the bridge use each other's published ports.
+//
+// A reply must pass through the host, so that the host can undo the request's NAT. But the bridge would deliver the
+// reply directly to the client. The table therefore diverts a container's IPv4 traffic through the host if the
+// container publishes a port. IPv6 needs no such table, because it is always routed.
 func (p Published) bridgeTable() rules.Table {
 	const afterSourceFilter = -300
 	ipv4, fromContainer := rules.CarriesIP(), rules.InGroup.Is(p.Group...)
@@ -109,8 +113,10 @@ func (p Published) bridgeTable() rules.Table {
 	}
 }
 
-// hideNeighbours does the job of bridgeTable where the kernel refuses to rewrite frames. When a container connects to a
-// published port of another container on the bridge, its source becomes the gateway's address, as under Docker.
+// hideNeighbours returns an SNAT rule for containers that connect to a published port of a neighbour on the same
+// bridge. The rule hides the client behind the gateway's address, as Docker does, so that replies return through the
+// host's NAT. It is needed only if the kernel refuses to rewrite frames, because bridgeTable cannot divert the replies
+// then.
 func (p Published) hideNeighbours() []rules.Rule {
 	if p.BridgeMAC == nil || !p.RewriteRefused {
 		return nil

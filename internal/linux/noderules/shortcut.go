@@ -59,13 +59,16 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 			rule(shortcutPrefix+"sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
 			rule(shortcutPrefix+"received "+m.comment, m.comparison, received, m.search, rules.Accept()))
 	}
-	// Only the default network contains addresses of other nodes' agents.
+	// Unlike named networks, the default network contains addresses of other nodes' agents. So outgoing packets must
+	// still pass the chain that protects those agents.
 	return append(list,
 		rule(shortcutPrefix+"sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
 		rule(shortcutPrefix+"received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
 }
 
-// localNetworkMatches matches packets inside the named networks in which this node can have containers.
+// localNetworkMatches returns conditions that match traffic within one named network. Only networks with a subnet on
+// this node need a condition. If there are too many to compare one by one, it returns set lookups that cover all named
+// networks.
 func (b *builder) localNetworkMatches() (matches []networkMatch) {
 	var local []netip.Prefix
 	bridged := b.bridgeNetworks() // acceptOnBridge covers the usual packets of these networks.
@@ -83,13 +86,16 @@ func (b *builder) localNetworkMatches() (matches []networkMatch) {
 	return matches
 }
 
-// acceptOnBridge accepts the packets of a managed bridge that stay inside the bridge's network. Like
-// checkDockerBridges, it sets approvedMark on the packets that the host routes.
+// acceptOnBridge returns the shortcut for a managed bridge. The rule accepts a packet if both its source and its
+// destination are in the bridge's Stellar network.
+//
+// That network extends beyond the bridge, for example to other nodes, so the host routes some of these packets. The
+// rule sets approvedMark on them, because they skip checkDockerBridges, which normally sets it.
 func (b *builder) acceptOnBridge(bridge DockerBridge) rules.Rule {
 	fromBridge := slices.Concat(rules.Source.Within(bridge.Pool), in(bridge.Name))
 	toBridge := slices.Concat(rules.Destination.Within(bridge.Pool), out(bridge.Name))
 	return rule(shortcutPrefix+"inside the network of "+bridge.Name, inside(bridge.Prefixes[0]), b.ip.jumpIPv4("inside-"+bridge.Name,
-		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.onPassage(rules.OutName), approve(), rules.Accept()),
-		rule("received", rules.Source.Outside(bridge.Pool), toBridge, notFromManagedBridge(), b.onPassage(rules.InName), b.fromMember(), approve(), rules.Accept()),
+		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.isBridgeOrUplink(rules.OutName), approve(), rules.Accept()),
+		rule("received", rules.Source.Outside(bridge.Pool), toBridge, notFromManagedBridge(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
 		rule("bridged", fromBridge, toBridge, rules.Accept())))
 }

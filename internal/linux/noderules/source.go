@@ -69,10 +69,11 @@ func (b *builder) declareEndpoints(t *table, set string) string {
 	return set
 }
 
-// filterRoutedSources returns rules that drop spoofed packets from routed endpoints.
+// filterRoutedSources returns rules that drop spoofed packets from routed endpoints. A packet passes only if its
+// interface, source MAC and source IP address match a known routed endpoint.
 //
-// The rules also drop link-local multicast frames that a bridge port delivers directly to the host. Those frames fail
-// the check because bridge ports are not in the set of routed endpoints.
+// Link-local multicast frames can bypass the bridge and reach the host directly from a bridge port. These rules stop
+// such frames too, because a bridge port never matches a routed endpoint.
 func (b *builder) filterRoutedSources() []rules.Rule {
 	set := b.declareEndpoints(b.ip, b.endpointSetFor(true))
 	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("everything else", deny()))...)
@@ -83,8 +84,10 @@ func (b *builder) filterRoutedSources() []rules.Rule {
 	return []rules.Rule{rule(comment, fromContainers(), notIn(b.Bridge), rules.Goto(chain)), dropLeavingLinks()}
 }
 
-// filterBridgeSources checks each frame that a container sends to Stellar's bridge. The regular chain exists even
-// while the bridge is unused, so that a kernel without the bridge family is noticed when the agent starts.
+// filterBridgeSources returns rules that drop spoofed frames from the containers on Stellar's bridge.
+//
+// While the bridge is unused, it returns no rules, but still declares the chain with the checks. This way, the agent
+// finds out at startup if the kernel lacks nftables support for bridges.
 func (b *builder) filterBridgeSources() []rules.Rule {
 	if b.routed() {
 		return nil
@@ -110,13 +113,15 @@ func (b *builder) dropLinkLocalFrames() []rules.Rule {
 }
 
 // acceptOwnSource returns rules that accept an IP packet if its source MAC and IP addresses belong to the sending
-// endpoint. Packets from a DHCP server to a client are not accepted, but a server can still answer a DHCP relay through
-// a published port. A UDP packet without readable ports is accepted only if it is a non-initial fragment.
+// endpoint. Some packets do not pass even with the right source:
+//   - UDP from port 67 to port 68, so that a container cannot answer DHCP clients directly. It can still answer a DHCP
+//     relay through a published port.
+//   - UDP without readable ports, except for non-initial fragments.
+//   - IPv6 neighbour discovery, multicast and link-local traffic. This also blocks DHCPv6.
+//   - VLAN-tagged frames.
 //
-// IPv6 neighbour discovery, multicast and link-local traffic are dropped, which also blocks DHCPv6.
-//
-// VLAN-tagged frames are dropped by a separate first rule. Testing `ether type ip` in the other rules would not survive
-// a save and reload, because nft(8) omits that test before an IP field.
+// The first rule drops VLAN-tagged frames by their EtherType. That test needs a rule of its own to survive a save and
+// reload, because nft(8) omits `ether type ip` when the same rule also matches an IP field.
 func acceptOwnSource(family rules.Family, set string) []rules.Rule {
 	var ethernet, ip rules.Expr
 	if family == rules.Bridge {
@@ -138,7 +143,8 @@ func acceptOwnSource(family rules.Family, set string) []rules.Rule {
 		rule("not through the host", v6, rules.NotForHost(), deny()),
 		rule("multicast", v6, rules.Destination.Within(ipv6Multicast), deny()),
 		rule("to link-local addresses", v6, rules.Destination.Within(ipv6LinkLocal), deny()),
-		// The address condition makes nft(8) load this rule exactly as it was written.
+		// The Source.Within match is not needed for filtering. It is a workaround for nft(8), which reloads a saved
+		// copy of this rule unchanged only if the rule also matches an address.
 		rule("ICMPv6 other than errors and echo", v6, rules.IsICMP(), rules.Source.Within(anyAddress), rules.ICMPType.AtLeast(icmpv6FirstControl), deny()),
 		rule("the endpoint's own source", v6, ownSource, rules.Accept()),
 	}

@@ -75,7 +75,8 @@ func splitSpans(key string) (fields []span) {
 	return fields
 }
 
-// rangesIn returns the sorted elements of a set of ranges. It skips keys with another number of fields.
+// rangesIn decodes the elements of an interval set, in sorted order. Each element becomes one span per field, such as a
+// source range and a destination range. Elements that do not have exactly the given number of fields are skipped.
 func rangesIn(elements map[string]string, fields int) (ranges [][]span) {
 	for _, key := range slices.Sorted(maps.Keys(elements)) {
 		if spans := splitSpans(key); len(spans) == fields {

@@ -15,13 +15,13 @@ const (
 	outsideSet = "outside" // The named networks outside the cluster's range.
 )
 
-// Opened lists the interfaces on which Stellar has switched forwarding on. They may forward only to containers,
-// so that the host does not become a router.
+// Opened lists the interfaces for which Stellar has enabled IP forwarding. The firewall lets these interfaces forward
+// packets only to containers, so that the host does not become a router.
 type Opened struct {
 	IPv4, IPv6 []string
 	// AllIPv6 is true if Stellar has switched on IPv6 forwarding for all interfaces, including future ones.
 	AllIPv6 bool
-	// Bridges lists the bridges among these interfaces.
+	// Bridges lists the interfaces that have forwarding enabled by Stellar and are Linux bridges.
 	Bridges []string
 }
 
@@ -60,7 +60,8 @@ func (o Opened) matchIPv6(set string) rules.Expr {
 	return rules.In(set, rules.InName)
 }
 
-// passBridged exempts the frames that cross a bridge. With br_netfilter, they pass the forward hook without being routed.
+// passBridged returns rules that exempt bridged frames from the drop rule "forward only to containers". Such frames
+// stay on one bridge and are not routed, but br_netfilter still sends them through the IP forward hook.
 func (o Opened) passBridged() (list []rules.Rule) {
 	for _, name := range o.Bridges {
 		list = append(list, rule("across a bridge", in(name), out(name), rules.Return()))
@@ -68,7 +69,8 @@ func (o Opened) passBridged() (list []rules.Rule) {
 	return list
 }
 
-// passForwardedPorts exempts the connections that this node forwards from an opened uplink to other nodes.
+// passForwardedPorts returns a rule that lets connections to this node's forwarded ports skip the rest of the chain. A
+// connection may be on its way to another node, so a rule such as "forward only to containers" would otherwise drop it.
 func (b *builder) passForwardedPorts() []rules.Rule {
 	if len(b.Opened.IPv4) == 0 || len(b.Forwards.Spec.Remotes()) == 0 {
 		return nil

@@ -10,7 +10,9 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// These sets hold Node.TunnelTo and Node.TunnelFrom. IPv6 needs neither, because it always uses the tunnel.
+// These nftables sets list the IPv4 subnets whose traffic must use the tunnel. tunnelToSet holds the destinations
+// (Node.TunnelTo), and tunnelFromSet holds the sources (Node.TunnelFrom). IPv6 needs no such lists, because it always
+// uses the tunnel.
 const tunnelToSet, tunnelFromSet = "tunnelled", "tunnel-only"
 
 // requireTunnelFrom drops unencrypted packets that claim to come from a peer that uses the tunnel. It runs before routing,
@@ -23,8 +25,11 @@ func (b *builder) requireTunnelFrom() []rules.Rule {
 	return ipv4Only(rule("from this peer by the tunnel only", nearby(rules.Source, b.TunnelFrom...), notIn(b.Tunnel), notIn("lo"), fromPeer, deny()))
 }
 
-// requireTunnelTo keeps packets from leaving unencrypted when the tunnel or its routes are gone. It uses a hash set with
-// one rule for each prefix length, because the kernel changes the elements of a hash set atomically.
+// requireTunnelTo returns rules that keep packets from leaving unencrypted when the tunnel or its routes are gone.
+//
+// The subnets are stored in a hash set rather than an interval set. The kernel updates a hash set atomically, so no
+// packet can slip through during a change. A hash set supports only exact matches, so each prefix length needs its own
+// rule.
 func (b *builder) requireTunnelTo(condition rules.Expr) (list []rules.Rule) {
 	keys := b.ip.set(rules.Set{Name: tunnelToSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}})
 	byLength := map[int][]netip.Prefix{}
@@ -48,9 +53,11 @@ func (b *builder) answerProbes() []rules.Rule {
 	return oneRule("other nodes' probes", in(b.Tunnel), toPort(unix.IPPROTO_TCP, b.ProbePort), rules.In(b.nodeAddrs(), rules.Source), rules.Reset())
 }
 
-// dropRedirects drops the ICMP redirects that the kernel sends when a packet leaves by the interface on which it has
-// arrived. That happens on a relay, and for IPv6 on the bridge. The tunnel's own sysctl is not enough, because the
-// kernel also sends redirects if the sysctl for all interfaces is on.
+// dropRedirects returns rules that drop the host's ICMP redirects. The kernel sends a redirect when it routes a packet
+// back out of the incoming interface. That happens on a relay's tunnel, and for IPv6 on the bridge.
+//
+// Setting the sysctl send_redirects to 0 on the tunnel would not be enough, because the kernel still sends redirects
+// while net.ipv4.conf.all.send_redirects is 1.
 func (b *builder) dropRedirects() []rules.Rule {
 	list := oneRule("a redirect to containers", rules.Only(rules.IPv6), toContainers(), rules.IsRedirect(), rules.Drop())
 	if b.Tunnel != "" {

@@ -37,10 +37,11 @@ func newSection(keeper *rules.Keeper, repaired func(), former []rules.TableID) *
 	return section
 }
 
-// Start replaces the rules of the previous agent, of whichever release, in one transaction.
+// Start installs the ruleset for n. It replaces the previous agent's rules in one transaction, even if that agent was a
+// different release.
 //
-// If the kernel refuses the ruleset, Start leaves out the features that need optional kernel modules. Their
-// traffic stays blocked, and the Update that adds such a feature again reports the error.
+// If the kernel refuses the ruleset, Start retries without the features that need optional kernel modules. Traffic for
+// those features stays blocked. The error is reported later, when a call of Update tries to restore such a feature.
 func (w *Writer) Start(n Node) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +109,8 @@ func (w *Writer) Update(change func(*Node)) error {
 	return w.write(next)
 }
 
-// write stores n if the kernel accepts its ruleset. w.mu is held.
+// write builds the ruleset for n and installs it in the kernel. On success, it saves n in w.node. The caller must hold
+// w.mu.
 func (w *Writer) write(n Node) error {
 	if n.Endpoints == nil {
 		n.Endpoints = map[string]Endpoint{}

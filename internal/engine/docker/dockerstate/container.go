@@ -55,9 +55,12 @@ type Container struct {
 	// Err is the error from reading Docker's state files for the container. If Err is set, the fields below are zero.
 	Err error
 
-	// Revision is used to detect changes. A running container need not be read again while Reader.Revision returns this
-	// value. The value is a hash of every Docker container's names, networks and ports. It is 0 if this container's
-	// image could not be read.
+	// Revision tells the caller whether this snapshot is still current. A running container need not be read again as
+	// long as Reader.Revision returns the same value.
+	//
+	// A snapshot also depends on other containers, for example through PeerNames. The value is therefore a hash over
+	// the names, networks and ports of all Docker containers. If reading the image failed, the value is 0, so that the
+	// caller tries again.
 	Revision uint64
 
 	Name, Domainname string
@@ -222,7 +225,9 @@ func (c *config) hasHealthCheck() bool {
 	return len(test) > 0 && test[0] != "NONE"
 }
 
-// networks reports whether Docker gives the container an interface, and lists the container's user-defined networks.
+// networks summarizes the container's Docker networks. The first result is true if Docker gives the container an
+// interface, as it does on every network except "none" and "host". The second result lists the user-defined networks,
+// sorted.
 func (c *membership) networks() (networked bool, userDefined []string) {
 	for name := range c.NetworkSettings.Networks {
 		switch name {

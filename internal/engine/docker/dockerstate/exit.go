@@ -53,7 +53,9 @@ func (log exitLog) apply(event containerEvent) {
 			log[id] = exitState{ownExit: time.Unix(0, event.TimeNano)}
 		}
 	case "stop":
-		// `docker stop` may have sent any signal. Depending on Docker's version, this event comes before or after "die".
+		// Record SIGTERM whichever signal `docker stop` really sent, so that the exit counts as requested. The order of
+		// the "stop" and "die" events depends on Docker's version, and both orders work: a later "die" sees SIGTERM,
+		// and the result of an earlier "die" is overwritten here.
 		log[id] = exitState{lastSignal: syscall.SIGTERM}
 	case "destroy":
 		delete(log, id)

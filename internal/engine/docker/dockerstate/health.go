@@ -14,8 +14,8 @@ import (
 type Health uint8
 
 const (
-	// Healthy means that the health check passes. It is also the fallback when every attempt to reach dockerd has
-	// failed. HealthWatcher.Err reports that failure.
+	// Healthy means that the health check passes or is being ignored. Health checks are ignored if every attempt to
+	// reach dockerd has failed, because no results are available then. HealthWatcher.Err reports that failure.
 	Healthy Health = iota
 	// Unhealthy means that Docker reports the container as "unhealthy" or as still "starting".
 	Unhealthy
@@ -89,8 +89,10 @@ func (w *HealthWatcher) ExitedByItself(id string, started time.Time) bool {
 	return w.exits[id].ownExit.After(started)
 }
 
-// Err returns the connection error if the watcher has never reached dockerd. In that state, health checks are ignored.
-// The error is reported only after a recent call of Health.
+// Err explains why health checks are being ignored, or returns nil. It returns the last connection error if both of
+// these conditions hold:
+//   - The watcher has never reached dockerd.
+//   - Health was called in the last few seconds, which shows that the results are still needed.
 func (w *HealthWatcher) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

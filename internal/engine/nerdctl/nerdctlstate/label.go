@@ -31,8 +31,10 @@ const NoNetwork = `["none"]`
 // NetworkFile is the file in StateDir with the container's ports.
 const NetworkFile = "network-config.json"
 
-// `stellar compose` uses these labels to list a project's fixed addresses and ports, so that the agent does not assign them
-// dynamically. The labels avoid the prefix stellar.io/, because older agents reject unknown labels with that prefix.
+// These labels list the fixed addresses and ports of a compose project. `stellar compose` sets them on a container. The
+// agent then skips the listed values when it picks a dynamic address or port for that container.
+//
+// The names do not begin with stellar.io/, because older agents reject unknown labels with that prefix.
 const (
 	AvoidAddresses = "io.stellar.avoid-addresses" // joined by commas
 	AvoidPorts     = "io.stellar.avoid-ports"     // in the syntax of publish.Parse
