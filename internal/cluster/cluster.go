@@ -84,8 +84,10 @@ type Member struct {
 	feed      *routers.Feed
 }
 
-// Open opens the port and the store of a node that belongs to a cluster. onApply is called like
-// membership.Hooks.OnApply.
+// Open opens this node's node-to-node port and its replicated store. The node must already belong to a cluster.
+//
+// After each log entry, the store's goroutine calls onApply with the resulting changes. The list is empty if the whole
+// state was replaced.
 func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, error) {
 	core := &membership.Member{Self: l.Self}
 	m := &Member{

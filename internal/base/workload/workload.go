@@ -18,7 +18,8 @@ type Container struct {
 // and these lists determine the verdict.
 type Verdict int
 
-// The possible verdicts. Package project chooses the verdict for a container.
+// These verdicts say whether a container belongs on this machine. The rules for choosing one are in the project
+// package.
 const (
 	Placed  Verdict = iota // The service is assigned to this machine.
 	Adopted                // The service is not assigned to any machine, so this machine may claim it.

@@ -82,7 +82,7 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 		err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID, Force: c.Force})
 		switch {
 		case errors.Is(err, raftstore.ErrNotMember), errors.Is(err, raftstore.ErrNotReady):
-		case errors.Is(err, raftstore.ErrQuorum) && n.pairWaits():
+		case errors.Is(err, raftstore.ErrQuorum) && n.pairAwaitsPromotion():
 		case errors.Is(err, raftstore.ErrQuorum):
 			return api.Errorf(api.CodeConflict, "%s is a server now, but has no vote yet: %w", m.Name, err).
 				WithHint("with a single voter, promote a second node too and both get a vote: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force"))
@@ -105,8 +105,8 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 	if err != nil {
 		return err
 	}
-	// Relay may have used a connection that the follower opened. Servers must accept incoming connections, so check
-	// that the follower can be dialled.
+	// The follower is about to become a server, so it must accept incoming connections. The call to n.Relay does not
+	// prove that, because it may have used a connection that the follower opened. Dial the follower directly.
 	dialling, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
 	defer cancel()
 	if err := n.Port.ReachesAny(dialling, m.ID); err != nil {
@@ -136,9 +136,9 @@ func (n *Parts) refuseHidden(m ipam.Node) error {
 	return nil
 }
 
-// pairWaits reports whether Raft has a single voter and at least two non-voting servers. The leader promotes such
-// servers together once they have been healthy for a while.
-func (n *Parts) pairWaits() bool {
+// pairAwaitsPromotion reports whether at least two servers are waiting for a vote in a single-voter cluster. The leader
+// promotes two such servers together once they have been healthy for a while.
+func (n *Parts) pairAwaitsPromotion() bool {
 	voters, waiting := 0, 0
 	for _, o := range n.Store.Peers() {
 		switch m := n.Node(o.ID); {

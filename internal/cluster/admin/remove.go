@@ -33,11 +33,11 @@ func (a Backend) LeaveCluster(ctx context.Context, force bool) (api.Removal, err
 // removal even if the node stops waiting.
 const leaveTimeout = 3 * time.Second
 
-// RemoveNode implements server.NodeAdmin.
-//
-// If the node is the leader, it first transfers leadership, because other nodes refuse a removed node's calls.
-// RemoveNode then writes the node's tombstone, so that nothing more is allocated to the node. Finally, it removes the
-// node from Raft.
+// RemoveNode implements server.NodeAdmin. It removes a node from the cluster in three steps:
+//   - If the departing node is the leader, leadership moves to another voter. This comes first because members refuse
+//     all calls from a removed node, which therefore could not go on leading.
+//   - The node is marked as removed in the replicated state, so that nothing more is allocated to it.
+//   - The node is removed from Raft's configuration.
 func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Removal, err error) {
 	n, err := a.Ready()
 	if err != nil {

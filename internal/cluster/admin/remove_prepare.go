@@ -14,11 +14,13 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// electionWait limits the wait for a leader election when the node being removed is the cluster's only voter.
+// electionWait is how long prepareRemoval waits for the cluster's only voter to become the leader. That voter can be
+// removed only after a standby server has been promoted, and a promotion needs a leader.
 const electionWait = 3 * time.Second
 
-// endCluster removes this node when it is the cluster's only member. It only marks the node as removed locally, by
-// setting its fence. It writes no tombstone, because no other node exists to read one.
+// endCluster removes this node when it is the cluster's only member. It records the removal in the data directory,
+// which stops the node from allocating addresses. The replicated state is left unchanged, because no other node exists
+// to read it.
 func (n *Parts) endCluster(ctx context.Context, force bool) error {
 	if !force {
 		if err := n.refuseInUse(ctx, n.Identity().ID); err != nil {
@@ -53,8 +55,9 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 		return nil
 	}
 	for _, m := range standbys {
-		// Try without Force first, so that the leader checks that the standby is up to date. ErrQuorum implies that
-		// this check has passed, so it is then safe to force the promotion.
+		// Adding a second voter requires Force, but Force also skips the check that the standby is up to date. So try
+		// without Force first. The leader returns ErrNotReady for a lagging standby. It returns ErrQuorum only for an
+		// up-to-date standby, which is then safe to promote with Force.
 		promote := raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID}
 		err := n.ChangeRaft(ctx, promote)
 		if promote.Force = true; errors.Is(err, raftstore.ErrQuorum) {

@@ -23,7 +23,8 @@ import (
 const (
 	// MaxOwn is the maximum number of self-announced addresses stored per node.
 	MaxOwn = 4
-	// MaxTyped is the maximum number of `cluster join` addresses stored per node. The oldest is dropped first.
+	// MaxTyped limits how many manually entered addresses are stored per node. These are the addresses that an operator
+	// typed in `cluster join`. The oldest is dropped first.
 	MaxTyped = 4
 	// saveInterval is the minimum time between two saves in Run.
 	saveInterval = time.Second
@@ -56,7 +57,8 @@ type Book struct {
 	unsaved bool
 }
 
-// OpenBook reads the book at path. If the file is damaged, it returns an empty book and the error.
+// OpenBook loads the other nodes' saved addresses from the file at path. A missing file gives an empty Book. If the
+// file is damaged, OpenBook returns an error together with an empty, usable Book.
 func OpenBook(path string) (*Book, error) {
 	b := &Book{path: path, changed: make(chan struct{}, 1), entries: map[ipam.NodeID]entry{}}
 	var stored map[ipam.NodeID]entry
@@ -67,8 +69,8 @@ func OpenBook(path string) (*Book, error) {
 	return b, nil
 }
 
-// List returns a node's candidates, best first. The address that worked last comes first, unless the node has published
-// a different address since then.
+// List returns the addresses to try when dialling a node, best first. The address that worked last comes first, unless
+// the node has published a different address since then.
 func (b *Book) List(id ipam.NodeID, listed []string) []string {
 	e := b.entry(id)
 	var first []string
@@ -92,7 +94,8 @@ func (b *Book) IPs(id ipam.NodeID, listed []string) (ips []netip.Addr) {
 	return slices.DeleteFunc(unique(ips), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
 }
 
-// TypedServers maps servers to the latest address that an operator gave for them in `cluster join`.
+// TypedServers returns the server addresses that an operator typed in `cluster join` on this node. It includes only the
+// most recent address of each server.
 func (b *Book) TypedServers() map[ipam.NodeID]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

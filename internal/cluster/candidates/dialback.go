@@ -57,13 +57,14 @@ func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
 	}
 }
 
-// FindJoiner dials a joining machine and returns the address at which the machine replies with nonce. It returns "" if
-// the machine is unreachable. Two addresses are tried:
-//   - address, which the machine claims as its own.
-//   - from, which is the source of the join request (for IPv6, the source's /64).
+// FindJoiner returns the address at which a joining machine can be dialled, or "" if the machine is unreachable. The
+// machine identifies itself by replying with the given nonce.
 //
-// The timeout is longer if the machine joins as a server and does not appear to be behind a NAT. Such a server could
-// not join Raft if it were wrongly found unreachable.
+// FindJoiner tries both the address that the machine claims and the source IP of its join request. For IPv6, the caller
+// passes only the /64 prefix of the source. That is enough to detect a NAT, but usually not to reach the machine.
+//
+// A machine that is wrongly found unreachable cannot join Raft. The timeout is therefore longer if the machine joins as
+// a server and shows no sign of a NAT.
 func FindJoiner(ctx context.Context, address string, from netip.Addr, nonce []byte, server bool) string {
 	timeout := ProbeTimeout
 	if own, err := netip.ParseAddrPort(address); err == nil && server && sameHost(own.Addr(), from) {

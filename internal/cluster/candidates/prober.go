@@ -22,8 +22,9 @@ const (
 	eventInterval = 5 * time.Second
 	// missesToHide is how many dial-backs in a row must fail before a node counts as hidden.
 	missesToHide = 3
-	// missInterval is the delay after a failed dial-back, so that a short outage does not mark the node as hidden.
-	// There is no delay if the node's address has changed.
+	// missInterval is the delay before the next probe after a server has failed to dial this node. It spreads out the
+	// attempts, so that a short outage is not mistaken for a NAT. The delay is skipped if the node's address has
+	// changed.
 	missInterval = 20 * time.Second
 	// dialledHold is how long a public address stays published after a peer last used it. It keeps a node with two
 	// public addresses from flapping between them.
@@ -168,9 +169,9 @@ func (p *Prober) name() string {
 
 func (p *Prober) moved() bool { return p.status.Own != p.cfg.Own }
 
-// settled returns the current status. If the node's listen address has changed since the last probe, only the Hidden
-// flag is carried over.
-func (p *Prober) settled() Status {
+// currentStatus returns the parts of the last probe's result that still apply. If the node's listen address has changed
+// since that probe, the discovered address is obsolete and only the Hidden flag is kept.
+func (p *Prober) currentStatus() Status {
 	if p.moved() {
 		return Status{Own: p.cfg.Own, Hidden: p.status.Hidden}
 	}
@@ -204,7 +205,7 @@ func (p *Prober) adoptDialled() time.Duration {
 	at, hold := p.dialled, time.Until(p.atUsed.Add(dialledHold))
 	p.mu.Unlock()
 	switch {
-	case !at.IsValid() || at == p.settled().At || p.status.Hidden:
+	case !at.IsValid() || at == p.currentStatus().At || p.status.Hidden:
 		return probeMax
 	case hold > 0:
 		return hold
@@ -222,12 +223,13 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	observer := p.observer
 	p.observer = ""
 	p.mu.Unlock()
-	role, now := p.cfg.Role(), p.settled()
+	role, now := p.cfg.Role(), p.currentStatus()
 	mayHide := role == Follower || role == Member && p.moved()
 	if role == Leader && len(p.cfg.Servers()) == 0 {
 		now.Hidden = false // All other nodes must dial the only server.
 	}
-	// Raft already shows that its members are reachable, so they probe only to discover a new public address.
+	// Skip the probe if it could change neither the Hidden flag nor the published address. This is the usual case for a
+	// Raft member, because Raft's own traffic shows that the member is reachable.
 	staysReachable := !mayHide && !now.Hidden
 	keepsAddress := observer == "" || p.cfg.Advertise != ""
 	if staysReachable && keepsAddress {
@@ -291,7 +293,8 @@ func (p *Prober) reachedAt(s Status, at netip.AddrPort, role Role) Status {
 	switch {
 	case p.cfg.Advertise != "":
 	case Public(s.At.Addr()) && !Public(at.Addr()):
-		// A server in the same private network says nothing about the public address.
+		// Keep the public address. This server reached the node over a private network, which does not mean that the
+		// public address has stopped working.
 	case at == p.cfg.Own:
 		s.At = netip.AddrPort{}
 	case needed || Public(at.Addr()) && p.cfg.MayPublish(at.Addr()):

@@ -14,8 +14,8 @@ const resolveTimeout = 2 * time.Second
 
 // Status records how other nodes can reach this node, according to the last probe.
 type Status struct {
-	// Own is the node's listen address at the time of the probe. If the node now listens on a different address, the At
-	// field is ignored. The Hidden field still applies until the next probe.
+	// Own is the node's own listen address, recorded so that a later address change can be detected. After such a
+	// change, Status.At is ignored, but Status.Hidden applies until the next probe.
 	Own netip.AddrPort `json:"own"`
 	// At, if valid, is the address that the node publishes instead of Own.
 	At netip.AddrPort `json:"at,omitzero"`

@@ -151,12 +151,12 @@ func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
 	return true
 }
 
-// offerAll is the maximum number of members to which a node behind a NAT keeps connections open. In a larger cluster,
-// the node connects only to the servers.
-const offerAll = 64
+// maxOfferTargets limits how many members a node behind a NAT stays connected to. If the cluster has more dialable
+// members than this, the node connects only to the servers.
+const maxOfferTargets = 64
 
-// offerConnections keeps connections to other members open if this node is behind a NAT, so that they can send it
-// requests.
+// offerConnections lets other members send requests to this node if it is behind a NAT. Such a node cannot be dialled,
+// so it opens idle connections in advance and offers them for the members to use. See peer.Port.Offer.
 func (d *Discovery) offerConnections(ctx context.Context) error {
 	if !d.member.Hidden() {
 		return nil
@@ -165,7 +165,7 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 	defer offering.Wait()
 	stops := map[ipam.NodeID]context.CancelFunc{}
 	for {
-		want := d.askers()
+		want := d.offerTargets()
 		for id := range want {
 			if stops[id] == nil {
 				one, stop := context.WithCancel(ctx)
@@ -185,8 +185,9 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 	}
 }
 
-// askers returns the members to which this hidden node offers connections.
-func (d *Discovery) askers() map[ipam.NodeID]bool {
+// offerTargets returns the members that offerConnections should stay connected to. These are all dialable members, or
+// only the servers if the count exceeds maxOfferTargets.
+func (d *Discovery) offerTargets() map[ipam.NodeID]bool {
 	out := map[ipam.NodeID]bool{}
 	// Start with Raft's configuration, because the replica may be empty until a leader reaches this node.
 	for _, id := range d.member.Servers() {
@@ -204,7 +205,7 @@ func (d *Discovery) askers() map[ipam.NodeID]bool {
 			out[m.ID] = true
 			servers[m.ID] = m.Role == ipam.RoleServer
 		}
-		if len(out) > offerAll {
+		if len(out) > maxOfferTargets {
 			maps.DeleteFunc(out, func(id ipam.NodeID, _ bool) bool { return !servers[id] })
 		}
 	})

@@ -17,8 +17,9 @@ const (
 	relayMisses = 3
 )
 
-// keepRelay chooses the member that relays traffic between nodes behind NATs. It acts only on the leader. It keeps a
-// working relay, because each change interrupts traffic.
+// keepRelay chooses the member that relays traffic between nodes behind NATs. It runs on every node, but does nothing
+// unless this node is the leader. A relay is replaced only when it stops working, because each change interrupts
+// traffic.
 func (d *Discovery) keepRelay(ctx context.Context) error {
 	misses := 0
 	for chans.Wait(ctx, chans.NextTick(relayInterval)) {

@@ -14,11 +14,13 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A join token admits one machine. A join may affect an existing member in three cases.
+// A join token admits one machine, usually as a new member. Extra checks stop the token's holder from displacing an
+// existing member:
+//   - To rejoin as an existing member, the machine must prove that it has that member's key. Knowing the ID is not
+//     enough, because IDs are public.
+//   - The machine may replace a member only if that member is down.
 //
-// First, a member may join again if it proves that it has its previous key. Its ID is not enough, because IDs are
-// public. Second, a machine may replace a member that is lost. Third, a token created for a specific member
-// (ipam.Token.Names) allows both without a proof, even if that member is alive.
+// An operator can waive these checks for one member with `cluster token create --replace NAME` (see ipam.Token.Names).
 
 // admission describes a join request that has passed validation against the replicated state.
 type admission struct {
@@ -96,11 +98,11 @@ func errNameTaken(name string) error {
 		"; otherwise give it another name: `" + config.SetCommand("node-name", "NAME") + "`")
 }
 
-// mayReplace checks that a join may replace an existing member. The cluster must keep its quorum without that member,
-// and a live member can be replaced only with a token created for it.
+// mayReplace checks that a joining machine may replace the member j.gone. The cluster must keep its quorum without that
+// member. If the member is still alive, the join token must name it explicitly.
 //
-// If the member is the leader, it transfers leadership and returns an error. The joining machine then retries, and the
-// new leader admits it.
+// The leader cannot process its own replacement. If another server forwarded such a request, mayReplace transfers
+// leadership and returns an error, so that the joining machine retries with the new leader.
 func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 	if j.done || j.gone.ID == "" {
 		return nil
@@ -130,8 +132,8 @@ func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 	return api.Errorf(api.CodeNoLeader, "%s was the leader and has transferred leadership so that it can be replaced", j.gone.Name).WithHint("try again")
 }
 
-// askAnother returns an error that tells the operator to join through another server. It is used when the join would
-// replace this node, which would then be unable to send the reply.
+// askAnother returns an error that tells the operator to join through another server. It is used when `cluster join
+// --replace NAME` is sent to the server NAME itself. That server would be removed before it could reply.
 func (a *Admitter) askAnother() error {
 	return api.Errorf(api.CodeConflict, "%s cannot handle its own replacement", a.id.Name).
 		WithHint("join through another server; `stellar node ls` lists the servers")

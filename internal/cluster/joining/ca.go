@@ -22,7 +22,7 @@ const (
 	caKeyInterval = time.Second
 	// caKeyTimeout bounds one request for the CA key.
 	caKeyTimeout = 2 * time.Second
-	// caKeyWait is how long a removal waits for another voter to obtain the CA key.
+	// caKeyWait is how long a departing voter waits for one of the remaining voters to obtain the CA key.
 	caKeyWait = 5 * time.Second
 )
 
@@ -165,8 +165,10 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 	return answer, err
 }
 
-// releaseFromRaft removes the caller from Raft if it is a non-voter and csr requests a follower certificate. It reports
-// whether the caller was turned into a follower. It is idempotent.
+// releaseFromRaft undoes the promotion of the remote node c. The node asks for this by requesting a certificate without
+// Raft access. releaseFromRaft then removes the node from Raft and gives it the role "node".
+//
+// It reports whether the node was released. A voter is never released. The call is idempotent.
 func (a *Admitter) releaseFromRaft(ctx context.Context, c peerapi.Caller, csr []byte) (bool, error) {
 	request, err := pki.ParseRequest(csr)
 	if err != nil {

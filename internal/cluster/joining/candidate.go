@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// rememberTyped records the address given to `cluster join` as a candidate for the member that answered there. The
-// address is stored locally and is not replicated.
+// rememberTyped saves the address that the operator typed in `cluster join`, so that this node can dial the same member
+// there later. The address is stored locally and is not replicated.
 func (j *Joiner) rememberTyped(member pki.Identity, address string) error {
 	j.self.Book.Typed(member.Node, address, member.Role == pki.RoleServer)
 	return j.self.Book.Save()

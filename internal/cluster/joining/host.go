@@ -35,15 +35,15 @@ func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	if len(cut) == 0 {
 		return nil
 	}
-	hint := j.freeRange(s, uses)
+	hint := j.freeRangeHint(s, uses)
 	if keep := inuse.Keep(cut); chosen && keep != "" {
 		hint += "; or first add routes for those addresses: " + keep
 	}
 	return api.Errorf(api.CodeConflict, "network %s would cut this host off from addresses that it uses: %s", s.Network, inuse.Text(cut)).WithHint(hint)
 }
 
-// freeRange returns a hint with the command that creates the cluster in an unused address range.
-func (j *Joiner) freeRange(s api.ClusterSpec, uses []inuse.Use) string {
+// freeRangeHint returns an error hint that suggests running `cluster init` with an unused address range.
+func (j *Joiner) freeRangeHint(s api.ClusterSpec, uses []inuse.Use) string {
 	free := inuse.Free(hostRanges(j.host, j.log), uses)
 	if !free.IsValid() {
 		return "choose another range: stellar cluster init --network PREFIX"
@@ -95,9 +95,12 @@ func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
 	return out
 }
 
-// joinUses returns the remote addresses that this host is using through its default route. A joining node does not know
-// the cluster's networks yet, so it sends these addresses to the leader, which checks them for conflicts.
-func (j *Joiner) joinUses() []inuse.Use {
+// defaultRouteUses returns the remote addresses that this host currently talks to through its default route, such as an
+// SSH client or a DNS server.
+//
+// Joining would make such an address unreachable if it lies inside a cluster network. The leader has to check for that,
+// because a joining node does not know the cluster's networks yet.
+func (j *Joiner) defaultRouteUses() []inuse.Use {
 	return slices.DeleteFunc(j.host.InUse(netip.Prefix{}), func(u inuse.Use) bool { return !u.Live || !u.Route.IsValid() || u.Route.Bits() > 0 })
 }
 
@@ -150,8 +153,11 @@ func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.Addr
 	return api.Errorf(api.CodeConflict, "this host's firewall blocks %s (tcp) for the other nodes: %s", at, rule).WithHint("open the port, then join again: " + fix)
 }
 
-// explainRefusal adds a hint to a server's error about overlapping address ranges. The hint names the conflicting
-// interface and a free range, which only this host knows. server is nil if no server answered.
+// explainRefusal adds a hint if a join failed because an address range on this host overlaps the cluster's network. The
+// hint names the conflicting interface and suggests a free range. It is added here because the server does not know
+// this host's interfaces.
+//
+// Other errors are returned unchanged. The server argument is nil if the join failed before reaching a server.
 func (j *Joiner) explainRefusal(refusal error, server *pki.Identity) error {
 	if server == nil || api.CodeOf(refusal) != api.CodeConflict {
 		return refusal

@@ -124,8 +124,9 @@ func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer
 	return raftstore.InitFollow(ctx, cfg, servers)
 }
 
-// joinAgain renews the expired certificate of a member with a fresh token. The member keeps its
-// identity, subnet and containers.
+// joinAgain handles Join on a node that is already a member. If the node's certificate is expired or not yet valid,
+// joinAgain uses the token to obtain a new one. The node keeps its identity, subnet and containers. If the certificate
+// is valid, joinAgain only records s.Address as another address of a peer.
 func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
 	tls := j.self.Certificates()
 	if tls == nil || !membership.OutOfDate(tls.Check()) {
@@ -227,11 +228,13 @@ func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (p
 	}
 }
 
-// sendJoin sends the join request, including the remote addresses that this host uses. If the server reports a
-// conflict, sendJoin removes unresponsive DNS servers from that list and tries again. The host can safely lose its
-// route to a DNS server that does not answer.
+// sendJoin sends the join request, together with the remote addresses that this host talks to. The server refuses the
+// join if one of them lies inside a cluster network, because the host would lose access to that address.
+//
+// Losing access to a dead DNS server is harmless. After a refusal, sendJoin therefore drops any unresponsive DNS
+// servers from the list and tries again.
 func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
-	uses := j.joinUses()
+	uses := j.defaultRouteUses()
 	r.InUse = inUseRequest(uses)
 	answer, err := retryJoin(ctx, c, r)
 	if api.CodeOf(err) == api.CodeConflict {

@@ -25,13 +25,13 @@ import (
 type Host interface {
 	// Ranges returns the machine's own address ranges that overlap network.
 	Ranges(network netip.Prefix) ([]Range, error)
-	// InUse returns the addresses in network with which the machine communicates. The zero prefix matches all
-	// addresses.
+	// InUse returns the remote addresses that the machine talks to. The result is limited to the given network, unless
+	// that prefix is zero.
 	InUse(network netip.Prefix) []inuse.Use
 	// Leftovers returns the interfaces that Stellar has created on the machine.
 	Leftovers(ctx context.Context) ([]membership.Leftover, error)
-	// Closed returns the firewall rule that blocks connections from server to the given local address, and a command
-	// that opens the port. The rule is "" if none is found.
+	// Closed checks whether the machine's firewall would stop the server from connecting to the given local address. If
+	// so, it returns the blocking rule and a shell command to open the port. Otherwise the rule is "".
 	Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, fix string, err error)
 }
 
@@ -157,7 +157,7 @@ func (j *Joiner) reserveHostRanges(s api.ClusterSpec) ([]ipam.Command, error) {
 		}
 		if block.Bits() <= s.Network.Bits() {
 			return nil, api.Errorf(api.CodeConflict, "the host uses %s (%s), which covers the whole network %s", u.Prefix, u.Device, s.Network).
-				WithHint(j.freeRange(s, j.host.InUse(s.Network)))
+				WithHint(j.freeRangeHint(s, j.host.InUse(s.Network)))
 		}
 		if seen[block] {
 			continue

@@ -10,10 +10,13 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// proposeJoin proposes a join to Raft. It sets j.cutOff to the WireGuard clients that lose access as a result.
+// proposeJoin commits a join through Raft.
 //
-// If the new node replaces a member, it inherits that member's compose services. If the replaced member is the same
-// machine under a former ID, the new node also inherits the leases and clients.
+// A node that replaces a member inherits the member's compose services. However, WireGuard clients that connected
+// through the old member lose access. proposeJoin lists those clients in j.cutOff.
+//
+// A machine can also replace itself, because it gets a new node ID when its store is damaged. The former argument is
+// then its old ID. Such a machine keeps its address leases and its WireGuard clients.
 func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.NodeID) (err error) {
 	c := j.command
 	c.Resume = former != "" && former == j.gone.ID

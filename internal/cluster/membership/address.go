@@ -85,7 +85,8 @@ func (n *Self) RaftAddress() string { return peer.RaftAddress(n.id.ID, n.Adverti
 // statusFile is the file in the data directory that stores the NAT status.
 const statusFile = "reached.json"
 
-// NATStatus returns the stored result of the last check of whether other nodes can dial this node.
+// NATStatus returns the saved result of the last NAT probe. The result says whether other nodes can dial this node, and
+// at which address.
 func (n *Self) NATStatus() candidates.Status { return candidates.LoadStatus(n.Path(statusFile)) }
 
 // SaveNATStatus writes the NAT status to disk.
@@ -94,7 +95,8 @@ func (n *Self) SaveNATStatus(s candidates.Status) error { return s.Save(n.Path(s
 // Hidden reports whether the others cannot dial this node.
 func (n *Self) Hidden() bool { return n.NATStatus().Hidden }
 
-// ResolveAdvertised looks up the configured name, if there is one, and stores its address.
+// ResolveAdvertised resolves the "advertise" setting if it is a DNS name. It saves the resulting IP address for
+// Advertised to return.
 func (n *Self) ResolveAdvertised(ctx context.Context) {
 	name := n.opts.Config.AdvertiseCandidate()
 	if !candidates.IsName(name) {

@@ -73,7 +73,9 @@ func (n *Member) caller(ctx context.Context) (peerapi.Caller, bool) {
 	return n.rights(other), true
 }
 
-// rights returns the rights that both the certificate and the state grant another node.
+// rights determines a peer's role and membership status, which are used to authorize its requests. It starts with the
+// role in the peer's certificate. The replicated state can reduce those rights, for example after a removal, but never
+// extends them.
 func (n *Member) rights(other peer.Peer) peerapi.Caller {
 	c := peerapi.Caller{Node: other.Node, Name: other.Name, Role: other.Role.String(), Raft: other.Raft}
 	m, status := n.Record(other.Node)
@@ -95,8 +97,8 @@ func (n *Member) rights(other peer.Peer) peerapi.Caller {
 //   - Nodes whose state predates the last recovery.
 //   - Raft connections from non-voters, because Raft itself trusts any caller.
 //
-// If the cluster was recovered without this node, Admit allows Raft connections only with the recovered cluster.
-// Otherwise the nodes that were left behind could form a second cluster.
+// A recovery may leave out several nodes, including this one. Admit refuses Raft connections among those nodes, so that
+// they cannot form a second cluster.
 func (n *Member) Admit(other peer.Peer) error {
 	if since, left := n.LeftBehind(); left && other.Protocol == peer.Raft && IncarnationOf(other.Generation).Compare(since) < 0 {
 		return ErrLeftBehind

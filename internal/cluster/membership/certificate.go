@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// clockPoll is how often the certificate's renewal time is compared with the clock, which may have been set.
+	// clockPoll is how often the node checks whether its certificate is due for renewal. It polls because a single long
+	// timer would miss a change of the system clock.
 	clockPoll = 5 * time.Second
 	// proofTimeout bounds one request of RenewByProof.
 	proofTimeout = 10 * time.Second
@@ -116,12 +117,14 @@ func (n *Member) SignedByLeader(ctx context.Context, csr []byte) ([]byte, error)
 	return chain[0], nil
 }
 
-// A certificate that was signed while the clock was ahead is not valid yet, so its owner cannot connect normally. The
-// owner requests a replacement through the join RPC, and proves that it has the key instead of presenting a token. This
-// is safe, because the old certificate would grant the same rights later.
+// If a certificate is signed while the clock is ahead, its start date lies in the future. Other nodes reject it, so its
+// owner cannot connect to renew it in the normal way. The owner uses the join RPC instead, and proves possession of the
+// certificate's key in place of a token.
+//
+// This gives the owner no new rights, because the future-dated certificate would eventually become valid anyway.
 
-// RenewByProof asks the servers, one after the other, to replace a certificate that is not valid
-// yet.
+// RenewByProof obtains a replacement for a future-dated certificate, which results from a wrong clock at signing time.
+// The node authenticates by proving that it has the certificate's private key. The servers are tried in order.
 func RenewByProof(ctx context.Context, tls *pki.Store, servers []string, csr []byte) ([]byte, error) {
 	hash, err := tls.CAHash()
 	if err != nil {

@@ -30,7 +30,7 @@ func (n *Member) Barred() error {
 	if err := n.CutOff(); err != nil {
 		return err
 	}
-	if err := n.ownRecord(); err != nil {
+	if err := n.checkOwnRecord(); err != nil {
 		return fmt.Errorf("%w (end it with `stellar node drain %s --off`)", err, n.id.Name)
 	}
 	return n.contact.expired()
@@ -41,7 +41,7 @@ func (n *Member) CutOff() error {
 	if err := n.Fenced(); err != nil {
 		return err
 	}
-	if err := n.ownRecord(); errors.Is(err, ErrRemoved) {
+	if err := n.checkOwnRecord(); errors.Is(err, ErrRemoved) {
 		return err
 	}
 	if n.Store.QuickStats().State == "removed" {
@@ -50,8 +50,10 @@ func (n *Member) CutOff() error {
 	return nil
 }
 
-// Removed returns an error that wraps ErrRemoved if this node was permanently removed from the cluster. Its subnet may
-// now belong to another node, so a restarted container must not get its previous address.
+// Removed returns an error that matches ErrRemoved if this node was permanently removed from the cluster.
+//
+// The agent checks this before it gives a restarted container its previous address, because a removed node's subnet may
+// now belong to another node.
 func (n *Member) Removed() error {
 	if err := n.CutOff(); errors.Is(err, ErrRemoved) {
 		return err
@@ -59,8 +61,8 @@ func (n *Member) Removed() error {
 	return nil
 }
 
-// ownRecord returns an error if the replica marks this node as removed or draining.
-func (n *Member) ownRecord() error {
+// checkOwnRecord returns an error if this node's record in the replicated state is marked as removed or draining.
+func (n *Member) checkOwnRecord() error {
 	switch m := n.Node(n.id.ID); {
 	case m.Removed:
 		return ErrRemoved
@@ -70,7 +72,8 @@ func (n *Member) ownRecord() error {
 	return nil
 }
 
-// checkMembership adds a status check that explains why the node cannot allocate addresses, or reports OK.
+// checkMembership adds the membership check to `stellar status`. The check is OK if this node may allocate addresses.
+// If it may not, the check gives the reason.
 func (n *Member) checkMembership(add AddCheck) {
 	const name = CheckName
 	if err := n.CutOff(); err != nil {
@@ -83,7 +86,7 @@ func (n *Member) checkMembership(add AddCheck) {
 			return
 		}
 	}
-	if err := n.ownRecord(); err != nil {
+	if err := n.checkOwnRecord(); err != nil {
 		add(name, api.Warn, err.Error()+": no new endpoints until `stellar node drain "+n.id.Name+" --off`")
 		return
 	}

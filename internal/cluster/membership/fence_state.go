@@ -115,7 +115,8 @@ func (n *Member) Unfence() {
 	}
 }
 
-// supersededError is the type of ErrSuperseded. Like a removal, it fences the node permanently.
+// supersededError is the type of ErrSuperseded. It exists so that the error can match ErrRemoved and still have its own
+// message.
 type supersededError struct{}
 
 func (supersededError) Error() string {
@@ -123,5 +124,6 @@ func (supersededError) Error() string {
 }
 func (supersededError) Is(target error) bool { return target == ErrRemoved }
 
-// ErrSuperseded fences a server whose backup was restored on another machine. It matches ErrRemoved in errors.Is.
+// ErrSuperseded means that another machine has taken this server's place by restoring its backup. This server must then
+// stop allocating addresses for good, just like a removed node. The error therefore matches ErrRemoved in errors.Is.
 var ErrSuperseded error = supersededError{}

@@ -7,9 +7,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Incarnation identifies the period between two restores or recoveries of a cluster. If two nodes are recovered
-// separately, they get the same Generation, and the higher Life breaks the tie. A node without a state has the zero
-// value.
+// Incarnation tells a cluster's state before a restore or recovery apart from its state afterwards. Each restore or
+// recovery increases the Generation counter and picks a random number called Life.
+//
+// Life is needed because an operator may recover two nodes separately, which gives both the same Generation. The one
+// with the higher Life then counts as newer. A node without any state has the zero Incarnation.
 type Incarnation struct {
 	Generation uint64
 	Life       uint32 // random; 0 before the first recovery
@@ -49,8 +51,11 @@ func (n *Member) Incarnation() (e Incarnation) {
 	return e
 }
 
-// Greeting returns the encoded incarnation that this node sends on new connections. A node that was left out of a
-// recovery sends 0, so that its status and rejoin requests are accepted.
+// Greeting returns the value that this node sends in connection handshakes, so that peers can detect an outdated state.
+// It is normally n.Incarnation().Wire().
+//
+// If the cluster was recovered without this node, peers would refuse that value. Greeting then returns 0, like a new
+// node without any state. Peers accept API calls from such a node, so it can still query its status and ask to rejoin.
 func (n *Member) Greeting() uint64 {
 	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) < 0 {
 		return 0

@@ -37,7 +37,8 @@ type Member struct {
 
 // Hooks are the callbacks from a Member to the packages that build on it. All are required.
 type Hooks struct {
-	// ConfigurePort completes the configuration of the port before it opens.
+	// ConfigurePort is called just before the node-to-node port is created, and may change its settings. For example,
+	// NAT discovery adds its callbacks here.
 	ConfigurePort func(*peer.Config)
 	// Admit may refuse a connection before Member's own checks. It is called only when the store is open.
 	Admit func(peer.Peer) error
@@ -68,8 +69,8 @@ func (n *Member) Open(ctx context.Context) (err error) {
 	return nil
 }
 
-// Serve runs the store, the port and the renewal of the certificate in g until ctx ends. The
-// port's handlers must be set.
+// Serve adds the member's background tasks to g. They run the replicated store, serve the node-to-node port and renew
+// this node's certificate, until ctx ends. Register the port's handlers before calling Serve.
 func (n *Member) Serve(ctx context.Context, g *errgroup.Group) {
 	ended := make(chan struct{})
 	g.Go(func() error {
@@ -107,9 +108,11 @@ func (n *Member) Propose(ctx context.Context, c ipam.Command, more ...ipam.Comma
 	return results[0].Err
 }
 
-// submit proposes commands, and retries until their outcome is known. Retries are normally safe because n.Holder adds
-// request IDs. However, n.Holder is nil as long as the node cannot set up the host's network. During that time, the
-// commands must be idempotent.
+// submit proposes commands, and retries until their outcome is known.
+//
+// A retry could apply a command twice. submit normally prevents that by going through n.Holder, which adds a request ID
+// so that duplicates are detected. However, n.Holder is created only after the host's network has been set up. Commands
+// submitted before then must be idempotent.
 func (n *Member) submit(ctx context.Context, commands []ipam.Command) (results []ipam.Result, err error) {
 	if n.Holder != nil {
 		return n.Holder.Submit(ctx, commands...)
@@ -141,8 +144,10 @@ func (n *Member) Announce(ctx context.Context, c peerapi.Caller, a peerapi.Annou
 	return n.Ensure(ctx, ipam.UpdateNode{Node: c.Node, Address: a.Address, Version: ipam.Version(a.Version)})
 }
 
-// WhoAmI implements peerapi.Members. It does not report the caller as a member if the caller has a Raft certificate but
-// is missing from Raft's configuration. Such a node was left out of a recovery, or has not been added to Raft yet.
+// WhoAmI implements peerapi.Members. It tells the calling node whether it is still a member, and which subnet it holds.
+//
+// A node with a Raft certificate counts as a member only if Raft's configuration lists it. An unlisted node was either
+// left out of a recovery or is still waiting to be added.
 func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standing, _ error) {
 	listed := !c.Raft || n.InRaft(c.Node) // Followers are never in Raft's configuration.
 	n.Store.View(func(s *ipam.State) {

@@ -36,14 +36,15 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 	n.ResolveAdvertised(ctx)
 	cfg := peer.Config{
 		Listen: listen, Listener: l, Advertise: n.LocalAddress(), TLS: n.TLS, Logger: n.log,
-		Generation: n.Greeting, Admit: n.Admit, OnRequest: n.requested, Candidates: n.Book, Route: n.route,
+		Generation: n.Greeting, Admit: n.Admit, OnRequest: n.recordRequest, Candidates: n.Book, Route: n.route,
 	}
 	n.Hooks.ConfigurePort(&cfg)
 	n.Port, err = peer.New(cfg)
 	return err
 }
 
-// KeepListener hands over the socket that was opened for a join. Open uses it for the port.
+// KeepListener takes ownership of the listener that was opened during a join. Member.Open later reuses it as the
+// node-to-node port.
 func (n *Self) KeepListener(at netip.AddrPort, l net.Listener) { n.listening = pendingListener{at, l} }
 
 // pendingListener is a socket that was opened during a join and will become the node-to-node port. The join stores it
@@ -65,7 +66,7 @@ func (e *pendingListener) take(at netip.AddrPort) net.Listener {
 	return l
 }
 
-// connect sets the fields of the store's configuration that communicate with other nodes.
+// connect adds the transports and callbacks to c that the store needs to talk to other nodes.
 func (n *Member) connect(c *raftstore.Config) {
 	if n.Port == nil {
 		return
@@ -138,9 +139,9 @@ func (n *Member) servePort(ctx context.Context, ended <-chan struct{}) error {
 	return n.Port.Run(serving)
 }
 
-// requested records metrics for a request to another node. The node's name comes from the replicated state, which
-// bounds the number of label values.
-func (n *Member) requested(to ipam.NodeID, path string, took time.Duration, status int) {
+// recordRequest records metrics for a request to another node. It labels them with the node's name from the replicated
+// state, so that the number of label values stays bounded.
+func (n *Member) recordRequest(to ipam.NodeID, path string, took time.Duration, status int) {
 	name := ""
 	if to != "" && n.Store != nil {
 		name = n.NameOf(to)

@@ -52,7 +52,7 @@ func (n *Member) raftStates(ctx context.Context) map[ipam.NodeID]string {
 // Status returns api.NodeReady, api.NodeLost or api.NodeUnknown for a member.
 func (p Presence) Status(m ipam.Node) string {
 	state, inRaft := p.Raft[m.ID]
-	streamed := !inRaft && p.Following.expects(m)
+	streamed := !inRaft && p.Following.shouldFollow(m)
 	switch peer := p.Peers.Of(m.ID); {
 	case state == api.RaftSilent:
 		return api.NodeLost
@@ -81,11 +81,14 @@ func (n *Member) UsableRelays(ctx context.Context, hidden []ipam.Node) func(ipam
 	})
 }
 
-// usableRelays returns a function that reports whether a member is a usable relay. The member must be ready. Normally,
-// it also must not be down according to the peer monitor.
+// usableRelays returns a function that reports whether a member is a usable relay. A relay must always be ready.
+// Normally, members are also ruled out if this node's peer monitor sees them as down.
 //
-// The second condition is reversed if this node's site seems to block UDP. The relay must then be at another site, and
-// members at other sites appear to be down. UDP is assumed to be blocked if both of the following hold:
+// The exception is a firewall that blocks UDP at this node's site. The members that this node can still probe are then
+// behind the same firewall, so they are useless as relays. Healthy members at other sites appear to be down, so the
+// relay is chosen from among those.
+//
+// UDP is assumed to be blocked if both of the following hold:
 //   - None of the members behind NATs answers through the tunnel.
 //   - At least one of those members is still connected to a server.
 func usableRelays(peers monitor.Snapshot, hidden []ipam.Node, ready func(ipam.Node) bool) func(ipam.Node) bool {
@@ -120,14 +123,20 @@ func (f Following) outsideRaft(id ipam.NodeID) bool {
 	return len(f.raft) > 0 && !f.raft[id]
 }
 
-// expects reports whether m must be connected to a server to count as up. This applies to routers, followers, and
-// servers outside Raft's configuration, such as those left out of a recovery.
-func (f Following) expects(m ipam.Node) bool {
+// shouldFollow reports whether m is expected to stream its updates from a server. Such a member counts as up only while
+// it is connected.
+//
+// This applies to routers and to all members outside Raft's configuration. Even a member with the server role can be
+// outside Raft, for example after a recovery.
+func (f Following) shouldFollow(m ipam.Node) bool {
 	return !m.Removed && (m.Role == ipam.RoleRouter || f.outsideRaft(m.ID))
 }
 
-// AskFollowers asks all members of Raft for their followers, within leaderTimeout. It asks nobody if
-// no member should be following.
+// AskFollowers finds out which followers and routers are connected. A follower here is a node outside Raft that streams
+// the state from a server.
+//
+// AskFollowers queries every Raft member and waits at most leaderTimeout. It skips the queries if the cluster has
+// neither followers nor routers.
 func (n *Member) AskFollowers(ctx context.Context) Following {
 	f := Following{raft: map[ipam.NodeID]bool{}, Heard: map[ipam.NodeID]bool{}}
 	members := n.Store.Peers()
@@ -137,7 +146,7 @@ func (n *Member) AskFollowers(ctx context.Context) Following {
 	expected := false
 	n.Store.View(func(s *ipam.State) {
 		for m := range s.Nodes() {
-			expected = expected || f.expects(m)
+			expected = expected || f.shouldFollow(m)
 		}
 	})
 	if !expected {

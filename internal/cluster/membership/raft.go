@@ -74,8 +74,10 @@ func DescribePeer(o raftstore.Peer) api.RaftPeer {
 // handOverTimeout bounds a leadership transfer, because the leader may be unreachable.
 const handOverTimeout = 5 * time.Second
 
-// ChangeRaft changes Raft's configuration, and retries when leaders change. A transfer without a
-// target is tried once, because a retry would be a second transfer.
+// ChangeRaft changes Raft's configuration or transfers leadership. It retries if the leader changes meanwhile.
+//
+// A leadership transfer that names no successor is tried only once, because a retry could make the new leader step down
+// too.
 func (n *Member) ChangeRaft(ctx context.Context, c raftstore.Change) error {
 	if c.Op == raftstore.ChangeTransfer && c.Node == "" {
 		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)

@@ -98,8 +98,11 @@ func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error
 	return n.Port.Reaches(ctx, m.ID, address)
 }
 
-// AskLink asks member m to help verify that it is on the same link as this node. The request may reach m through any of
-// its addresses, so a reply alone does not prove that m owns the given address.
+// AskLink asks member m to take part in a test of whether the two nodes share a link. Both nodes send each other test
+// packets over the link. AskLink returns the number of packets that m received.
+//
+// The request is addressed to the given IP, but may reach m by any other route. Use DialLink to verify that m owns that
+// IP.
 func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
 	address, err := n.addressOnLink(m, at)
 	if err != nil {

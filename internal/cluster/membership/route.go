@@ -29,14 +29,15 @@ func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 		own, _ := s.Facts(n.id.ID)
 		r.Listed = listedAddresses(m, theirs, own)
 		r.Hidden = theirs.Hidden && theirs.LAN != own.LAN
-		// A node with a private address on another LAN probably needs a relay, even if its neighbours can dial it.
+		// If the target has only a private address on another LAN, this node probably needs a relay to reach it. The
+		// Hidden flag can miss this case, because a server on the target's own LAN can dial the target.
 		onOtherPrivateLAN := theirs.LAN != own.LAN && !HasPublic(m)
 		outside := onOtherPrivateLAN && (own.Hidden || HasPublic(self))
 		relayed = theirs.Hidden || outside
 	})
 	if relayed {
 		r.Relays = slices.DeleteFunc(n.Servers(), func(server ipam.NodeID) bool { return server == id })
-		// The server that this node follows is known to be up.
+		// If this node is following a server, try that server first, because it is known to be up.
 		if i := slices.Index(r.Relays, n.Store.QuickStats().Following); i > 0 {
 			r.Relays[0], r.Relays[i] = r.Relays[i], r.Relays[0]
 		}
@@ -45,7 +46,8 @@ func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 	return r
 }
 
-// Servers returns the other servers in Raft that can be dialled, in the order of their joining.
+// Servers returns the other servers in Raft's configuration, oldest member first. It omits servers behind a NAT,
+// because they cannot be dialled.
 func (n *Member) Servers() (ids []ipam.NodeID) {
 	peers := n.Store.Peers()
 	n.Store.View(func(s *ipam.State) {
@@ -61,8 +63,8 @@ func (n *Member) Servers() (ids []ipam.NodeID) {
 	return ids
 }
 
-// listedAddresses returns a node's published address and its link address. The link address comes first if both nodes
-// seem to be in the same private network.
+// listedAddresses returns the addresses that the replicated state lists for m: its published address and its address on
+// its local network (theirs.Link). The local address comes first if m seems to share a private network with this node.
 func listedAddresses(m ipam.Node, theirs, own ipam.Facts) []string {
 	published, err := netip.ParseAddrPort(m.Address)
 	if err != nil {
@@ -98,8 +100,11 @@ func InSubnet(s *ipam.State, addr netip.Addr) bool {
 	})
 }
 
-// Endpoints returns the IP addresses at which another node's tunnel may answer, best first. The caller should try all
-// of them, because UDP may be blocked where TCP works. Endpoints does not block, and must not be called inside View.
+// Endpoints returns the IP addresses at which another node's tunnel may answer, best first. The ranking is based on TCP
+// connections, but the tunnel uses UDP. The caller should therefore try every address, in case a firewall blocks UDP at
+// the first one.
+//
+// Endpoints does not block, and must not be called inside View.
 func (n *Member) Endpoints(id ipam.NodeID) (ips []netip.Addr) {
 	n.Store.View(func(s *ipam.State) {
 		m, _ := s.Node(id)

@@ -56,7 +56,8 @@ type Options struct {
 	TuneStore func(*raftstore.Config)
 }
 
-// ResetHint is for containers that run with addresses of a former cluster.
+// ResetHint tells the operator how to disconnect running containers from their old cluster. It is shown when their
+// addresses block an operation, such as joining another cluster.
 const ResetHint = "disconnect them with `stellar agent reset`: they keep running, and get new addresses in the next cluster"
 
 // Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
@@ -94,8 +95,10 @@ type Self struct {
 	router    bool                      // this machine is an infrastructure router
 }
 
-// Load reads or creates the identity in the data directory, which the caller has locked. It
-// does not touch the store: call Inspect before using it.
+// Load reads this node's identity from the data directory, or creates a new identity. The caller must have locked the
+// directory.
+//
+// Load does not check the Raft store, so call Self.Inspect before opening the store.
 func Load(o Options) (*Self, error) {
 	dir := o.Config.DataDir
 	for _, d := range []string{"", TLSDir} {
@@ -115,8 +118,9 @@ func Load(o Options) (*Self, error) {
 	return n, n.fence.load(dir)
 }
 
-// Inspect checks the store. If the store is damaged, Inspect moves it aside and gives the node a new ID. It closes
-// Initialized if the node belongs to a cluster.
+// Inspect checks the Raft store and moves it aside if it is damaged. In that case, the node also gets a new ID.
+//
+// If the node belongs to a cluster, Inspect signals this by closing the n.Initialized channel.
 func (n *Self) Inspect() error {
 	if err := n.checkStore(); err != nil || n.broken != nil {
 		return err
@@ -219,11 +223,15 @@ func (n *Self) Monitored() monitor.Snapshot {
 // the router has joined.
 const routerFile = "router.json"
 
-// RouterPath is the file in which a router keeps the subnets.
+// RouterPath returns the path of a router's cache file. The file holds the latest list of node subnets that the router
+// received from a server.
 func (n *Self) RouterPath() string { return n.Path(routerFile) }
 
 // loadRouter sets n.router if this machine is configured as an infrastructure router or has already joined as one. It
-// reports whether the router has joined. The caller sets member if the data directory contains a regular node's store.
+// reports whether the router has joined.
+//
+// The member argument says whether the data directory contains a regular node's store. Configuring such a node as a
+// router is an error.
 func (n *Self) loadRouter(member bool) (joined bool, err error) {
 	var known peerapi.Subnets
 	err = atomicfile.ReadJSON(n.RouterPath(), &known)

@@ -43,7 +43,8 @@ type standbyRecord struct {
 	Address string `json:"address,omitempty"`
 }
 
-// rememberStandby updates standbyFile if this node's standby has changed.
+// rememberStandby records in standbyFile which server can take over if this node fails. It writes the file only if the
+// record has changed.
 func (n *Member) rememberStandby() {
 	var now standbyRecord
 	if standbys := n.Standbys(); len(standbys) > 0 && n.Votes(n.id.ID) {
@@ -69,7 +70,7 @@ func (n *Member) MayHoldCAKey(id ipam.NodeID) bool {
 	return n.Votes(id) || slices.ContainsFunc(n.Standbys(), func(m ipam.Node) bool { return m.ID == id })
 }
 
-// Alone reports whether this node is the only member, routers included.
+// Alone reports whether this node is the cluster's only member. A router counts as another member.
 func (n *Member) Alone() bool {
 	alone := len(n.Store.Peers()) <= 1 && n.Votes(n.id.ID)
 	n.Store.View(func(s *ipam.State) {

@@ -14,8 +14,10 @@ import (
 )
 
 // stepInterval and stepBurst rate-limit the loop in Run, because each iteration visits all peers. The loop normally
-// runs at most once per stepInterval. After an idle period it may run stepBurst times without a pause, which saves a
-// timer when only one probe is due.
+// runs at most once per stepInterval, but may run stepBurst times in a row after an idle period.
+//
+// A single probe takes two iterations: one to start it and one to report its result. The burst avoids an extra sleep
+// between the two.
 const stepInterval, stepBurst = 20 * time.Millisecond, 3
 
 // Config configures a Monitor. It must not be changed after New.

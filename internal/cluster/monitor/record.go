@@ -12,11 +12,12 @@ const (
 	returnWindow = time.Minute
 	// refreshInterval is the maximum time between probes of a peer whose packets keep arriving.
 	refreshInterval = time.Minute
-	// After a DNS query for one of its containers, a peer is probed frequently until fastUse has passed, and then at a
-	// low rate until slowUse has passed.
+	// fastUse and slowUse determine how long a peer is probed after a DNS client has looked up one of the peer's
+	// containers. Probes are frequent until fastUse has elapsed, and continue at a low rate until slowUse has elapsed.
 	fastUse, slowUse = 30 * time.Second, 10 * time.Minute
-	// handshakeGrace is how long a tunnel may stay silent although both machines are up. WireGuard
-	// acknowledges a packet within 10 s, and a node behind a NAT notices a reboot within 12 s.
+	// handshakeGrace is how long the tunnel to a healthy peer may stay silent. It is chosen to exceed two normal
+	// delays. WireGuard takes up to 10 s to acknowledge a packet. A node behind a NAT takes up to 12 s to notice a
+	// peer's reboot and start a new handshake.
 	handshakeGrace = 15 * time.Second
 )
 
@@ -39,14 +40,15 @@ type record struct {
 	firstMiss  time.Time // when the first unanswered probe was sent
 	dead       bool
 	deadSince  time.Time
-	// relayProof helps to tell a dead peer from a dead relay. If the relay answers after this time, it did not cause
-	// the peer's missed probes.
+	// relayProof is the time when the peer first missed a probe. It is used to tell a dead peer from a dead relay: any
+	// later answer from the relay proves that the peer itself is at fault. The time is moved forward when the relay
+	// recovers or is replaced, so that the peer can reconnect first.
 	relayProof time.Time
 
 	reported verdict
 }
 
-// verdict holds the properties of a peer whose changes trigger OnChange.
+// verdict summarizes a peer's health. OnChange is called whenever one of these fields changes.
 type verdict struct{ dead, relayDown, missing, answered bool }
 
 // retarget changes how the peer is probed. A dead peer stays dead until it answers.
@@ -146,8 +148,9 @@ func (r *record) noteResult(res result, now time.Time) {
 
 // stalled reports whether the peer's answer to a probe is overdue.
 //
-// A peer that has never answered is stalled only after handshakeGrace. Its firewall may drop all probes, in which case
-// the only sign of life is WireGuard's delayed acknowledgement.
+// One missed probe is enough if the peer has answered before. A peer that has never answered may be healthy behind a
+// firewall that drops all probes. WireGuard still acknowledges those packets, but only after a delay. Such a peer
+// therefore counts as stalled only after handshakeGrace.
 func (r *record) stalled(now time.Time) bool {
 	everAnswered := r.answered || r.restored
 	graceExpired := now.Sub(r.firstMiss) >= handshakeGrace

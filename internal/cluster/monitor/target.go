@@ -15,8 +15,9 @@ const (
 	// FastInterval is the probe interval that detects a dead peer within 8.5 s, which is one interval plus deadAfter
 	// probe timeouts.
 	FastInterval = 4 * time.Second
-	// TunnelInterval is the probe interval for the tunnels of a node behind a NAT. After a peer reboots, only the node
-	// behind the NAT can start a new handshake, and it must do so within 15 s.
+	// TunnelInterval is how often a node behind a NAT probes its tunnel peers. A rebooted peer cannot reach such a
+	// node, so the tunnel stays down until a failed probe makes the node start a new handshake. The interval is short
+	// enough to restore traffic within the documented limit of 15 s.
 	TunnelInterval = 8 * time.Second
 	// SlowInterval is the probe interval for peers that nothing currently depends on.
 	SlowInterval = 30 * time.Second
@@ -36,8 +37,8 @@ type Target struct {
 	Source netip.Addr     `json:"source,omitzero"`
 	// Relay is the node that relays traffic to the peer, or "" for a direct path.
 	Relay ipam.NodeID `json:"relay,omitempty"`
-	// Interval is the maximum time between probes. If it is zero, the peer is probed only while DNS answers depend on
-	// it.
+	// Interval is the maximum time between probes. Zero means that the peer is probed only while its health affects DNS
+	// answers.
 	Interval time.Duration `json:"interval,omitempty"`
 }
 

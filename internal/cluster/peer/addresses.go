@@ -12,7 +12,7 @@ import (
 
 // Route describes how to reach a node, according to the replicated state.
 type Route struct {
-	// Listed are the node's addresses, best first.
+	// Listed holds the addresses that the replicated state lists for the node, best first.
 	Listed []string
 	// Relays are the servers that may have a connection to the node. It is empty if the node can be dialled directly.
 	Relays []ipam.NodeID
@@ -25,7 +25,7 @@ type Route struct {
 type addresses struct {
 	own  []string // the sender's candidates
 	port uint16   // the port at which the sender can be reached
-	// peer is the remote address of the connection, as the sender sees it.
+	// peer tells the recipient of the greeting how its own address appears from the other end of the connection.
 	peer   netip.AddrPort
 	target ipam.NodeID // the destination of a Relay connection, or "" for the server itself
 }

@@ -11,32 +11,36 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A node behind a NAT cannot be dialled, so it keeps a few idle connections open to each other node (see Offer). The
-// other node uses such a connection as if it had dialled it, and a new idle connection replaces it.
+// A node behind a NAT cannot be dialled, so it dials its peers in advance and leaves a few connections idle. This is
+// called offering a connection (see Offer). A peer that wants to reach the node takes an offered connection instead of
+// dialling. The node then opens a replacement.
 //
-// API callers send any number of requests directly over the connection. Raft and relayed callers first perform a TLS
-// handshake, as on a new TCP connection.
+// API requests are sent directly over an offered connection, which can carry any number of them. Raft traffic and
+// relayed traffic begin with a second TLS handshake inside the connection.
 
 const (
 	// spares is the number of idle connections that a node behind a NAT keeps to each other node.
 	spares = 2
-	// offerPause is the delay after a failed attempt to offer a connection.
+	// offerPause is how long a node behind a NAT waits before it redials a failed spare connection.
 	offerPause = time.Second
-	// refillTimeout is how long a node may take to replace a connection that was put to use.
+	// refillTimeout is how long a dial waits when a node's pool of spare connections has just run empty. The wait is
+	// short because the node opens a replacement as soon as a spare is used.
 	refillTimeout = 2 * time.Second
 	refillPoll    = 10 * time.Millisecond
 	// tlsHandshake is the first byte of a TLS connection; HTTP/2 begins with a letter.
 	tlsHandshake = 0x16
 )
 
-// back holds the idle connections that nodes behind NATs have offered to this node.
+// back is a pool of idle connections for calling back nodes behind NATs. Those nodes open the connections themselves,
+// because they cannot be dialled.
 type back struct {
 	mu    sync.Mutex // guards what follows
 	conns map[ipam.NodeID][]*conn
 	due   map[ipam.NodeID]time.Time // when the wait for a node's next connection began
 }
 
-// expect makes callers wait for a connection that a node is about to offer.
+// expect records that a node is about to offer a connection. For the next refillTimeout, await waits for that
+// connection instead of giving up on an empty pool.
 func (b *back) expect(id ipam.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -51,8 +55,8 @@ func (b *back) init() {
 	}
 }
 
-// put stores c until a request to its node needs it. Above the limit it closes the oldest connections, which may date
-// from before the node changed its address.
+// put adds an idle connection to the pool. The pool holds at most 2*spares connections per node. The oldest are closed
+// to make room, because they may date from before the node changed its address.
 func (b *back) put(c *conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,9 +112,10 @@ func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 // Offer keeps idle connections open to another node, so that the other node can send requests to this node. It runs
 // until ctx ends or the port closes.
 //
-// If a server reboots or changes its address, the idle connections break, and this takes seconds to detect. To cover
-// that gap, Offer opens extra, short-lived connections whenever this node's follower stream reconnects. It does not
-// close the older connections, because they may still work and be about to carry a request.
+// If a server reboots or changes its address, the idle connections break silently. The stream that carries the server's
+// state updates (the Follow protocol) notices the failure sooner. Whenever that stream reconnects, Offer opens extra,
+// short-lived connections, so that the server can reach this node until the broken ones are replaced. The older
+// connections stay open, because they may still work and be about to carry a request.
 func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -151,9 +156,10 @@ func (p *Port) reconnectedTo(id ipam.NodeID) chan struct{} {
 	return p.reconnected[id]
 }
 
-// renewOffers triggers new connection offers when a follower behind a NAT reconnects. On the follower, it wakes Offer.
-// On the server, it makes callers wait for the offered connections. It is called for every new connection, but acts
-// only on follower streams.
+// renewOffers arranges fresh spare connections when a follower behind a NAT reconnects to its server, because the old
+// spares may be broken. Both ends call it for every new connection, but it acts only on the Follow protocol:
+//   - The follower wakes Port.Offer, which opens the new spares.
+//   - The server notes that spares are on their way, so that dials to the follower wait for them.
 func (p *Port) renewOffers(fresh *conn) {
 	switch id := fresh.peer.Node; {
 	case fresh.peer.Protocol != Follow:
@@ -191,7 +197,7 @@ func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string, handsh
 	return nil
 }
 
-// dialBack connects to a node over a connection that it has offered.
+// dialBack connects to a node behind a NAT. It uses one of the idle connections that the node opened in advance.
 func (p *Port) dialBack(ctx context.Context, t target, connected func()) (net.Conn, error) {
 	c := p.back.await(ctx, t.node)
 	if c == nil {

@@ -56,7 +56,8 @@ func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect 
 	return p.race(ctx, slices.Concat(offered, direct, relayed))
 }
 
-// dialExactly dials only the given address.
+// dialExactly connects to the given address. Unlike dial, it never falls back to the node's other addresses, its spare
+// connections or a relay.
 func (p *Port) dialExactly(ctx context.Context, address string, t target) (net.Conn, error) {
 	return p.race(ctx, []candidates.Attempt{p.attempt(t, address, nil, nil)})
 }
@@ -150,7 +151,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 		if peer.Identity, err = p.cfg.TLS.VerifyServer(cs); err != nil || to.anyMember {
 			return err
 		}
-		return fits(peer.Identity, to.proto, to.node)
+		return checkIdentity(peer.Identity, to.proto, to.node)
 	})
 	cfg.GetClientCertificate = p.cfg.TLS.GetClientCertificate
 	own := p.ownAddresses(raw)
@@ -220,8 +221,9 @@ func (p *Port) cancelWhenDone(cancel func()) (stop func()) {
 	return func() { close(stopped) }
 }
 
-// fits returns an error if the node that answered is not the expected node, or may not serve the protocol.
-func fits(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
+// checkIdentity verifies that a dial reached the expected node, and that the node's certificate allows it to serve the
+// protocol.
+func checkIdentity(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
 	needsServer := expect == "" && (proto == API || proto == Follow)
 	switch {
 	case expect != "" && id.Node != expect:

@@ -11,9 +11,11 @@ import (
 // while data is in flight, and the kernel would retransmit to a dead follower for 15 minutes.
 const followTimeout = 5 * time.Second
 
-// keepAliveFor returns the TCP keepalive settings for a connection. Connections offered from behind a NAT can be idle
-// for days, so they use longer intervals to save traffic. The node behind the NAT probes more often, because only that
-// node can reconnect. See also probeStale.
+// keepAliveFor returns the TCP keepalive settings for a connection.
+//
+// A node behind a NAT keeps spare connections open (the Back protocol), and these can be idle for days. To save
+// traffic, both ends send keepalives less often than usual. The end behind the NAT has the shorter of the two
+// intervals, because only that end can reconnect. See also probeStale.
 func keepAliveFor(p Peer) net.KeepAliveConfig {
 	k := keepAlive
 	switch {
@@ -25,7 +27,8 @@ func keepAliveFor(p Peer) net.KeepAliveConfig {
 	return k
 }
 
-// setTimeouts adapts a socket to its protocol. After a failure the socket keeps the port's defaults.
+// setTimeouts sets a socket's TCP keepalive and user timeout to suit the connection's protocol. Errors are ignored,
+// because the socket still works with its initial settings.
 func setTimeouts(raw net.Conn, p Peer) {
 	tcp, ok := raw.(*net.TCPConn)
 	if !ok {

@@ -44,12 +44,14 @@ func (l *keyedLimiter[K]) refund(key K, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if bucket := l.buckets[key]; bucket != nil {
-		// Reservation.Cancel does not return a token whose time has passed.
+		// Taking -1 tokens puts one token back. Reservation.Cancel would not work here, because it refunds only
+		// reservations that are not yet due.
 		bucket.AllowN(now, -1)
 	}
 }
 
-// prune drops the full buckets, or all buckets if none is full.
+// prune makes room for new keys. It drops the buckets that have refilled completely, because they are equivalent to new
+// buckets. If that frees nothing, it drops all buckets to keep memory bounded.
 func (l *keyedLimiter[K]) prune(now time.Time) {
 	maps.DeleteFunc(l.buckets, func(_ K, bucket *rate.Limiter) bool { return bucket.TokensAt(now) >= float64(l.burst) })
 	if len(l.buckets) >= maxBuckets {

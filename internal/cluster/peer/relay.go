@@ -46,7 +46,8 @@ func (p *Port) dialThrough(ctx context.Context, server ipam.NodeID, t target, co
 	return c, nil
 }
 
-// openRelay returns a connection that server relays to node.
+// openRelay dials the given server and asks it to relay the connection to the given node. It returns once the server
+// has reached that node.
 func (p *Port) openRelay(ctx context.Context, server, node ipam.NodeID) (*conn, error) {
 	made, err := p.race(ctx, p.direct(target{node: server, proto: Relay, onward: node}, "", p.cfg.Route(server).Listed))
 	if err != nil {
@@ -68,7 +69,9 @@ func (p *Port) openRelay(ctx context.Context, server, node ipam.NodeID) (*conn, 
 	return c, nil
 }
 
-// relay serves an inbound connection for Relay until it ends.
+// relay handles an incoming connection that uses the Relay protocol. If the client asks for another node, relay
+// connects to that node and copies data both ways until either side closes. Otherwise this node is the destination, and
+// serves the tunnelled connection itself.
 func (p *Port) relay(c *conn) {
 	if c.onward == "" { // this node is the target
 		p.serve(stream{c})
@@ -99,8 +102,11 @@ func (p *Port) relay(c *conn) {
 	copying.Wait()
 }
 
-// streamTo returns a connection to a member that is ready for the relayed caller's handshake. The member's certificate
-// is verified first, so the relay cannot be used to reach arbitrary hosts or ports.
+// streamTo opens the second leg of a relayed connection, from this server to the destination node. The client then
+// performs its own TLS handshake through both legs.
+//
+// The destination must present its member certificate first, so that clients cannot use the relay to reach arbitrary
+// hosts or ports.
 func (p *Port) streamTo(ctx context.Context, id ipam.NodeID) (*conn, error) {
 	if own, _ := p.cfg.TLS.Identity(); own.Role != pki.RoleServer || own.Node == id {
 		return nil, errNoRelay

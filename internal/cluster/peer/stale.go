@@ -33,7 +33,8 @@ func (p *Port) probeStale(fresh *conn) {
 	}
 }
 
-// probe shortens the socket's keepalive for a few seconds.
+// probe makes the kernel test whether the connection is still alive. For a few seconds, the kernel sends a TCP
+// keepalive every second, and drops the connection if none is answered. probe does not wait for the result.
 func (c *conn) probe() {
 	t, ok := c.raw.(*net.TCPConn)
 	if !ok || !c.probing.CompareAndSwap(false, true) {

@@ -40,7 +40,8 @@ func (m Machine) installPackages(ctx context.Context, f Facts, names []string, w
 	if f.programs["apt-get"] {
 		install = aptInstall + ` "$@"`
 		err := m.runUnlocked(ctx, waiting, aptGet+" update")
-		// One broken source must not stop the installation.
+		// Ignore the exit status of `apt-get update`, because it fails even if only one repository is broken. Other
+		// errors, such as a lost ssh connection, still stop the installation.
 		if _, failed := errors.AsType[*ssh.ExitError](err); err != nil && !failed {
 			return err
 		}

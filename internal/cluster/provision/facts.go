@@ -41,7 +41,8 @@ type Facts struct {
 	Fenced  bool   // the agent's membership check reports an error
 }
 
-// Inspect collects the facts. release is the package version to compare the installed one with.
+// Inspect reports the remote machine's operating system, installed software and cluster membership. It sets Facts.Newer
+// if the machine has a later version of Stellar than the given release.
 func (m Machine) Inspect(ctx context.Context, release string) (Facts, error) {
 	out, err := m.Run(ctx, inspect, release)
 	if err != nil {
@@ -53,7 +54,8 @@ func (m Machine) Inspect(ctx context.Context, release string) (Facts, error) {
 		return f, nil
 	}
 	var status api.StatusReport
-	// An unhealthy agent prints its report and fails.
+	// `stellar status` exits with an error if the agent is unhealthy or stopped, and both are valid findings here. Fail
+	// only if ctx ended before a report arrived.
 	if err := m.Call(ctx, &status, "status"); status.Node == "" && ctx.Err() != nil {
 		return f, err
 	}
@@ -105,9 +107,12 @@ func goArch(name string) string {
 	return name
 }
 
-// CheckRequirements returns an error that lists the machine's unmet requirements, except for MissingPackages. If the
-// agent is already running, systemd and containerd are not checked: systemd is needed only to install and start the
-// agent, and the agent may use a containerd that Inspect did not find.
+// CheckRequirements returns an error that lists the machine's unmet requirements. A missing package is acceptable if
+// InstallPackages can install it.
+//
+// If the agent is already running, only the operating system and kernel are checked. Such a machine does not need
+// systemd, which only serves to install and start the agent. Its agent may also be using containerd from a location
+// that Inspect does not search.
 func (f Facts) CheckRequirements() error {
 	if f.OS != "Linux" {
 		return api.Errorf(api.CodeConflict, "%s runs %s, not Linux", f.Host, f.OS)

@@ -38,8 +38,8 @@ func (f Facts) checkArch(what, arch string) error {
 		WithHint(fmt.Sprintf("pass a package for %s with --package; `make dist` builds them for amd64 and arm64", f.Arch))
 }
 
-// Upload copies the package into the session's temporary directory, and checks that it is Stellar
-// for this machine. progress is called on another goroutine.
+// Upload copies the package into the ssh session's temporary directory. It then checks that the file is a Stellar
+// package and matches the machine's CPU architecture. The progress callback runs on another goroutine.
 func (m Machine) Upload(ctx context.Context, f Facts, p *Package, progress func(sent, total int64)) error {
 	for _, program := range p.format.needs {
 		if !f.programs[program] {

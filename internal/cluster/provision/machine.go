@@ -94,7 +94,9 @@ func (m Machine) decode(stdout string, err error, result any) error {
 		return fmt.Errorf("%s: %w", m.Destination(), err)
 	}
 	if servicehint.Detect("/") != servicehint.Systemd {
-		// The hint is for the other machine, so it must not be rewritten for this host's service manager later.
+		// Before printing a hint, the CLI translates its systemctl commands for the local service manager. That would
+		// be wrong for a hint about the remote machine. Replace the commands with neutral wording now, so that nothing
+		// is left to translate.
 		reply.Error.Hint = servicehint.Unknown.Rewrite(reply.Error.Hint)
 	}
 	return api.Errorf(reply.Error.Code, "%s: %s", m.Destination(), reply.Error.Message).WithHint(reply.Error.Hint)

@@ -129,7 +129,8 @@ func (in Installation) add(archive *tar.Writer, name string) error {
 	data, mode := []byte(config.DefaultFile()), fs.FileMode(0o644)
 	if name != configFile {
 		info, err := os.Stat(in.Root + name)
-		// Minimal images do not install documentation, and an operator may delete what is in /etc.
+		// Files in these two directories may be missing from a working installation. Minimal images omit the
+		// documentation in /usr/share, and an operator may delete files in /etc.
 		optional := strings.HasPrefix(name, "usr/share/") || strings.HasPrefix(name, "etc/")
 		if errors.Is(err, fs.ErrNotExist) && optional {
 			return nil

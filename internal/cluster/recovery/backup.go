@@ -68,7 +68,8 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 // backupRecordFile is the file in the data directory that stores the time of this node's last backup.
 const backupRecordFile = "last-backup.json"
 
-// CheckBackup adds api.CheckBackup to `stellar status`.
+// CheckBackup adds a reminder to `stellar status` if this node is the only voter and has never made a backup. A
+// single-node cluster gets no reminder.
 func CheckBackup(n *membership.Member, add membership.AddCheck) {
 	onlyVoter := n.Store.Stats().Voters == 1 && n.Votes(n.Identity().ID)
 	if !onlyVoter || n.Alone() || n.CutOff() != nil {

@@ -16,10 +16,14 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A recovered state may lack recent changes. Before a node accepts such a state, it saves its own networks, subnets and
-// revocations (ipam.Holdings), and proposes them again during the reclaim.
+// A restore or recovery can roll the cluster's state back, so recent changes may be lost. Each node therefore saves its
+// networks, its subnets and the known revocations before it accepts the recovered state. This data is called the node's
+// holdings (ipam.Holdings).
+//
+// The cluster then goes through a reclaim phase, in which each node adds its missing holdings back to the state.
 
-// holdingsFile is the file in the data directory that stores the node's holdings until the reclaim ends.
+// holdingsFile is the file in the data directory that preserves this node's networks, subnets and revocations across a
+// recovery. It is deleted when the reclaim phase ends.
 const holdingsFile = "holdings.json"
 
 // maxReclaimBatch is the maximum number of reclaim commands in one Raft entry.
@@ -28,11 +32,13 @@ const maxReclaimBatch = 128
 // savedHoldings is the content of holdingsFile.
 type savedHoldings struct {
 	ipam.Holdings
-	// Done is set once everything is reclaimed, so that later changes are not undone.
+	// Done is set once the recovered state contains all of the saved data. The node then stops proposing that data,
+	// because doing so could undo later changes, such as the deletion of a network.
 	Done bool `json:"done,omitempty"`
 }
 
-// holdings guards the content of holdingsFile.
+// holdings stores the networks, subnets and revocations that this node knew before a recovery. It caches holdingsFile
+// and is safe for concurrent use.
 type holdings struct {
 	self *membership.Self
 
@@ -42,8 +48,8 @@ type holdings struct {
 	local  func() []ipam.HeldNetwork // may be nil
 }
 
-// update calls fn with the saved holdings, and writes them to disk if fn returns true. If the write fails, the holdings
-// remain available in memory.
+// update lets fn read or modify the cached content of holdingsFile. If fn returns true, update writes the result to
+// disk. A failed write is only logged, and fn's changes stay in effect in memory.
 func (h *holdings) update(fn func(*savedHoldings) (changed bool)) {
 	path, log := h.self.Path(holdingsFile), h.self.Logger()
 	h.mu.Lock()
@@ -72,8 +78,11 @@ func (h *holdings) update(fn func(*savedHoldings) (changed bool)) {
 	}
 }
 
-// SaveHoldings saves this node's holdings from a state that is about to be replaced by a later generation. It keeps any
-// holdings that were not yet reclaimed after an earlier recovery.
+// SaveHoldings saves this node's networks, subnets and revocations, so that the node can add them back after a
+// recovery. Call it with the old state, just before the recovered state replaces it.
+//
+// A second recovery may begin before the node has added everything back. In that case, the data saved for the first
+// recovery is kept too.
 func (l *Local) SaveHoldings(former *ipam.State) {
 	next := former.Holdings(l.self.Identity().ID)
 	l.holdings.update(func(h *savedHoldings) bool {
@@ -85,8 +94,10 @@ func (l *Local) SaveHoldings(former *ipam.State) {
 	})
 }
 
-// saveHoldingsOfStore calls SaveHoldings on the closed store of a Raft member that was left out of a recovery. It
-// replays the whole log, because the running store could not apply the log without a leader.
+// saveHoldingsOfStore reads this node's old state from disk and passes it to SaveHoldings. It acts only if the cluster
+// was recovered without this node. The store must be closed.
+//
+// The whole Raft log is replayed, because the node had no leader and may never have applied the latest entries.
 func (l *Local) saveHoldingsOfStore() {
 	if _, left := l.self.LeftBehind(); !left {
 		return
@@ -99,8 +110,8 @@ func (l *Local) saveHoldingsOfStore() {
 	l.SaveHoldings(former)
 }
 
-// ReclaimAlso registers a function that returns additional networks to reclaim. The node may be serving networks that
-// are newer than its saved state.
+// ReclaimAlso registers a function that lists more networks to add back after a recovery. This is needed because the
+// node may be serving networks that are too recent to appear in its saved state.
 func (rc *Reclaimer) ReclaimAlso(fn func() []ipam.HeldNetwork) {
 	rc.holdings.mu.Lock()
 	defer rc.holdings.mu.Unlock()
@@ -117,9 +128,10 @@ func addNetworks(to, more []ipam.HeldNetwork) []ipam.HeldNetwork {
 	return to
 }
 
-// missing compares this node's holdings with the replicated state. It returns the commands that restore the missing
-// holdings, and the names of the members and clients that the state lacks.
-func (rc *Reclaimer) missing() (commands []ipam.Command, members, clients []string) {
+// findMissing works out what a recovery has lost, by comparing this node's saved data with the replicated state. It
+// returns commands that restore the lost networks, subnets and revocations. It also returns the names of the lost
+// members and WireGuard clients.
+func (rc *Reclaimer) findMissing() (commands []ipam.Command, members, clients []string) {
 	var saved savedHoldings
 	var local func() []ipam.HeldNetwork
 	rc.holdings.update(func(h *savedHoldings) bool {
@@ -139,8 +151,11 @@ func (rc *Reclaimer) missing() (commands []ipam.Command, members, clients []stri
 	return commands, members, clients
 }
 
-// proposeHoldings proposes the commands and returns the first failure. Each command type goes in separate Raft entries,
-// so that a type which an older member does not support cannot block the other types.
+// proposeHoldings adds this node's lost networks, subnets and revocations back to the state by proposing the commands
+// from findMissing. It returns the first failure.
+//
+// A Raft entry is refused if an older member does not support one of its commands. Each entry therefore holds only one
+// type of command, so that the supported types still succeed.
 func (rc *Reclaimer) proposeHoldings(ctx context.Context, commands []ipam.Command) (first error) {
 	for len(commands) > 0 && ctx.Err() == nil {
 		size := 1
@@ -196,7 +211,8 @@ func (rc *Reclaimer) holdingsAreBack() {
 	})
 }
 
-// dropHoldings forgets the holdings once their reclaim has ended.
+// dropHoldings deletes the data that SaveHoldings saved before the given generation. It is called after the reclaim
+// phase, when nodes can no longer add lost data back. It logs a warning if some of the data was never restored.
 func (rc *Reclaimer) dropHoldings(generation uint64) {
 	var saved savedHoldings
 	rc.holdings.update(func(h *savedHoldings) bool {

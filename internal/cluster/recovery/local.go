@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 )
 
-// Host lists the interfaces that a node has created on this machine.
+// Host inspects the local machine. Its Leftovers method returns the network interfaces that Stellar has created there.
 type Host interface {
 	Leftovers(ctx context.Context) ([]membership.Leftover, error)
 }
@@ -36,8 +36,12 @@ type Local struct {
 	resetting atomic.Bool
 }
 
-// Load loads and inspects the node in a data directory that the caller has locked. It completes any restore, promotion
-// rollback or rejoin that an earlier process began.
+// Load reads this node's data directory and checks its store. The caller must have locked the directory.
+//
+// Load also completes the operations that span a restart:
+//   - Restoring a server from a backup.
+//   - Undoing a failed promotion.
+//   - Rejoining a recovered cluster.
 func Load(o membership.Options, host Host) (*Local, error) {
 	if err := installRestored(o.Config.DataDir); err != nil {
 		return nil, fmt.Errorf("install the restored server: %w", err)
@@ -66,8 +70,11 @@ func (l *Local) Node() *membership.Self { return l.self }
 // complete the reset before loading the node.
 const ResetFile = "reset"
 
-// Reset deletes all cluster data and restarts this node, provided that the node was removed from its cluster. Otherwise
-// it returns false. The caller passes a nil m if the node does not hold a subnet yet.
+// Reset makes a removed node delete all cluster data and restart. If the node has not been removed from its cluster,
+// Reset does nothing and returns false.
+//
+// The m argument is nil while the node is starting and has no subnet yet. Reset then relies on the data directory alone
+// to tell whether the node was removed.
 func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	if !errors.Is(l.self.Fenced(), membership.ErrRemoved) && (m == nil || m.Removed() == nil) {
 		return false, nil

@@ -16,16 +16,21 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A promoted follower waits with an empty store for the leader to dial it. If the leader cannot, the node undoes the
-// promotion. It requests a follower certificate, which makes the leader remove it from Raft, and then restarts. Load
-// completes the rollback when it finds both that certificate and the rejoin marker.
+// When a follower is promoted to server, it writes rejoinFile, restarts with an empty store, and waits for the leader
+// to dial it. If the leader cannot connect, the promotion is undone ("stepping back"):
+//   - The node requests a certificate without Raft access.
+//   - The leader removes the node from Raft and issues the certificate.
+//   - The node restarts. finishStepBack sees the new certificate together with rejoinFile, and creates a follower's
+//     store.
 
 const (
 	// promotedPrefix is the name prefix of the directory to which a promoted follower moves its old store.
 	promotedPrefix = "raft.followed-"
-	// stepBackProbes is the number of consecutive failed dials by the leader after which a promotion is undone.
+	// stepBackProbes is how many times in a row the leader may fail to dial a newly promoted node. The node then goes
+	// back to being a follower.
 	stepBackProbes = 5
-	// stepBackTimeout bounds the request for a follower's certificate.
+	// stepBackTimeout bounds the two calls to the leader that are involved in undoing a promotion: the reachability
+	// test and the certificate request.
 	stepBackTimeout = 10 * time.Second
 	// restartDelay gives a promoted node time to send its reply before it restarts.
 	restartDelay = 250 * time.Millisecond

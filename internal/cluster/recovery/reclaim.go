@@ -16,9 +16,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// After a restore or a recovery, each node sends the leader a claim, which registers the node and its subnet in the
-// default network. The node then proposes any other holdings that the state lacks, and reports that it is done. The
-// leader remembers refused claims for `stellar status`.
+// A restored or recovered state may be out of date, so a subnet that looks free may be in use. The cluster therefore
+// enters a reclaim phase, during which it allocates no new subnets.
+//
+// Each node sends the leader a claim, which registers the node and its subnet in the default network. The node then
+// adds back any other networks, subnets and revocations that were lost, and reports that it is done. The leader
+// remembers refused claims for `stellar status`.
 
 // Reclaimer reports this node's subnets and networks to the leader after a recovery. On the leader, it also processes
 // the claims of all nodes.
@@ -34,7 +37,8 @@ type Reclaimer struct {
 // claimMemory is how long a refused claim stays in the status report after the node last sent it.
 const claimMemory = 30 * time.Second
 
-// lateClaimHint is for a node that joined after a backup and returns after the reclaim.
+// lateClaimHint tells the operator how to readmit a node that is missing from a restored backup. It is shown if the
+// node reconnects too late, when the cluster has stopped accepting unknown nodes.
 const lateClaimHint = "to readmit the node with its subnets, start another reclaim on a server: `stellar raft snapshot save FILE`, " +
 	"then `stellar raft snapshot restore FILE`; otherwise empty its data directory and join again"
 
@@ -46,7 +50,8 @@ type claimNote struct {
 	at   time.Time
 }
 
-// claims are the claims that this node has received as the leader of one incarnation.
+// claims is the leader's record of what each node has reported since the last restore or recovery. It keeps one claim
+// per node, and starts afresh after the next recovery.
 type claims struct {
 	mu sync.Mutex // guards what follows
 	at membership.Incarnation
@@ -101,7 +106,7 @@ func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.
 	if err := rc.member.Fenced(); err != nil {
 		return out, api.Errorf(api.CodeConflict, "the contacted server is itself fenced: %w", err)
 	}
-	err := rc.enter(ctx, c, claim)
+	err := rc.registerClaim(ctx, c, claim)
 	if api.CodeOf(err) == api.CodeNoLeader || api.CodeOf(err) == api.CodeUnknownOutcome {
 		return out, err
 	}
@@ -120,9 +125,11 @@ func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return out, nil
 }
 
-// enter registers a claiming node and its subnet. A node that joined after the backup is missing from the state. Its
-// certificate is accepted as proof of membership, but only during the reclaim.
-func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) error {
+// registerClaim adds the remote node c and its claimed subnet to the replicated state.
+//
+// A restored state does not know the nodes that joined after the backup was taken. Their certificates are accepted as
+// proof of membership, but only until the reclaim phase ends.
+func (rc *Reclaimer) registerClaim(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) error {
 	key := ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: claim.Subnet}
 	known, held, reclaim := false, false, false
 	rc.member.Store.View(func(s *ipam.State) {
@@ -157,9 +164,11 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return rc.member.Ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
 }
 
-// removePredecessor removes the member that the caller replaced after the backup was taken. The restored state does not
-// contain the caller, so the old member is identified by having the same name. A member that has sent a claim in this
-// incarnation is still alive, and is not removed.
+// removePredecessor removes an obsolete member that has the same name as the remote node c.
+//
+// Suppose that machine "web" was replaced after the backup was taken. The restored state then lists the old "web"
+// instead of the new one, and only the name links the two. The old member is kept if it is in Raft or has sent a claim
+// since the restore, because it is then still in use.
 func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
 	var former ipam.Node
 	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
@@ -190,7 +199,9 @@ func (rc *Reclaimer) ownClaim(empty bool) peerapi.Claim {
 	return c
 }
 
-// report proposes this node's missing holdings during a reclaim, and sends the leader its progress.
+// report does this node's part of the reclaim phase that follows a recovery. It proposes the networks, subnets and
+// revocations that the recovery lost, and then tells the leader whether this node is done. Once the phase has ended,
+// report only deletes the saved data.
 func (rc *Reclaimer) report(ctx context.Context) {
 	var generation uint64
 	var reclaim bool
@@ -202,7 +213,7 @@ func (rc *Reclaimer) report(ctx context.Context) {
 	if rc.member.Store.QuickStats().Leader == "" || rc.member.Fenced() != nil {
 		return
 	}
-	commands, unknown, clients := rc.missing()
+	commands, unknown, clients := rc.findMissing()
 	claim := rc.ownClaim(false)
 	claim.UnknownMembers = truncate(strings.Join(unknown, " "), peerapi.MaxClaimText)
 	claim.MissingClients = truncate(strings.Join(clients, " "), peerapi.MaxClaimText)

@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ReclaimProgress describes the progress of a reclaim. All lists are sorted.
+// ReclaimProgress shows which nodes still have to report their subnets and networks after a restore or recovery. This
+// period is called the reclaim phase. All lists are sorted.
 type ReclaimProgress struct {
 	Active  bool
 	Members int      // the number of members, excluding routers
@@ -22,11 +23,13 @@ type ReclaimProgress struct {
 	Refused []string // refused claims, with their reasons
 }
 
-// Complete reports whether the reclaim can end without losing anything that a node has reported.
+// Complete reports whether all known nodes have successfully registered their subnets and networks again. The reclaim
+// phase can then end safely.
 func (p ReclaimProgress) Complete() bool { return len(p.Waiting)+len(p.Unknown)+len(p.Refused) == 0 }
 
-// ReclaimProgress returns the progress of the reclaim. Only the leader receives claims, so other nodes report all
-// members as waiting.
+// ReclaimProgress returns how far the nodes have got with reporting their subnets after a restore or recovery. Call it
+// on the leader, because only the leader receives those reports. On other nodes, the Waiting list contains every
+// member.
 func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 	heard := rc.claims.heard(rc.member.Incarnation())
 	rc.member.Store.View(func(s *ipam.State) {
@@ -81,11 +84,12 @@ func (rc *Reclaimer) lostClients() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// reclaimCheck names the status check of the reclaim.
+// reclaimCheck is the name of a check in `stellar status`. The check shows which nodes have yet to report their subnets
+// after a recovery.
 const reclaimCheck = "reclaim"
 
-// checkReclaim adds a status check with the progress of the reclaim. Nodes other than the leader fetch it from the
-// leader.
+// checkReclaim adds a status check that shows which nodes have yet to report their subnets after a recovery. Only the
+// leader knows this, so other nodes copy the check from the leader's status.
 func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) {
 	if !rc.member.Leads() {
 		if !rc.member.Reclaiming() {

@@ -35,14 +35,16 @@ const rejoinInterval = time.Second
 type rejoinMarker struct {
 	// Aside is the name of the directory to which the old store is moved.
 	Aside string `json:"aside"`
-	// Ask holds the addresses of nodes that may know the leader.
+	// Ask lists the nodes to ask for the current leader after the restart. It maps their IDs to their addresses.
 	Ask map[ipam.NodeID]string `json:"ask"`
 }
 
-// rejoin starts rejoining a recovered cluster by sending this node's claim to c.
+// rejoin starts to bring this node back after the cluster was recovered without it. It asks the peer c to register this
+// node and its subnet again. The since argument identifies the recovery.
 //
-// It does nothing if this node already has the cluster's generation. That happens when two nodes were recovered
-// separately. The operator must then choose one of the two nodes and recover it again.
+// If the operator also ran a separate recovery on this node, both sides have the same generation number. rejoin then
+// does nothing, because neither state is clearly newer. The operator must choose which side to keep and recover it
+// again.
 func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membership.Incarnation) {
 	if w.lastIncarnation().Generation >= since.Generation {
 		return
@@ -73,8 +75,8 @@ func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membershi
 	w.member.StartAnew()
 }
 
-// beginRejoin writes the marker. The next Load sets the store aside under a name that begins with
-// prefix.
+// beginRejoin writes rejoinFile, so that this node enters Raft with an empty store after its next restart. The old
+// store will be moved to a directory whose name is prefix plus a timestamp. beginRejoin returns that name.
 func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string) (aside string, err error) {
 	aside = prefix + time.Now().UTC().Format("20060102T150405.000")
 	ask := w.member.Others()

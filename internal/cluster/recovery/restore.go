@@ -28,9 +28,11 @@ const (
 	stagedDir  = "restore.ready"
 )
 
-// RestoreServer prepares the data directory so that the next Load starts this node as the server in the backup. That
-// server becomes the only voter of a new generation. The directory is unchanged if RestoreServer fails, or if its
-// result reports that the cluster still has a leader.
+// RestoreServer turns this machine into the server that made the backup. It only prepares the files, which take effect
+// at the next Load. The server then starts a new generation of the cluster as its only voter.
+//
+// If the cluster still has a leader and force is false, RestoreServer restores nothing and names that leader in its
+// result. An error also leaves the data directory unchanged.
 func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.RestoredServer, error) {
 	if err := l.checkRestorable(ctx, b); err != nil {
 		return api.RestoredServer{}, err
@@ -65,7 +67,9 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 
 func stagingError(err error) error { return fmt.Errorf("nothing was restored: %w", err) }
 
-// checkRestorable returns an error unless this node has no cluster, or is the backup's own server with a damaged store.
+// checkRestorable checks that the backup may be restored on this machine. Two kinds of machine qualify:
+//   - A fresh machine that belongs to no cluster.
+//   - The server that made the backup, if its store is damaged.
 func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	same := l.self.Identity().ID == b.Node || slices.Contains(l.self.Identity().Former, b.Node)
 	_, noJournal := os.Stat(l.self.Path("journal"))
@@ -139,9 +143,11 @@ func (l *Local) stageServer(ctx context.Context, dir string, b *Backup, found su
 	return generation, atomicfile.WriteJSON(filepath.Join(dir, restoredFile), restoreRecord{Time: time.Now(), Reclaiming: true, Former: found.addresses})
 }
 
-// generationAbove returns a Merge function that raises a state's generation until it exceeds floor. The function starts
-// from the live state, or from the restored state if there is no live one. It stores the resulting number in
-// *generation.
+// generationAbove returns a Merge callback that starts a new generation with a number greater than floor. The callback
+// stores the chosen number in *generation.
+//
+// On a running store, the new generation continues from the store's current state. On a new store, it continues from
+// the snapshot being restored.
 func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 	return func(st, live *ipam.State) (_ *ipam.State, err error) {
 		if live != nil {
@@ -196,8 +202,8 @@ func installRestored(dir string) error {
 	if err != nil {
 		return err
 	}
-	// Keep the journal and the requests, because containers may still be running if this is the server's original
-	// machine.
+	// Delete the files that describe the node's previous membership. The "journal" and "requests" directories are
+	// deliberately kept, because they describe containers that may still be running on the server's original machine.
 	for _, name := range []string{membership.FenceFile, rejoinFile, membership.SubnetFile, membership.ContactFile} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err

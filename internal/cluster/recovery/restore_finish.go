@@ -26,7 +26,7 @@ const (
 	restoredFile = "restored.json"
 	// RestoreCheck is the name of the status check that a restored server shows until the reclaim ends.
 	RestoreCheck = "restore"
-	// restorePollInterval is how often a restored server checks whether all members have claimed.
+	// restorePollInterval is how often a restored server checks whether all members have reported their subnets.
 	restorePollInterval = 200 * time.Millisecond
 )
 
@@ -59,8 +59,10 @@ func (r *restoreState) get() (restoreRecord, uint64) {
 	return r.record, r.rival
 }
 
-// noteRival records a peer's generation if it competes with this restored server's generation. That happens if the
-// cluster went through a recovery after the backup was taken. finishRestore then moves to a higher generation.
+// noteRival checks whether this restored server needs a higher generation number in order to be newer than a peer. For
+// example, a backup of generation 1 is restored as generation 2. If the cluster was recovered in the meantime, the peer
+// already has a different generation 2. noteRival records the peer's number, so that finishRestore moves on to
+// generation 3.
 //
 // noteRival reports whether a restore is in progress. It records nothing at other times.
 func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
@@ -78,13 +80,14 @@ func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 	return true
 }
 
-// minReclaim is the minimum duration of the reclaim after a restore. It gives nodes that joined after the backup time
-// to connect, since no other member may know of them. It exceeds a follower's longest retry delay plus its dial
-// timeout.
+// minReclaim is the minimum time that a restored server waits for nodes to report their subnets. Waiting only for the
+// known members is not enough, because nodes may have joined after the backup was taken. To give those nodes time to
+// connect, the value exceeds a follower's longest retry delay plus its dial timeout.
 const minReclaim = 15 * time.Second
 
-// finishRestore announces the restored server's address to the members, and ends the reclaim when all of them have
-// reported their holdings. It also returns if an operator ends the reclaim.
+// finishRestore announces a restored server's address to the members, and waits for all of them to report their subnets
+// and networks. It then ends the reclaim phase, so that new subnets can be allocated again. An operator can cut the
+// wait short with `stellar cluster end-reclaim`.
 func (w *Watcher) finishRestore(ctx context.Context) error {
 	start := time.Now()
 	if record, _ := w.restored.get(); !record.Reclaiming || !replica.AwaitCatchUp(ctx, w.member) {
@@ -115,9 +118,9 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 	return nil
 }
 
-// advanceRestore performs the next step of a restore. If noteRival has recorded a competing generation, it raises the
-// cluster's generation above the rival's. Otherwise, if mayEnd is true and the reclaim is complete, it ends the
-// reclaim.
+// advanceRestore performs at most one step of a restore:
+//   - If a surviving node has a conflicting generation number (see noteRival), it moves the cluster to a higher one.
+//   - Otherwise, if mayEnd is true and all nodes have reported their subnets, it ends the reclaim phase.
 func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
 	if !w.member.Leads() {
 		return nil
@@ -156,7 +159,8 @@ func (w *Watcher) markRestoreFinished() error {
 	return nil
 }
 
-// unclaimed returns the addresses of the members that have not claimed yet and can be dialled.
+// unclaimed returns the addresses of the members that have yet to report their subnets after a restore. It omits
+// members that cannot be dialled.
 func (w *Watcher) unclaimed() map[ipam.NodeID]string {
 	waiting, out := w.ReclaimProgress().Waiting, map[ipam.NodeID]string{}
 	w.member.Store.View(func(s *ipam.State) {
@@ -172,7 +176,8 @@ func (w *Watcher) unclaimed() map[ipam.NodeID]string {
 	return out
 }
 
-// checkRestore adds a status check that lists the nodes a restored server is waiting for, and the commands that help.
+// checkRestore adds a status check while a restore is in progress. The check lists the nodes that have not answered
+// yet. It also tells the operator how to reconnect them or finish without them.
 func (w *Watcher) checkRestore(add membership.AddCheck) {
 	if record, _ := w.restored.get(); !record.Reclaiming {
 		return

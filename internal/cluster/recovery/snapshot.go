@@ -14,8 +14,8 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Admin answers an operator's requests for backups, snapshots and restores. Each request calls Ready, which returns an
-// error until the node has started.
+// Admin handles an operator's requests for backups, snapshots and restores. Its methods obtain the running node from
+// the Ready callback. While the node is still starting, Ready returns an error and the request fails.
 type Admin struct {
 	Ready func() (*membership.Member, error)
 }
@@ -34,9 +34,12 @@ func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, 
 	return out.Restored, err
 }
 
-// RestoreSnapshotWith implements server.SnapshotRestorer. The cluster continues in a new generation, and keeps the
-// changes that a restore must not undo (see ipam.State.ForRestore). It allocates no subnets until the operator ends the
-// reclaim. A node that is not the leader streams the snapshot to the leader.
+// RestoreSnapshotWith implements server.SnapshotRestorer. It rolls the cluster's state back to the snapshot in r and
+// starts a new generation. Some later changes are kept because they must not be undone (see ipam.State.ForRestore). If
+// another node is the leader, the snapshot is streamed to that node.
+//
+// Afterwards, the nodes report the subnets that they use. No new subnet is allocated until the operator runs `stellar
+// cluster end-reclaim`.
 func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	n, err := a.Ready()
 	if err != nil {
@@ -91,8 +94,8 @@ func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
 	}
 }
 
-// newLife returns a random non-zero value for Incarnation.Life, which distinguishes incarnations with the same
-// generation.
+// newLife returns a random non-zero ID for a restore, so that two independent restores of the same state can be told
+// apart. See membership.Incarnation.
 func newLife() uint32 { return max(1, rand.Uint32()) }
 
 // restoreError converts a store error to an API error. Errors from ipam and api are returned unchanged.

@@ -18,56 +18,64 @@ import (
 
 var errStaleLeader = errors.New("the leader has a later generation than this caller with its id")
 
-// A restored server dials its former addresses every fenceInterval, and slows down to fenceSlowInterval once it has run
-// for fenceEagerly. It stops when the restore is older than fenceFor, because the addresses may have been reassigned by
-// then.
+// A restored server keeps dialling its former addresses, so that the original machine learns that it was replaced. It
+// dials every fenceInterval during the initial fenceFastPeriod, and every fenceSlowInterval after that. It gives up
+// when the restore is older than fenceMaxAge, because the addresses may have been reassigned by then.
 const (
 	fenceInterval, fenceSlowInterval = 3 * time.Second, time.Minute
-	fenceEagerly, fenceFor           = 10 * time.Minute, 30 * 24 * time.Hour
+	fenceFastPeriod, fenceMaxAge     = 10 * time.Minute, 30 * 24 * time.Hour
 )
 
-// fenceOriginal dials the former addresses of a restored server.
+// fenceOriginal stops the original machine from acting as this server after its backup was restored here. It
+// periodically dials the server's former addresses. If the original is running, it sees its own ID with a higher
+// generation and withdraws from the cluster.
 func (w *Watcher) fenceOriginal(ctx context.Context) error {
 	record, _ := w.restored.get()
 	if w.member.Port == nil || len(record.Former) == 0 {
 		return nil
 	}
 	start := time.Now()
-	for interval := restorePollInterval; time.Since(record.Time) < fenceFor && chans.Sleep(ctx, interval); {
+	for interval := restorePollInterval; time.Since(record.Time) < fenceMaxAge && chans.Sleep(ctx, interval); {
 		for _, address := range record.Former {
 			dialling, cancel := context.WithTimeout(ctx, askTimeout)
 			_ = w.member.Port.Reaches(dialling, w.id.ID, address) // The handshake alone tells the original the new generation.
 			cancel()
 		}
-		if interval = fenceInterval; time.Since(start) > fenceEagerly {
+		if interval = fenceInterval; time.Since(start) > fenceFastPeriod {
 			interval = fenceSlowInterval
 		}
 	}
 	return nil
 }
 
-// Admit refuses connections that involve a superseded server, and records the incarnation of accepted peers.
+// Admit implements membership.Hooks.Admit. Once a server's backup has been restored on another machine, Admit keeps the
+// original machine out of the cluster.
+//
+// During a restore, Admit also notes each accepted peer's generation number, so that the restored server can choose a
+// higher one.
 func (w *Watcher) Admit(other peer.Peer) error {
-	err := w.admitGeneration(other)
+	err := w.refuseSuperseded(other)
 	if err == nil && !w.member.Node(other.Node).Removed {
 		w.noteRival(membership.IncarnationOf(other.Generation))
 	}
 	return err
 }
 
-// admitGeneration isolates a superseded server, that is, a server whose backup was restored on another machine.
+// refuseSuperseded returns an error if a connection must be refused because one end is a superseded server. A server is
+// superseded once its backup has been restored on another machine.
 //
-// If this node is the superseded server, all connections are refused. Otherwise, Raft connections from the superseded
-// server are refused, because it would overwrite this node's log. Such a server acts as the leader but has an older
-// incarnation than this node, which is never true of a real leader.
-func (w *Watcher) admitGeneration(other peer.Peer) error {
+// The superseded server itself refuses all connections. Other nodes refuse its Raft connections, because it would
+// overwrite their logs. They recognize it because it has the leader's ID but its state predates the restore, which is
+// never true of the real leader.
+func (w *Watcher) refuseSuperseded(other peer.Peer) error {
 	if other.Node == w.id.ID && other.Inbound && other.Protocol == peer.API {
 		if own := w.member.Incarnation(); own.Generation > 0 && membership.IncarnationOf(other.Generation).Generation > own.Generation {
 			w.superseded.Store(true)
 		}
 	}
 	if w.superseded.Load() || errors.Is(w.member.Fenced(), membership.ErrSuperseded) {
-		// Do not wrap the error, or the peer would conclude that it was removed itself.
+		// Return only the message. ErrSuperseded matches ErrRemoved, and such an error from Admit would suggest that
+		// the peer is the removed node.
 		return errors.New(membership.ErrSuperseded.Error())
 	}
 	if !other.Inbound || other.Protocol != peer.Raft {

@@ -20,7 +20,8 @@ import (
 // Higher generations are ignored.
 const maxGenerationLead = 1000
 
-// survivors summarizes the answers of the members that are still running before a backup is restored.
+// survivors describes what is left of a cluster. RestoreServer collects this information from the running members
+// before it restores a backup.
 type survivors struct {
 	generation uint64   // the highest reported generation
 	leader     string   // a running leader, or the backup's own server if it runs, or ""
@@ -96,7 +97,8 @@ func (s *survey) askMember(ctx context.Context, m ipam.Node) {
 	}
 }
 
-// askOriginal finds out in the background whether the backup's own server runs at address.
+// askOriginal checks in the background whether the original server, which made the backup, is still running at the
+// given address. If the server answers, it is recorded in s.leader.
 func (s *survey) askOriginal(ctx context.Context, address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +113,8 @@ func (s *survey) askOriginal(ctx context.Context, address string) {
 	})
 }
 
-// whoAmI asks a node, and notes its generation.
+// whoAmI calls the WhoAmI RPC to ask a node whether the server being restored is still a member. The answer includes
+// the node's generation number, and the highest plausible number is kept in s.generation.
 func (s *survey) whoAmI(ctx context.Context, id ipam.NodeID, address string) (peerapi.Standing, error) {
 	answer, err := peerapi.NewClient(s.port.HTTPClient(id), "https://"+address, id.Short()).WhoAmI(ctx)
 	s.mu.Lock()

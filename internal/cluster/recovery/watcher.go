@@ -24,8 +24,11 @@ const (
 	askTimeout = 2 * time.Second
 )
 
-// Watcher finds out whether this node is still a member, fences it if not, and brings it back after
-// a recovery. On a restored server it also finishes the restore.
+// Watcher checks that the other nodes still accept this node as a member. If they do not, it stops this node from
+// allocating addresses, which is called fencing. If the cluster was rebuilt without this node, Watcher makes the node
+// rejoin.
+//
+// If this node was itself restored from a backup, Watcher also contacts the members and completes the restore.
 type Watcher struct {
 	*Reclaimer
 	restored   *restoreState
@@ -41,8 +44,8 @@ func (l *Local) NewWatcher(m *membership.Member) *Watcher {
 	}
 }
 
-// Serve starts the tasks in g that finish a rejoin or a restore. Unlike Watch, it must be called while the node is
-// still starting.
+// Serve adds background tasks to g. They complete any pending rejoin or restore. Unlike Watch, Serve must be called
+// while the node is still starting.
 func (w *Watcher) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return w.awaitRejoin(ctx) })
 	g.Go(func() error { return w.finishRestore(ctx) })
@@ -56,7 +59,8 @@ func (w *Watcher) Applied(deltas []ipam.Delta) {
 	}
 }
 
-// Report adds the checks of a reclaim and a restore to `stellar status`.
+// Report adds this package's progress checks to `stellar status`. After a restore or recovery, they show which nodes
+// have yet to report their subnets.
 func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
 	w.checkReclaim(ctx, add)
 	w.checkRestore(add)
@@ -65,9 +69,11 @@ func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
 // Verify asks all other nodes whether this one is still a member.
 func (w *Watcher) Verify(ctx context.Context) { w.ask(ctx, w.member.Others()) }
 
-// Watch checks this node's membership until ctx ends. A node without a leader asks all other nodes, because it may have
-// been removed while it was offline. A leader asks the nodes that are out of contact, because it may have been elected
-// only by nodes that were left out of a recovery.
+// Watch periodically checks that this node is still a member, until ctx ends. It asks other nodes to confirm the
+// membership in two situations:
+//   - This node has no leader. It may have been removed while it was offline, so it asks all nodes.
+//   - This node is the leader, but some nodes are out of contact. An operator may have recovered the cluster on those
+//     nodes while this node and its voters were offline, so it asks those nodes.
 func (w *Watcher) Watch(ctx context.Context) error {
 	select {
 	case <-w.replaced: // The first round covers a pending signal.
@@ -112,7 +118,8 @@ func (w *Watcher) review(ctx context.Context) {
 			delete(others, id)
 		}
 	}
-	// Asking can fence this node, but never unfences it. The peers that would reject this node may just be offline.
+	// A rejection by any peer fences this node. The absence of rejections does not lift an existing fence, because the
+	// peers that would reject this node may just be offline.
 	w.ask(ctx, others)
 }
 
@@ -134,8 +141,8 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 				w.superseded.Store(true)
 				return
 			}
-			// Announce even if the peer does not know this node, because a peer without a leader may have an empty
-			// state.
+			// Send this node's address even if the peer answered Unknown. A peer's state may be empty until a leader is
+			// elected, and the peer may need this address for that election.
 			if err == nil && s.Membership != peerapi.Removed {
 				w.announce(ctx, c)
 			}
@@ -154,8 +161,10 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 	tasks.Wait()
 }
 
-// evaluateAnswer returns the reason to fence this node according to a WhoAmI answer, or nil. For ErrLeftBehind, it also
-// returns the incarnation that excludes this node.
+// evaluateAnswer interprets the result of a WhoAmI call to a peer. The returned verdict is one of:
+//   - ErrRemoved, if this node was removed from the cluster.
+//   - ErrLeftBehind, if the cluster was recovered without this node. The since result then identifies that recovery.
+//   - nil, if this node is still a member or the answer is inconclusive.
 func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (since membership.Incarnation, verdict error) {
 	theirs := membership.Incarnation{Generation: s.Generation, Life: s.Life}
 	refused, _ := errors.AsType[*peer.RefusedError](err)
