@@ -32,7 +32,7 @@ type Exception struct {
 type Iptables struct {
 	LinkPrefix string // It begins the names of the containers' host-side interfaces.
 	Uplinks    []string
-	// UplinksUnknown means that the host's uplinks could not be determined. The generated rules then accept traffic
+	// UplinksUnknown means that the host's uplinks have not been read yet. The generated rules then accept traffic
 	// between containers and any interface.
 	UplinksUnknown bool
 	DNS            bool // The node runs a DNS server.
