@@ -3,13 +3,16 @@ package netsetup
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strconv"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // DiscardSavedTables deletes Stellar's nftables tables if no agent has set up the network namespace since boot. Such
@@ -42,19 +45,40 @@ func discardSavedTables(namespace int) error {
 		return err
 	}
 	// The tables may be current after all: if somebody has deleted the bridge, the host only looks freshly booted. Its
-	// uplinks then still forward, so keep the rules that limit their forwarding to containers. An uplink's IPv4 entry
+	// uplinks then still forward, so keep the rules that limit their forwarding to containers. An uplink's entry
 	// is obsolete if its forwarding is off, whether because of a reboot or a manual change.
 	var opened []nlx.Link
 	var opened6 ipv6Transit
+	if opened6.all, err = openedAllIPv6(netns.NsHandle(namespace)); err != nil {
+		return err
+	}
 	for _, l := range links {
 		if slices.Contains(installed.Opened.IPv4, l.Name) && l.IPv4[nlx.ConfForwarding] != 0 {
 			opened = append(opened, l)
 		}
-		if slices.Contains(installed.Opened.IPv6, l.Name) {
+		if slices.Contains(installed.Opened.IPv6, l.Name) && (opened6.all || l.IPv6.ForceForwarding) {
 			opened6.opened = append(opened6.opened, l)
 		}
 	}
 	return noderules.Discard(namespace, describeOpened(opened, opened6))
+}
+
+// openedAllIPv6 reports whether Stellar has enabled IPv6 forwarding on all interfaces of a namespace.
+func openedAllIPv6(ns netns.NsHandle) (opened bool, err error) {
+	read := func() error {
+		value, err := readSysctl(sysctlConf6("all", "forwarding"))
+		if errors.Is(err, os.ErrNotExist) { // The kernel has no IPv6.
+			return nil
+		}
+		opened = value == strconv.Itoa(allOpened)
+		return err
+	}
+	if ns.IsOpen() {
+		err = nsx.Do(ns, read)
+	} else {
+		err = read()
+	}
+	return opened, err
 }
 
 // discardSavedOnce calls DiscardSavedTables until it has succeeded.

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/nftsave"
@@ -265,6 +266,24 @@ func TestDiscardSavedTables(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestDiscardKeepsIPv6Restriction covers a host on which Stellar has enabled forwarding only for IPv6, as beside Docker.
+// The rule that limits this forwarding must stay, unless forwarding is off or another program has enabled it.
+func TestDiscardKeepsIPv6Restriction(t *testing.T) {
+	t.Parallel()
+	for forwarding, want := range map[int]bool{0: false, 1: false, allOpened: true} {
+		host := newSavedBed(t).host
+		host.Run(t, "sysctl", "-qw", fmt.Sprint("net.ipv6.conf.all.forwarding=", forwarding))
+		// Discard writes the previous agent's rules. Their IPv4 entry is obsolete, because that interface does not exist.
+		previous := noderules.Opened{IPv4: []string{"gone0"}, AllIPv6: true}
+		if err := errors.Join(noderules.Discard(host.FD, previous), DiscardSavedTables(host.FD)); err != nil {
+			t.Fatal(err)
+		}
+		if listed := host.Run(t, "nft", "list ruleset ip6"); strings.Contains(listed, "forward only to containers") != want {
+			t.Errorf("with forwarding = %d, the rules are:\n%s", forwarding, listed)
+		}
+	}
 }
 
 // TestSavedRulesetCleanup: Cleanup removes the jump that has lost its comment in a saved ruleset.

@@ -92,7 +92,7 @@ func Discard(namespace int, opened Opened) error {
 	keeper := rules.New(namespace)
 	defer keeper.Close()
 	err := errors.Join(keeper.Section(layout.PortsTable, nil, rules.IPv4, rules.Bridge).Remove(), keeper.Section(layout.BlockedTable, nil, rules.IPv6).Remove())
-	if len(opened.IPv4) == 0 {
+	if len(opened.IPv4) == 0 && !opened.hasIPv6() {
 		return errors.Join(err, newSection(keeper, nil, formerTables()).Remove())
 	}
 	b := newBuilder(Node{Opened: opened})
