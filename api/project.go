@@ -94,8 +94,8 @@ type PlacementChange struct {
 	Project string
 	Replace bool // clear the recorded services before applying Add
 	Joined  bool // mark the project as joined; false leaves the mark unchanged
-	// Add lists the services to assign to this node. Named lists those of them that the user named explicitly, and
-	// Volumes lists those that keep data in a volume. The three lists are added to Placement.Services, Placement.Named
+	// Add lists the services to assign to this node. Named lists the services in Add that the user named explicitly, and
+	// Volumes lists the services that keep data in a volume. The three lists are added to Placement.Services, Placement.Named
 	// and Placement.Volumes respectively.
 	Add, Named, Volumes []string
 	Remove              []string

@@ -103,7 +103,7 @@ func lookupEntries(c *nlx.Conn, want hostEntries) (have foundEntries, err error)
 // listEntries dumps the kernel's route, neighbour and FDB tables, and returns the existing entries for each element of
 // want. The caller must set bridged if any endpoint is on the bridge.
 //
-// It also returns the stale addresses: those that still have a neighbour entry on the bridge although their endpoint is
+// It also returns the stale addresses, which still have a neighbour entry on the bridge although their endpoint is
 // gone. An address is never stale while the source filter allows it. This protects a concurrent Attach, which updates
 // the filter before it adds the neighbour entry.
 func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bool) (have []foundEntries, stale []netip.Addr, err error) {

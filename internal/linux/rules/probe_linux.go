@@ -21,7 +21,7 @@ func IsRefusal(err error) bool {
 	return missing || errors.Is(err, ErrRefused)
 }
 
-// Probe tests the wanted nftables features, and returns those that the kernel lacks or refuses. If a feature fails
+// Probe tests the wanted nftables features, and returns each feature that the kernel lacks or refuses. If a feature fails
 // because it depends on a missing feature, only the missing feature is returned.
 //
 // The tests are dry runs, so they leave the ruleset unchanged. As a side effect, they may make the kernel load modules.

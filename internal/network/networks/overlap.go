@@ -81,7 +81,7 @@ func withoutOwnBridge(ranges []HostRange, n Network) []HostRange {
 	})
 }
 
-// findOverlap compares the host's ranges with the network's allocated subnets, including those of other nodes. It
+// findOverlap compares the host's ranges with the network's allocated subnets, including other nodes' subnets. It
 // returns the first range that overlaps a subnet. If there is none, it returns the zero value.
 func (t *overlapTracker) findOverlap(network string, ranges []HostRange) (found HostRange) {
 	t.cfg.Cluster.View(func(s *ipam.State) {

@@ -37,7 +37,7 @@ type Container struct {
 	Created          time.Time
 	Project, Service string // Service is empty for a one-off container (`compose run`).
 	// Labels holds the container's labels. Inventory.Follow always provides all of them. For nerdctl and ctr
-	// containers, Inventory.Collect provides only those that the agent uses.
+	// containers, Inventory.Collect provides only the labels that the agent uses.
 	//
 	// Treat the values as confidential, because they can contain secrets.
 	Labels map[string]string
