@@ -1,0 +1,64 @@
+package project
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// Identity holds the facts about a container that decide whether it is a replica of another container.
+type Identity struct {
+	Node             ipam.NodeID
+	Project, Service string // from compose; both are empty for other containers
+	ServiceLabel     string // the value of the label stellar.io/service
+}
+
+// Splits lists the compose projects that the user has split across machines. For each project it holds the sorted nodes
+// whose record is marked as joined. It can be encoded as JSON, and the nil value lists no project.
+type Splits map[string][]ipam.NodeID
+
+// SplitsOf returns the split projects, given the records of all nodes. The result does not depend on which containers
+// are running, so a restart cannot turn a replica into a namesake.
+func SplitsOf(records iter.Seq[ipam.Placement]) (splits Splits) {
+	for record := range records {
+		if !record.Joined {
+			continue
+		}
+		if splits == nil {
+			splits = Splits{}
+		}
+		splits[record.Project] = append(splits[record.Project], record.Node)
+	}
+	for _, nodes := range splits {
+		slices.Sort(nodes)
+	}
+	return splits
+}
+
+// AreReplicas reports whether two containers of one network are replicas. Only replicas share their names across
+// machines, in DNS and in discovery. Other containers with equal names are namesakes.
+//
+// Containers are replicas if they have the same label stellar.io/service, or if they belong to one service of one
+// project.
+func (s Splits) AreReplicas(a, b Identity) bool {
+	if a.ServiceLabel != "" && strings.EqualFold(a.ServiceLabel, b.ServiceLabel) {
+		return true
+	}
+	sameService := a.Service != "" && strings.EqualFold(a.Service, b.Service)
+	return sameService && s.InOneProject(a, b)
+}
+
+// InOneProject reports whether two containers of one network belong to the same compose project, and not to two
+// projects that have the same name by coincidence.
+//
+// It is enough that one of the two machines has joined the project. The other machine shares a network with the first,
+// which makes it a member too; see the package comment.
+func (s Splits) InOneProject(a, b Identity) bool {
+	if a.Project == "" || a.Project != b.Project {
+		return false
+	}
+	joined := s[a.Project]
+	return a.Node == b.Node || slices.Contains(joined, a.Node) || slices.Contains(joined, b.Node)
+}

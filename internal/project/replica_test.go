@@ -1,0 +1,42 @@
+package project
+
+import (
+	"slices"
+	"testing"
+
+	"stellar.io/stellar/ipam"
+)
+
+func TestAreReplicas(t *testing.T) {
+	t.Parallel()
+	splits := SplitsOf(slices.Values([]ipam.Placement{
+		{Node: "a", Project: "shop", Joined: true},
+		{Node: "b", Project: "shop", Joined: true},
+		{Node: "a", Project: "panel", Services: "web"},
+		{Node: "b", Project: "panel", Services: "web"},
+	}))
+	service := func(node ipam.NodeID, project, name string) Identity {
+		return Identity{Node: node, Project: project, Service: name}
+	}
+	for _, c := range []struct {
+		name string
+		a, b Identity
+		want bool
+	}{
+		{"one service of a split project", service("a", "shop", "web"), service("b", "shop", "web"), true},
+		{"a machine without a record beside a joined machine", service("a", "shop", "web"), service("c", "shop", "Web"), true},
+		{"two machines that have not joined the split project", service("c", "shop", "web"), service("d", "shop", "web"), false},
+		{"two services of a split project", service("a", "shop", "web"), service("b", "shop", "db"), false},
+		{"two projects of one name", service("a", "panel", "web"), service("b", "panel", "web"), false},
+		{"a scaled service on one machine", service("a", "panel", "web"), service("a", "panel", "web"), true},
+		{"one service name in two projects", service("a", "shop", "web"), service("b", "panel", "web"), false},
+		{"containers without a service", Identity{Node: "a"}, Identity{Node: "b"}, false},
+		{"the same label", Identity{Node: "a", ServiceLabel: "api"}, Identity{Node: "b", ServiceLabel: "API"}, true},
+		{"different labels", Identity{Node: "a", ServiceLabel: "api"}, Identity{Node: "b", ServiceLabel: "web"}, false},
+		{"a label that equals a compose service", Identity{Node: "a", ServiceLabel: "web"}, service("b", "shop", "web"), false},
+	} {
+		if forward, backward := splits.AreReplicas(c.a, c.b), splits.AreReplicas(c.b, c.a); forward != c.want || backward != c.want {
+			t.Errorf("%s: got %t, and %t in reverse order; want %t", c.name, forward, backward, c.want)
+		}
+	}
+}
