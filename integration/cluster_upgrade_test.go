@@ -65,7 +65,9 @@ var (
 	level2Release = release{"2bc412c", 2}
 	level3Release = release{"6624efa2", 3}
 	level5Release = release{"d321ce5a", 5}
-	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, level5Release}
+	releases      = []release{
+		{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, level5Release, {"2efd1585", 5},
+	}
 )
 
 // build builds the release's program and returns its path. It skips the test in a checkout

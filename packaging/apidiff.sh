@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. That release has passed this check, so it has the names of all earlier ones.
-latest=d321ce5acf47649357b32df05f3a89fc6f44412a
+latest=2efd15859af28cbf1ac0e402f86d73dabdb42498
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
