@@ -226,11 +226,13 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 	need, _ := plan.Select(plan.Services(k.own.Services, false))
 	var managed []compose.Network
 	for _, n := range need.Networks {
-		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
+		have, exists := compose.NetworkNamed(inStellar, n.Name)
+		declared := declaredSettings(project, n.Key)
+		isUnconnectable := declared.Restriction() != "" || declared.UnknownOption() != "" && !exists
+		switch {
 		case n.External || inDocker[n.Source].id == "":
-		case inDocker[n.Source].managedFor == "" && disablesICC(project.Networks[n.Key].DriverOpts):
-			// The network has enable_icc=false. `stellar compose up` deliberately keeps such a network out of the
-			// cluster, so do not report it as changed.
+		case inDocker[n.Source].managedFor == "" && isUnconnectable:
+			// `stellar compose up` deliberately keeps such a network out of the cluster, so do not report it as changed.
 		case !exists && k.split:
 			// The project spans several machines, but this network exists only in Docker, so the other machines cannot
 			// reach it. A plain `docker compose` has created the network without Stellar.

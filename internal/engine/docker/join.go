@@ -1,12 +1,8 @@
 package docker
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
-	"strconv"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -28,7 +24,7 @@ type joining struct {
 
 	connection    api.DockerConnection
 	connections   []api.DockerConnectionOutcome // the predicted outcomes of the connection
-	unconnectable []compose.Network             // the networks with enable_icc=false
+	unconnectable []compose.Network             // the networks whose options rule out a connection
 }
 
 // connect marks the named Docker network to be connected in place. `cause` explains why it is not converted.
@@ -121,18 +117,18 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	return j, nil
 }
 
-// planConnection sends j.connection to the agent as a dry run. It first moves the networks with enable_icc=false to
-// j.unconnectable. Such a network causes only a warning, because its containers are not meant to reach each other.
+// planConnection sends j.connection to the agent as a dry run. It first moves the networks whose options rule out a
+// connection to j.unconnectable. Such a network causes only a warning, so that the project still starts on this machine.
 func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *joining, services []string) error {
 	for _, n := range slices.Clone(j.networks) {
 		if _, isMarked := j.causes[n.Source]; !isMarked {
 			continue
 		}
-		options, err := c.plainOptions(ctx, n.Source)
+		cause, err := c.reasonNotToConnect(ctx, cl, j, n)
 		if err != nil {
 			return err
 		}
-		if !disablesICC(options) && !disablesICC(c.project.Networks[n.Key].DriverOpts) {
+		if cause == "" {
 			if err := c.refuseChangedInternal(n); err != nil {
 				return err
 			}
@@ -140,11 +136,11 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 		}
 		j.unconnectable, j.connection.Networks = append(j.unconnectable, n), withoutSpec(j.connection.Networks, n.Source)
 		if slices.ContainsFunc(services, func(service string) bool { return c.isLabelledFor(service, n.Name) }) {
-			c.env.Warn("network %s has enable_icc=false, so it cannot be connected; only its services with the label stellar.io/network reach other machines, "+
-				"and they keep that label", n.Source)
+			c.env.Warn("network %s cannot be connected, because %s; only its services with the label stellar.io/network reach other machines, "+
+				"and they keep that label", n.Source, cause)
 			continue
 		}
-		c.env.Warn("network %s does not reach other machines, because it has enable_icc=false, which forbids traffic between its containers", n.Source)
+		c.env.Warn("network %s does not reach other machines, because %s", n.Source, cause)
 		if c.managed[n.Source] == "" { // A managed network must first become plain.
 			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Source)
 			j.networks = slices.DeleteFunc(j.networks, func(other compose.Network) bool { return other.Name == n.Name })
@@ -173,28 +169,6 @@ func (c *Compose) refuseChangedInternal(n compose.Network) error {
 	}
 	return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in the compose file", n.Source, existing.internal, n.Internal).
 		WithHint("remove the network and the project's containers with `" + c.typed + " down`, and repeat the command")
-}
-
-// plainOptions returns the driver options of a Docker network, or nil if the network is missing or managed.
-func (c *Compose) plainOptions(ctx context.Context, name string) (options map[string]string, err error) {
-	existing := c.inDocker[name]
-	if existing.id == "" || existing.managedFor != "" {
-		return nil, nil
-	}
-	out, err := c.docker(ctx, "network", "inspect", "--format", "{{json .Options}}", existing.id)
-	if err == nil {
-		err = json.Unmarshal([]byte(out), &options)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the options of network %s: %w", name, err)
-	}
-	return options, nil
-}
-
-// disablesICC reports whether the driver options make Docker block all traffic between a network's containers.
-func disablesICC(options map[string]string) bool {
-	enabled, err := strconv.ParseBool(cmp.Or(options["com.docker.network.bridge.enable_icc"], "true"))
-	return err == nil && !enabled
 }
 
 // carryOut applies an approved plan.

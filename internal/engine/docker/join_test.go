@@ -53,11 +53,17 @@ func (a joiningAgent) ConnectDocker(_ context.Context, call api.DockerConnection
 	return api.DockerConnectionResult{Networks: []api.DockerConnectionOutcome{{DockerNetwork: n, Changed: true}}}, a.refusal
 }
 
+func (a joiningAgent) ListDocker(context.Context, string) ([]api.DockerNetwork, error) {
+	return []api.DockerNetwork{{Name: "shop_default", State: cmp.Or(a.state, api.DockerPlain)}}, nil
+}
+
 // joinCase describes the project shop, whose service app runs in the network shop_default.
 type joinCase struct {
 	args             string // the default is "up"
 	service, network string // additional keys in the compose file
 	managedFor       string
+	inspected        string // the existing network as JSON
+	state            api.DockerNetworkState
 	others           []api.DockerContainer
 	hasOldLabels     bool
 	hasUncertainMAC  bool
@@ -80,7 +86,7 @@ func (tt joinCase) prepare(t *testing.T) (*Compose, *strings.Builder) {
 	script := `#!/bin/sh
 case "$*" in
 'network ls'*) echo '1|false|shop|` + tt.managedFor + `|shop_default' ;;
-'network inspect'*) echo '{}' ;;
+'network inspect'*) echo '` + cmp.Or(tt.inspected, "{}") + `' ;;
 ps*--quiet*) echo 1 ;;
 'container inspect'*) echo '[{"Name": "/shop-app-1", "Config": {"Labels": {` + labels + `}}}]' ;;
 compose*config*) cat compose.yaml ;;
@@ -130,6 +136,7 @@ func TestJoinNetworks(t *testing.T) {
 	const (
 		subnet  = "ipam: {config: [{subnet: 172.29.1.0/24}]}"
 		noICC   = `driver_opts: {com.docker.network.bridge.enable_icc: "false"}`
+		later   = `driver_opts: {com.docker.network.bridge.sealed: "true"}`
 		hook    = "post_start: [{command: [date]}]"
 		restart = "restart shop-app-1"
 	)
@@ -156,13 +163,19 @@ func TestJoinNetworks(t *testing.T) {
 		"chosen MAC":      {managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`, message: "nothing was changed"},
 		"now internal":    {network: subnet + ", internal: true", message: "internal: false in Docker"},
 		"no ICC":          {network: noICC, message: "does not reach other machines, because it has enable_icc=false"},
-		"local link":      {network: subnet, service: `links: ["db:sql"]`, changes: "connect"},
-		"remote link":     {network: subnet, service: `external_links: ["far:sql"]`, changes: "connect", question: "recreate shop-app-1"},
-		"labels":          {network: subnet, hasOldLabels: true, changes: "connect", question: "recreate shop-app-1", message: "will recreate shop-app-1 once"},
-		"labels, run":     {args: "run --use-aliases app", network: subnet, hasOldLabels: true, changes: "connect", keepsLabels: true},
-		"labels, up db":   {args: "up db", network: subnet, hasOldLabels: true, keepsLabels: true},
-		"labels, no ICC":  {network: noICC, hasOldLabels: true, message: "they keep that label", keepsLabels: true},
-		"labels, refusal": {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
+		"isolated": {
+			network: "driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: isolated}", message: "does not reach other machines, because it has gateway_mode_ipv4=isolated",
+		},
+		"no IPv4 in Docker":         {network: subnet, inspected: `{"Driver": "bridge", "EnableIPv4": false}`, message: "because it has enable_ipv4=false"},
+		"unknown option":            {network: later, message: "does not reach other machines, because it has the unknown option"},
+		"unknown option, connected": {network: later, state: api.DockerConnected, changes: "connect"},
+		"local link":                {network: subnet, service: `links: ["db:sql"]`, changes: "connect"},
+		"remote link":               {network: subnet, service: `external_links: ["far:sql"]`, changes: "connect", question: "recreate shop-app-1"},
+		"labels":                    {network: subnet, hasOldLabels: true, changes: "connect", question: "recreate shop-app-1", message: "will recreate shop-app-1 once"},
+		"labels, run":               {args: "run --use-aliases app", network: subnet, hasOldLabels: true, changes: "connect", keepsLabels: true},
+		"labels, up db":             {args: "up db", network: subnet, hasOldLabels: true, keepsLabels: true},
+		"labels, no ICC":            {network: noICC, hasOldLabels: true, message: "they keep that label", keepsLabels: true},
+		"labels, refusal":           {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
 		"user's labels": {
 			network: subnet, service: "labels: {stellar.io/network: shop-default, stellar.io/aliases.shop-default: api}", hasOldLabels: true, changes: "connect",
 		},

@@ -1,15 +1,15 @@
 package dockernet
 
 import (
-	"cmp"
 	"fmt"
-	"strconv"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// iccOption is Docker's inter-container communication option. If it is false, Docker blocks all traffic within the network.
-const iccOption = "com.docker.network.bridge.enable_icc"
+// withoutOptionFix is the fix for a Docker network whose option rules out a connection.
+const withoutOptionFix = "create the Docker network again without that option"
 
 // connection records that a Docker network is connected to a Stellar network.
 type connection struct {
@@ -29,15 +29,34 @@ type connections map[string]connection
 // Stellar network must preserve these restrictions. Docker never changes a network's settings, so they can be cached by
 // network ID.
 type isolation struct {
-	ID          string `json:"id"`
-	Internal    bool   `json:"internal,omitempty"`
-	ICCDisabled bool   `json:"iccDisabled,omitempty"`
+	ID       string `json:"id"`
+	Internal bool   `json:"internal,omitempty"`
+	// Restriction is the result of dockerstate.NetworkSettings.Restriction.
+	Restriction string `json:"restriction,omitempty"`
+	// ICCDisabled is set only in the files of earlier releases, which lack Restriction.
+	ICCDisabled bool `json:"iccDisabled,omitempty"`
+}
+
+func (n network) settings() dockerstate.NetworkSettings {
+	return dockerstate.NetworkSettings{Driver: n.Driver, Internal: n.Internal, EnableIPv4: n.EnableIPv4, Options: n.Options}
 }
 
 func (n network) isolation() isolation {
-	// Docker's bridge driver rejects a malformed value. With another driver, such a value counts as false.
-	icc, _ := strconv.ParseBool(cmp.Or(n.Options[iccOption], "true"))
-	return isolation{ID: n.ID, Internal: n.Internal, ICCDisabled: !icc}
+	return isolation{ID: n.ID, Internal: n.Internal, Restriction: n.settings().Restriction()}
+}
+
+// refuseUnknownOption returns an error if one of the given definitions of a Docker network has an unknown option, unless
+// the network is connected already. So an unknown option never ends a connection that an earlier release has made.
+func (all connections) refuseUnknownOption(name string, definitions ...network) error {
+	if _, isConnected := all[name]; isConnected {
+		return nil
+	}
+	for _, n := range definitions {
+		if cause := n.settings().UnknownOption(); cause != "" && !n.isManaged() {
+			return api.Errorf(api.CodeConflict, "network %s cannot be connected, because %s", name, cause).WithHint(withoutOptionFix)
+		}
+	}
+	return nil
 }
 
 // mismatch is a reason why the containers of a Docker network must not be attached. The zero value means none.
@@ -53,8 +72,10 @@ func (m mismatch) found() bool { return m.cause != "" }
 // the networks are compatible. Pass a zero s if the Stellar network does not exist yet.
 func (i isolation) mismatchWith(s StellarNetwork) mismatch {
 	switch {
+	case i.Restriction != "":
+		return mismatch{i.Restriction, withoutOptionFix}
 	case i.ICCDisabled:
-		return mismatch{"it has enable_icc=false, and Stellar would let its containers reach each other", "create the Docker network again without that option"}
+		return mismatch{"it has enable_icc=false", withoutOptionFix}
 	case s.Name == "" || s.Internal == i.Internal:
 		return mismatch{}
 	case i.Internal:

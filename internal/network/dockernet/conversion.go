@@ -204,6 +204,9 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 			// dockerd has enabled IPv6 by default, but Stellar-managed networks do not support IPv6. Give up, so that
 			// compose creates an ordinary Docker network instead.
 			r.fallBack("Docker gives each new network IPv6")
+		case usesDefault && created.isManaged() && created.settings().Restriction() != "":
+			// The option comes from default-network-opts in daemon.json.
+			r.fallBack(created.settings().Restriction())
 		default:
 			continue
 		}

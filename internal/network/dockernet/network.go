@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -88,7 +89,8 @@ func (n network) isPlaceholder() bool { return n.ConfigOnly && n.Labels[placehol
 
 func (n network) hasIPv6() bool {
 	if n.EnableIPv6 == nil {
-		return n.Options[ipv6Option] == "true"
+		enabled, _ := strconv.ParseBool(n.Options[ipv6Option]) // Docker rejects a malformed value.
+		return enabled
 	}
 	return *n.EnableIPv6
 }

@@ -151,3 +151,20 @@ func TestLateNetwork(t *testing.T) {
 		t.Errorf("the next steps are %s", got)
 	}
 }
+
+// TestRestrictionByDefault simulates a daemon.json that turns masquerading off in each new network. Stellar would
+// masquerade a managed network, so the conversion must remove that network again.
+func TestRestrictionByDefault(t *testing.T) {
+	t.Parallel()
+	s := newSituation(t)
+	created := defaultNetwork("shop_front").managedFor(s.stellar)
+	created.EnableIPv6 = nil
+	c := &conversion{Networks: []*replacement{replace(defaultNetwork("shop_front"), created)}}
+	created.Options = merged(created.Options, map[string]string{"com.docker.network.bridge.enable_ip_masquerade": "false"})
+	s.containers = nil
+	s.simulate(step{action: create, network: created}, 1)
+	c.reviewNewNetworks(s.host)
+	if steps := c.next(s.host); len(steps) != 1 || steps[0].action != remove || !strings.Contains(c.Networks[0].Failure, "enable_ip_masquerade=false") {
+		t.Errorf("the next steps are %s, after the failure %q", steps, c.Networks[0].Failure)
+	}
+}
