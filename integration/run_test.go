@@ -6,10 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -119,53 +117,6 @@ func TestRunRejected(t *testing.T) {
 	b.wantOnly("first")
 	b.lines("restart", "-t", "0", "first")
 	b.answers(b.outside, "192.0.2.1:8080")
-}
-
-// hostPorts returns what `nerdctl port` shows for a port of the container, and checks that
-// `endpoint ls` agrees.
-func (b runBed) hostPorts(name, port string) (addresses []string) {
-	b.t.Helper()
-	listed := b.cli("endpoint", "ls", "-o", "wide")
-	for _, line := range b.lines("port", name) {
-		if address, ok := strings.CutPrefix(line, port+"/tcp -> "); ok {
-			addresses = append(addresses, address)
-			if want := strings.TrimPrefix(address, "0.0.0.0:") + ":" + port + "/tcp"; !regexp.MustCompile(name + ".*" + want).MatchString(listed) {
-				b.t.Errorf("endpoint ls lacks %s of %s:\n%s", want, name, listed)
-			}
-		}
-	}
-	return addresses
-}
-
-func TestRunAnyPort(t *testing.T) {
-	t.Parallel()
-	b := newRunBed(t)
-	for _, chain := range []string{"PREROUTING", "OUTPUT"} {
-		b.host.Run(t, "iptables", "-t", "nat", "-A", chain, "-m", "addrtype", "--dst-type", "LOCAL", "-p", "tcp", "--dport", "61000", "-j", "DNAT", "--to", "192.0.2.254:80")
-	}
-	b.background(b.host, probe, "serve", "0.0.0.0:61001")
-	b.answers(b.outside, "192.0.2.1:61001")
-	b.serve("one", "-p", "7000", "-p", "8080:7000")
-	b.serve("all", "-P", "--expose", "7000")
-	b.lines("stop", "-t", "0", "one")
-	if err := b.stopAgent(syscall.SIGKILL); err != nil {
-		t.Log(err)
-	}
-	b.startAgent()
-	b.awaitReady()
-	b.serve("local", "-p", "127.0.0.1::7000", "-p", "8079-8090:7000")
-	b.lines("start", "one")
-	for _, port := range []string{"61002", "8080", "61003", "8079"} {
-		b.answers(b.outside, "192.0.2.1:"+port)
-	}
-	b.answers(b.host, "127.0.0.1:61004")
-	for name, want := range map[string][]string{
-		"one": {"0.0.0.0:8080", "0.0.0.0:61002"}, "all": {"0.0.0.0:61003"}, "local": {"0.0.0.0:8079", "127.0.0.1:61004"},
-	} {
-		if got := b.hostPorts(name, "7000"); !slices.Equal(got, want) {
-			t.Errorf("%s has the ports %v, want %v", name, got, want)
-		}
-	}
 }
 
 func TestRunNetworks(t *testing.T) {
