@@ -176,33 +176,34 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // Endpoint describes a container in one network that it asks for, or still has. Fields are zero where they do not apply.
 type Endpoint struct {
-	Key          events.Key
-	Name         string // what nerdctl calls the container; "": it has no other than its id
-	Owner        ipam.Owner
-	Network      string
-	Address      netip.Addr
-	MAC          string
-	Ifname       string
-	HostIfname   string
-	State        State
-	Grade        Grade
-	Source       string
-	Hostname     string
-	Service      string // the name that it shares with others, by label
-	Ready        uint16 // it is ready while this port of TCP takes connections; 0: always
-	HealthCheck  bool   // Docker runs a health check in it
-	Reason       string
-	RejectCode   string    // labels.RejectError.Code, in StateRejected
-	Since        time.Time // when State was reached
-	Created      time.Time // the container's creation time
-	PID          int
-	Strict       bool   // it must not run without its network
-	NetNS        uint64 // inode of the namespace
-	DefaultRoute bool
-	MTU          int            // asked for; 0: the node's
-	Phases       []Phase        // of the last attach
-	Ports        []publish.Port // that it publishes now
-	IPv6Ports    []publish.Port // those of Ports that are open to IPv6 clients
+	Key            events.Key
+	Name           string // what nerdctl calls the container; "": it has no other than its id
+	Owner          ipam.Owner
+	Network        string
+	Address        netip.Addr
+	MAC            string
+	Ifname         string
+	HostIfname     string
+	State          State
+	Grade          Grade
+	Source         string
+	Hostname       string
+	Service        string // the name that it shares with others, by label
+	ServiceByLabel bool   // Service comes from stellar.io/service, and not from compose
+	Ready          uint16 // it is ready while this port of TCP takes connections; 0: always
+	HealthCheck    bool   // Docker runs a health check in it
+	Reason         string
+	RejectCode     string    // labels.RejectError.Code, in StateRejected
+	Since          time.Time // when State was reached
+	Created        time.Time // the container's creation time
+	PID            int
+	Strict         bool   // it must not run without its network
+	NetNS          uint64 // inode of the namespace
+	DefaultRoute   bool
+	MTU            int            // asked for; 0: the node's
+	Phases         []Phase        // of the last attach
+	Ports          []publish.Port // that it publishes now
+	IPv6Ports      []publish.Port // those of Ports that are open to IPv6 clients
 	// Names are its DNS names besides its id, Hostname and Service. They are valid if NamesKnown:
 	// the agent has read the container's labels.
 	Names      ipam.LeaseNames

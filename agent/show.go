@@ -37,6 +37,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	if rec.config != nil {
 		e.Network, e.Source, e.Hostname = rec.config.Network, rec.config.Source, rec.config.Hostname
 		e.MTU, e.Service, e.Ready = rec.config.MTU, rec.config.Service, rec.config.Ready
+		e.ServiceByLabel = e.Service != "" && (rec.config.Project == "" || rep.c.shared.labels[labels.Service] == e.Service)
 		e.Reason = cmp.Or(e.Reason, rec.config.Warning)
 	}
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {

@@ -50,6 +50,10 @@ func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersap
 	ctr.Labels = labels
 }
 
+// DockerNames returns the names of all Docker containers, including the stopped ones, which containerd does not know.
+// The boolean is false until a Docker container has been inspected, because only that reveals Docker's data root.
+func (c *Client) DockerNames() ([]dockerstate.Names, bool) { return c.docker.Names() }
+
 // watchDocker sends a hint to sink whenever Docker's files for a container change, until stop is called. containerd has
 // no events for these changes.
 func (c *Client) watchDocker(sink Sink) (stop func()) {

@@ -50,7 +50,7 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 // newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
 func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
 	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
-		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Reported: p.Forwards.TargetsChanged, Logger: n.log,
+		Endpoints: p.namedEndpoints, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Reported: p.Forwards.TargetsChanged, Logger: n.log,
 	})
 }
 
@@ -173,6 +173,8 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`"
 	case s.Protocol < control.ProtocolPlaced:
 		out.Reason = "the DNS server is of an earlier version and hides unhealthy services: `systemctl restart stellar-dns`"
+	case s.Protocol < control.ProtocolLocal:
+		out.Reason = "the DNS server is of an earlier version and mixes up containers of one name on different machines: `systemctl restart stellar-dns`"
 	case len(s.Silent) > 0:
 		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":

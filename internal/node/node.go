@@ -299,6 +299,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	n.docker.OnConnectionsChange(func() {
 		p.Agent.DockerChanged()
 		n.ContainersChanged()
+		offers.Changed()
 	})
 	g.Go(func() error { return p.Networks.Run(ctx) })
 	g.Go(func() error { return p.Net.Run(ctx) })
@@ -313,7 +314,13 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return offers.Run(ctx) })
 	g.Go(func() error { return p.DockerHealth.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
-	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, n.ContainersChanged}) })
+	containersChanged := func() {
+		n.ContainersChanged()
+		if len(n.docker.Connections()) > 0 { // Even a container outside the cluster reserves its names; see localNames.
+			offers.Changed()
+		}
+	}
+	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, containersChanged}) })
 	return nil
 }
 

@@ -123,7 +123,9 @@ type config struct {
 	membership
 	Image         string // the image ID: a config digest, or an index digest if Docker uses the containerd image store
 	ImageManifest struct{ Digest string }
+	State         struct{ Running bool }
 	Config        struct {
+		Hostname     string
 		Domainname   string
 		Labels       map[string]string
 		Healthcheck  struct{ Test []string }
@@ -136,7 +138,7 @@ type membership struct {
 	Name            string // with a leading slash
 	NetworkSettings struct {
 		Networks map[string]struct {
-			Aliases                      []string
+			Aliases, Links               []string
 			NetworkID                    string
 			EndpointID                   string // changes with each connection to the network
 			IPAddress, GlobalIPv6Address string

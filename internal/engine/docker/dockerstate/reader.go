@@ -28,13 +28,14 @@ type scan struct {
 	root     string
 	configs  map[string]cachedConfig // keyed by container ID
 	revision uint64
+	complete bool // false if the directory could not be listed
 }
 
 var digestSeed = maphash.MakeSeed()
 
 type cachedConfig struct {
 	file fs.FileInfo
-	*membership
+	*config
 	digest uint64 // a hash of the file's path and of the container's name, networks and ports
 }
 
@@ -115,8 +116,8 @@ func (r *Reader) scan(root string) *scan {
 	if last := r.last.Load(); last != nil && last.root == root {
 		before = last.configs
 	}
-	entries, _ := os.ReadDir(root) // After an error, ReadDir still returns the entries that it could read.
-	now := &scan{root: root, configs: make(map[string]cachedConfig, len(entries))}
+	entries, err := os.ReadDir(root) // After an error, ReadDir still returns the entries that it could read.
+	now := &scan{root: root, configs: make(map[string]cachedConfig, len(entries)), complete: err == nil}
 	for _, e := range entries {
 		if config, err := readConfig(filepath.Join(root, e.Name(), configFile), before[e.Name()]); err == nil {
 			now.configs[e.Name()] = config
@@ -150,12 +151,12 @@ func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	if sameFile && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
 		return cached, nil
 	}
-	m := new(membership)
-	if err := readJSON(path, m); err != nil {
+	c := new(config)
+	if err := readJSON(path, c); err != nil {
 		return cachedConfig{}, err
 	}
 	// The digest is deterministic, because fmt prints maps in key order.
-	return cachedConfig{file, m, maphash.String(digestSeed, fmt.Sprintf("%q %q", path, *m))}, nil
+	return cachedConfig{file, c, maphash.String(digestSeed, fmt.Sprintf("%q %q", path, c.membership))}, nil
 }
 
 func readJSON(path string, v any) error {

@@ -35,10 +35,10 @@ const (
 
 // Protocol is the version of the zone update format. It is incremented when updates gain content that the server must
 // understand. For example, a server of version 0 ignores Settings.Forwarded.
-const Protocol = 4
+const Protocol = 5
 
-// These protocol versions introduced Update.IPv6, Update.ChangedRecords and Update.Placed, respectively.
-const ProtocolIPv6, ProtocolRecords, ProtocolPlaced = 2, 3, 4
+// These protocol versions introduced Update.IPv6, Update.ChangedRecords, Update.Placed and Update.Local, respectively.
+const ProtocolIPv6, ProtocolRecords, ProtocolPlaced, ProtocolLocal = 2, 3, 4, 5
 
 // Status describes the state of the DNS server.
 type Status struct {

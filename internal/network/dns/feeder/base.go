@@ -121,6 +121,17 @@ func (b base) placedServices(self ipam.NodeID) zone.PlacedServices {
 	return project.SplitServices(b.state.Placements(), self)
 }
 
+// splits returns the compose projects that span machines. The result is never nil.
+func (b base) splits() project.Splits {
+	if b.saved != nil && b.saved.Splits != nil { // zones saved by earlier releases lack this field
+		return b.saved.Splits
+	}
+	if splits := project.SplitsOf(b.state.Placements()); splits != nil {
+		return splits
+	}
+	return project.Splits{}
+}
+
 func (b base) position() replica.Position {
 	if b.saved != nil {
 		return b.saved.Origin.Position

@@ -84,6 +84,7 @@ type changes struct {
 	all     bool                // the whole zone
 	rest    bool                // machines, networks, IPv6 and placed services
 	stopped bool                // Update.Stopped
+	local   bool                // Update.Local
 	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
@@ -114,7 +115,7 @@ func (c *changes) record(key string) {
 }
 
 func (c *changes) none() bool {
-	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
+	return !c.all && !c.rest && !c.stopped && !c.local && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
 }
 
 // NewFeeder returns a Feeder. Call Run to start it.

@@ -15,6 +15,7 @@ type observation struct {
 	offers   []*offer
 	attached map[netip.Addr]*offer
 	stopped  zone.StoppedServices
+	local    *zone.Local         // nil while unknown; the pointer changes only if the content does
 	pending  map[netip.Addr]bool // maps each unattached lease to the result of isPlain
 	targets  map[target]bool     // the readiness ports; true if the endpoint is attached and must be probed
 	ready    map[target]bool     // the probes' results

@@ -58,9 +58,12 @@ type AnnouncerConfig struct {
 	// Endpoints returns this node's subnets and all endpoints in them. The returned channel is closed when container
 	// labels may have changed. Endpoints is never called from within View.
 	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
-	Node      ipam.NodeID
-	View      func(func(*ipam.State))
-	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
+	// Local, if set, lists the names of this node's containers. It returns nil while they are unknown. It is called
+	// after Endpoints, so that the server never learns of a client before it knows the names that are reserved for it.
+	Local   func() *zone.Local
+	Node    ipam.NodeID
+	View    func(func(*ipam.State))
+	Propose func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
 	// Reported, if set, is called when the Report may have changed. It must not block.
 	Reported func()
 	Logger   *slog.Logger
@@ -224,8 +227,9 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
 	last := a.latest.Load()
+	local := a.readLocal(last.local)
 	a.mu.Lock()
-	if !force && len(a.dirty) == 0 && last.isCurrent(subnets, endpoints, a.ready) {
+	if !force && len(a.dirty) == 0 && local == last.local && last.isCurrent(subnets, endpoints, a.ready) {
 		a.mu.Unlock()
 		return last, changed
 	}
@@ -235,7 +239,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	o := &observation{
 		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
 		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: zone.StoppedServices{},
-		pending: map[netip.Addr]bool{},
+		pending: map[netip.Addr]bool{}, local: local,
 	}
 	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
@@ -260,6 +264,20 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	}
 	return o, changed
 }
+
+// readLocal returns the names of this node's containers. It returns last itself if they are unchanged or unknown.
+func (a *Announcer) readLocal(last *zone.Local) *zone.Local {
+	if a.cfg.Local == nil {
+		return last
+	}
+	if local := a.cfg.Local(); local != nil && !local.Equal(last) {
+		return local
+	}
+	return last
+}
+
+// Local returns the names of this node's containers as last observed, or nil while they are unknown.
+func (a *Announcer) Local() *zone.Local { return a.latest.Load().local }
 
 // describe returns an endpoint's host and service, before probe results are applied. If the labels or the readiness are not
 // known yet, it uses the previous values from the saved zone or the replicated state. The caller holds a.refreshing.

@@ -67,6 +67,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 		return
 	}
 	c.stopped = f.observed == nil || !latest.stopped.Equal(f.observed.stopped)
+	c.local = f.observed == nil || latest.local != f.observed.local
 	c.plain = latest.pendingSince(f.observed)
 	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
 		for _, p := range slices.Concat(was, latest.subnets) {
@@ -84,7 +85,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
 	if c.all || c.rest {
 		u.Networks, u.Machines = b.topology()
-		u.IPv6, u.Placed = b.ipv6(), b.placedServices(f.cfg.Node)
+		u.IPv6, u.Placed, u.Splits = b.ipv6(), b.placedServices(f.cfg.Node), b.splits()
 	}
 	if c.all || c.rest || len(c.subnets) > 0 {
 		u.Origin.Peers = b.peers(f.cfg.Node)
@@ -92,6 +93,9 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	}
 	if f.observed != nil && (c.all || c.stopped) {
 		u.Stopped = f.observed.stopped
+	}
+	if f.observed != nil && (c.all || c.local) {
+		u.Local = f.observed.local
 	}
 	if u.Plain = c.plain; f.observed != nil && c.all {
 		u.Plain = f.observed.pending

@@ -17,7 +17,7 @@ func (z *Zone) Check() error {
 		return fmt.Errorf("the name index is %v, want %v", got, want)
 	}
 	// The live index may have more services than the rebuilt index, because a project remembers its former services.
-	covers := func(got, want *project) bool {
+	covers := func(got, want *composeProject) bool {
 		maps.Copy(want.services, got.services)
 		return got.hosts == want.hosts && maps.Equal(got.services, want.services)
 	}

@@ -150,7 +150,7 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	if len(list) > 0 { // a record counts as a preferred replica
 		best = RankPreferred
 	}
-	for _, a := range z.preferProject(full, client, slices.Compact(all)) {
+	for _, a := range z.candidates(full, client, slices.Compact(all)) {
 		h := z.hosts.get(a)
 		z.noteAsked(h.Node)
 		rank, withheld := z.rankAs(n, h)

@@ -16,8 +16,8 @@ const defaultCNINetwork = "stellar"
 // maxProjectServices is the maximum number of service names that the zone remembers per project.
 const maxProjectServices = 1024
 
-// project is a compose project with at least one host in the zone.
-type project struct {
+// composeProject is a compose project with at least one host in the zone.
+type composeProject struct {
 	hosts int
 	// services records the node on which each service was last seen, by fully qualified name. Entries remain after the
 	// containers are gone. Otherwise a stopped or recreated service's name could resolve to another project's
@@ -28,7 +28,7 @@ type project struct {
 	removed map[string]bool
 }
 
-func (p *project) addService(full string, node ipam.NodeID) {
+func (p *composeProject) addService(full string, node ipam.NodeID) {
 	if _, known := p.services[full]; known || len(p.services) < maxProjectServices {
 		p.services[full] = node
 	}
@@ -40,7 +40,7 @@ func (z *Zone) joinProject(h Host) {
 	}
 	p := z.projects[h.Project]
 	if p == nil {
-		p = &project{services: map[string]ipam.NodeID{}, removed: map[string]bool{}}
+		p = &composeProject{services: map[string]ipam.NodeID{}, removed: map[string]bool{}}
 		z.projects[h.Project] = p
 	}
 	p.hosts++
@@ -186,25 +186,33 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	if asker.Project == "" {
 		return false
 	}
-	if network == "" && z.placed.isRemote(asker.Project, short) {
+	// If a local container has reserved the name, an unrelated project that is named like the client's does not count.
+	r := z.reservationIn(short, network, &asker)
+	if network == "" {
+		r = z.reservationFor(short, new(z.viewOf(client)))
+	}
+	isProjectOn := func(node ipam.NodeID) bool { return r == nil || r.isProjectOn(node) }
+	isPlaced := network == "" && z.placed.has(asker.Project, short) && isProjectOn("")
+	if isPlaced && z.placed.isRemote(asker.Project, short) {
 		return true
 	}
 	networks := asker.Networks
 	if network != "" || len(networks) == 0 {
 		networks = []string{cmp.Or(network, asker.Network)}
 	}
-	isOwn := func(h Host) bool { return h.Project == asker.Project }
+	isOwn := func(h Host) bool { return h.Project == asker.Project && isProjectOn(h.Node) }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
 	// Find out whether the client's project has this service on this machine, even if the service is stopped. The zone
 	// does not track stopped Docker containers. A service therefore also counts if the project lists it, or if it was
 	// seen running earlier.
-	isLocalService := network == "" && z.placed.has(asker.Project, short)
+	isLocalService := isPlaced
 	hasNamesake := false
 	for _, network := range networks {
 		full := HostName(short, network)
 		projectHasName := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
 		lastNode, seen := z.lastNodeOf(asker.Project, full)
+		seen = seen && isProjectOn(lastNode)
 		stoppedElsewhere := seen && lastNode != asker.Node && !projectHasName
 		if stoppedElsewhere || z.hasHost(full, isOwnElsewhere) {
 			return true

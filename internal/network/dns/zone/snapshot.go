@@ -17,7 +17,7 @@ type snapshot struct {
 func (z *Zone) snapshot() snapshot {
 	return snapshot{hosts: maps.Clone(z.hosts), records: maps.Clone(z.records), rest: Update{
 		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks), Stopped: z.stopped, Placed: z.placed, IPv6: new(z.ipv6),
-		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
+		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines), Splits: z.splits, Local: z.containers.list(),
 	}}
 }
 

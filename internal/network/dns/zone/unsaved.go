@@ -9,13 +9,14 @@ type unsaved struct {
 	hosts            map[netip.Addr]bool
 	records          map[string]bool
 	stopped, fetched bool
+	local            bool
 }
 
 func newUnsaved() *unsaved { return &unsaved{hosts: map[netip.Addr]bool{}, records: map[string]bool{}} }
 
 // noteUnsaved records what an update changes. The caller has locked z.
 func (z *Zone) noteUnsaved(u Update) {
-	changesNodes := u.Machines != nil || u.Origin.Peers != nil || u.Placed != nil
+	changesNodes := u.Machines != nil || u.Origin.Peers != nil || u.Placed != nil || u.Splits != nil
 	changesNetworks := u.Settings != nil || u.Networks != nil || u.IPv6 != nil
 	if changesNodes || changesNetworks || u.Records != nil {
 		z.unsaved = nil
@@ -34,6 +35,7 @@ func (z *Zone) noteUnsaved(u Update) {
 		c.records[full] = true
 	}
 	c.stopped, c.fetched = c.stopped || u.Stopped != nil, c.fetched || u.Origin.Fetched != nil
+	c.local = c.local || u.Local != nil
 }
 
 // TakeUnsaved returns the changes since the last call or snapshot as one update. It returns false if the caller has to
@@ -59,6 +61,9 @@ func (z *Zone) TakeUnsaved() (Update, bool) {
 	}
 	if c.stopped {
 		u.Stopped = z.stopped
+	}
+	if c.local {
+		u.Local = z.containers.list()
 	}
 	if c.fetched {
 		u.Origin.Fetched = z.origin.Fetched

@@ -13,7 +13,8 @@ import (
 // which names the container's first network. It then queries db.stellar.internal, for which the server searches all
 // networks in the view.
 type view struct {
-	host Host // zero if the client is not a container, or is not in the zone yet
+	client netip.Addr
+	host   Host // zero if the client is not a container, or is not in the zone yet
 	// source is the network that contains the client's address. source.Sees is extended to include the client's other
 	// networks, as well as every network accessible from those networks.
 	source   Network
@@ -22,7 +23,7 @@ type view struct {
 
 // viewOf returns a client's view. The caller has locked z.
 func (z *Zone) viewOf(client netip.Addr) view {
-	v := view{host: z.hosts.get(client), source: z.clientNetwork(client)}
+	v := view{client: client, host: z.hosts.get(client), source: z.clientNetwork(client)}
 	if v.source.Name == "" {
 		return v
 	}
@@ -59,13 +60,13 @@ func (z *Zone) expand(full string, v view) string {
 		}
 		// Search all of the client's networks now. The client stops at the first name that exists, so it would otherwise miss the
 		// right container in a later network.
-		if len(v.networks) > 1 && (z.exists(name) || z.reserved(short)) {
+		if len(v.networks) > 1 && (z.exists(name) || z.isTaken(short)) && !z.namesNetwork(short, &v) {
 			if found := z.search(short, v); found != "" {
 				return prefix + found
 			}
 		}
 	}
-	if z.reserved(rest) && !z.hidden(name, v.source) {
+	if z.isTaken(rest) && !z.hidden(name, v.source) {
 		return full
 	}
 	if target, linked := v.host.Links[rest]; linked {
@@ -75,6 +76,12 @@ func (z *Zone) expand(full string, v view) string {
 		return prefix + found
 	}
 	return full
+}
+
+// namesNetwork reports whether the query for a reserved name in the client's first network is about that network alone.
+// That is so for a container in a Docker network, whose resolver does not append the network's domain by itself.
+func (z *Zone) namesNetwork(short string, v *view) bool {
+	return z.containers.dockerContainer(&v.host) != nil && z.reservationFor(short, v) != nil
 }
 
 // expandShort is like expand, but for a name outside Domain. The name must not end with a dot.
@@ -88,7 +95,7 @@ func (z *Zone) expandShort(short string, v view) string {
 	if strings.Contains(short, ".") {
 		return z.peerName(short, v)
 	}
-	if found := z.search(short, v); found != "" {
+	if found := z.search(short, v); found != "" || z.reservationFor(short, &v) != nil {
 		return found
 	}
 	if first := HostName(short, v.networks[0]); z.exists(first) || z.records[short+"."+Domain] != nil {
@@ -105,7 +112,7 @@ func (z *Zone) expandTarget(target string, v view) string {
 	if full := target + "."; InZone(full) {
 		return full
 	}
-	if z.reserved(target) {
+	if z.isTaken(target) {
 		return target + "." + Domain
 	}
 	return HostName(target, v.networks[0])
@@ -114,6 +121,9 @@ func (z *Zone) expandTarget(target string, v view) string {
 // search looks for a short name in the client's networks, in order, and returns the fully qualified match or "". A service
 // in the client's compose project takes precedence in any network, even if the service is stopped.
 func (z *Zone) search(short string, v view) string {
+	if r := z.reservationFor(short, &v); r != nil {
+		return r.search(v.networks)
+	}
 	var stopped, foreign string
 	for _, network := range v.networks {
 		full := HostName(short, network)
@@ -150,8 +160,8 @@ func (z *Zone) hasData(full string) bool {
 	return isAddr || z.records[full] != nil
 }
 
-// reserved reports whether the name <short>.stellar.internal is already taken, for example by a static record.
-func (z *Zone) reserved(short string) bool {
+// isTaken reports whether the name <short>.stellar.internal is already taken, for example by a static record.
+func (z *Zone) isTaken(short string) bool {
 	full := short + "." + Domain
 	return full == ownHostName || z.hasData(full)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -27,7 +28,7 @@ type Zone struct {
 	networks []Network
 	records  map[string][]Record // a list is replaced, never changed
 	names    nameIndex
-	projects map[string]*project
+	projects map[string]*composeProject
 	local    locality
 	ipv6     IPv6
 	stopped  StoppedServices
@@ -35,6 +36,9 @@ type Zone struct {
 	origin   Origin
 	current  bool // what is new is heard of
 	liveness
+
+	containers localIndex
+	splits     project.Splits
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
@@ -46,7 +50,7 @@ func NewZone() *Zone {
 	hosts := hostTable{}
 	return &Zone{
 		hosts: hosts, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: newNameIndex(hosts), projects: map[string]*project{}, plain: map[netip.Addr]bool{},
+		names: newNameIndex(hosts), projects: map[string]*composeProject{}, plain: map[netip.Addr]bool{},
 		liveness: liveness{demand: make(chan struct{}, 1)},
 	}
 }
@@ -73,6 +77,10 @@ type Update struct {
 	Stopped StoppedServices `json:"stopped,omitzero"`
 	// Placed is absent from the zones of earlier releases; null: as before.
 	Placed PlacedServices `json:"placed,omitzero"`
+	// Splits and Local are absent from the zones of earlier releases; null: as before, even in a whole zone, because a
+	// starting agent does not know its containers yet.
+	Splits project.Splits `json:"splits,omitzero"`
+	Local  *Local         `json:"local,omitempty"`
 	// Plain has the node's leases without an interface that are new, changed or ended. True: the
 	// container's first query need not wait for its host. It is not saved.
 	Plain map[netip.Addr]bool `json:"plain,omitempty"`
@@ -122,6 +130,12 @@ func (z *Zone) Apply(u Update) {
 	if u.Placed != nil {
 		z.setPlaced(u.Placed)
 	}
+	if u.Splits != nil {
+		z.splits = u.Splits
+	}
+	if u.Local != nil {
+		z.setLocal(*u.Local)
+	}
 	if u.Current != nil {
 		z.current = *u.Current
 	}
@@ -135,6 +149,12 @@ func (z *Zone) Replace(other *Zone) {
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.projects = other.projects
 	z.setPlaced(other.placed)
+	if other.splits != nil {
+		z.splits = other.splits
+	}
+	if other.containers.isKnown() {
+		z.setLocal(other.containers.Local)
+	}
 	z.newcomers.forgetAll()
 	z.stopped, z.plain, z.ipv6 = other.stopped, other.plain, other.ipv6
 	z.current, z.origin = other.current, other.origin

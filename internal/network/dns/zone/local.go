@@ -1,0 +1,181 @@
+package zone
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/project"
+	"stellar.io/stellar/ipam"
+)
+
+// RemovalGrace is how long a removed or renamed container keeps a name that another machine has too. It covers the time
+// in which a container is recreated.
+const RemovalGrace = 2 * time.Minute
+
+// Local lists the names of this node's own containers, whether they run or not. In a connected network, such a name
+// leads only to the local container and its replicas; see reservation. A Local is immutable.
+type Local struct {
+	Node ipam.NodeID `json:"node,omitempty"`
+	// Connected lists the Stellar networks to which a Docker network of this node is connected. If there are none,
+	// Containers is empty too.
+	Connected  []string         `json:"connected,omitempty"`
+	Containers []LocalContainer `json:"containers,omitempty"`
+}
+
+// LocalContainer is a container of this node. It need not be in a Stellar network.
+type LocalContainer struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	// Project, Service and ServiceLabel are those of project.Identity.
+	Project      string       `json:"project,omitempty"`
+	Service      string       `json:"service,omitempty"`
+	ServiceLabel string       `json:"serviceLabel,omitempty"`
+	Stopped      bool         `json:"stopped,omitempty"`
+	Networks     []LocalNames `json:"networks"`
+	// Links maps the aliases of Docker's --link to container names, all in lower case.
+	Links map[string]string `json:"links,omitempty"`
+	// Expires is set if the container has been removed or renamed. It keeps the names in Networks until then.
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+// LocalNames holds a local container's names in one network.
+type LocalNames struct {
+	DockerNetwork string   `json:"dockerNetwork,omitempty"` // empty if only Stellar has attached the container
+	Network       string   `json:"network,omitempty"`       // the Stellar network; empty unless it is a connected one
+	Names         []string `json:"names"`                   // in lower case
+}
+
+// Equal reports whether both lists have the same content. Either may be nil.
+func (l *Local) Equal(o *Local) bool {
+	if l == nil || o == nil {
+		return l == o
+	}
+	return l.Node == o.Node && slices.Equal(l.Connected, o.Connected) && slices.EqualFunc(l.Containers, o.Containers, LocalContainer.equal)
+}
+
+func (c LocalContainer) equal(o LocalContainer) bool {
+	sameContainer := c.ID == o.ID && c.Name == o.Name
+	sameIdentity := c.Project == o.Project && c.Service == o.Service && c.ServiceLabel == o.ServiceLabel
+	sameState := c.Stopped == o.Stopped && c.Expires.Equal(o.Expires)
+	sameNames := maps.Equal(c.Links, o.Links) && slices.EqualFunc(c.Networks, o.Networks, func(a, b LocalNames) bool {
+		return a.sameNetwork(b) && slices.Equal(a.Names, b.Names)
+	})
+	return sameContainer && sameIdentity && sameState && sameNames
+}
+
+func (n LocalNames) sameNetwork(o LocalNames) bool {
+	return n.DockerNetwork == o.DockerNetwork && n.Network == o.Network
+}
+
+func (c *LocalContainer) isExpired() bool { return !c.Expires.IsZero() && time.Now().After(c.Expires) }
+
+// hasName reports whether the container has the name in one of the networks that match.
+func (c *LocalContainer) hasName(short string, match func(LocalNames) bool) bool {
+	return slices.ContainsFunc(c.Networks, func(n LocalNames) bool { return match(n) && slices.Contains(n.Names, short) })
+}
+
+// isIn reports whether the container is in the named Docker network.
+func (c *LocalContainer) isIn(dockerNetwork string) bool {
+	return dockerNetwork != "" && slices.ContainsFunc(c.Networks, func(n LocalNames) bool { return n.DockerNetwork == dockerNetwork })
+}
+
+// localIndex is a Local with indexes. It is immutable, and the zero value is an empty list.
+type localIndex struct {
+	Local
+	byName map[string][]*LocalContainer
+	// inDocker holds the existing containers that are in a user-defined Docker network, by ID.
+	inDocker map[string]*LocalContainer
+}
+
+func newLocalIndex(l Local) localIndex {
+	x := localIndex{Local: l, byName: map[string][]*LocalContainer{}, inDocker: map[string]*LocalContainer{}}
+	for i := range l.Containers {
+		c := &l.Containers[i]
+		for _, n := range c.Networks {
+			if n.DockerNetwork != "" && c.Expires.IsZero() {
+				x.inDocker[c.ID] = c
+			}
+			for _, name := range n.Names {
+				if !slices.Contains(x.byName[name], c) {
+					x.byName[name] = append(x.byName[name], c)
+				}
+			}
+		}
+	}
+	return x
+}
+
+// isKnown reports whether an update has set the list.
+func (x *localIndex) isKnown() bool { return x.byName != nil }
+
+// list returns the value for Update.Local.
+func (x *localIndex) list() *Local {
+	if !x.isKnown() {
+		return nil
+	}
+	return new(x.Local)
+}
+
+func (x *localIndex) connects(network string) bool { return slices.Contains(x.Connected, network) }
+
+// named returns the containers that have the name in one of the networks that match.
+func (x *localIndex) named(short string, match func(LocalNames) bool) (found []*LocalContainer) {
+	for _, c := range x.byName[short] {
+		if c.hasName(short, match) && !c.isExpired() {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// dockerContainer returns the container behind a host, or nil unless it is in a user-defined Docker network here.
+func (x *localIndex) dockerContainer(h *Host) *LocalContainer {
+	return x.inDocker[h.Owner[strings.IndexByte(h.Owner, '/')+1:]]
+}
+
+func (x *localIndex) identity(c *LocalContainer) project.Identity {
+	return project.Identity{Node: x.Node, Project: c.Project, Service: c.Service, ServiceLabel: c.ServiceLabel}
+}
+
+// setLocal replaces the list of local containers. A name that the new list lacks stays reserved for RemovalGrace, if
+// another machine has that name now. So a container that is removed here and then started elsewhere resolves at once.
+// The caller has locked z.
+func (z *Zone) setLocal(next Local) {
+	current := newLocalIndex(next)
+	next.Containers = slices.Clone(next.Containers)
+	for _, old := range z.containers.Containers {
+		if old.isExpired() {
+			continue
+		}
+		if old.Networks = z.namesToKeep(&old, &current); len(old.Networks) == 0 {
+			continue
+		}
+		if old.Expires.IsZero() {
+			old.Expires = time.Now().Add(RemovalGrace)
+		}
+		old.Stopped = true
+		next.Containers = append(next.Containers, old)
+	}
+	z.containers = newLocalIndex(next)
+}
+
+// namesToKeep returns those names of a former container that have no successor in the current list, and that would now
+// lead to another machine.
+func (z *Zone) namesToKeep(old *LocalContainer, current *localIndex) (kept []LocalNames) {
+	isRemote := func(h Host) bool { return h.Node != current.Node }
+	inSameProject := func(c *LocalContainer) bool { return c.Project == old.Project }
+	for _, n := range old.Networks {
+		n.Names = slices.DeleteFunc(slices.Clone(n.Names), func(short string) bool {
+			hasSuccessor := slices.ContainsFunc(current.named(short, n.sameNetwork), inSameProject)
+			return hasSuccessor || !slices.ContainsFunc(current.Connected, func(network string) bool {
+				return z.hasHost(HostName(short, network), isRemote)
+			})
+		})
+		if len(n.Names) > 0 {
+			kept = append(kept, n)
+		}
+	}
+	return kept
+}
