@@ -2,17 +2,38 @@
 # Runs the static checks of `make lint`. It goes on after a failed step and names all failures.
 #   lint.sh            all steps
 #   lint.sh STEP...    only these
+#   lint.sh tools      only install golangci-lint and actionlint in .cache
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(gofmt tidy shellcheck actionlint vet staticcheck golangci apidiff)
+steps=(gofmt tidy shellcheck actionlint tiers golangci apidiff)
 golangci_version=2.12.2
 actionlint_version=1.7.12
-# golangci-lint and shellcheck check only what is newer than this commit.
-base=$(sed -n 's/^ *new-from-rev: *//p' .golangci.yml)
+golangci=$PWD/.cache/golangci-lint-$golangci_version/bin/golangci-lint
+actionlint=$PWD/.cache/actionlint-$actionlint_version/bin/actionlint
+# errcheck, errorlint and shellcheck check only what is newer than this commit.
+base=2bc412c10be86af6c80aa894226b3c161dae0641
 
 # With explicit directories git accepts a checkout of another user.
 repo() { git --git-dir=.git --work-tree=. "$@"; }
+
+# install_tool PROGRAM VERSION PACKAGE installs a linter at the path PROGRAM, unless it is there.
+# conda-forge's build saves compiling the Go package PACKAGE.
+install_tool() {
+  local program=$1 name=${1##*/} version=$2 package=$3
+  if [ ! -x "$program" ] && command -v micromamba >/dev/null; then
+    micromamba create --quiet --yes --prefix "${program%/bin/*}" --override-channels --channel conda-forge "$name=$version" || true
+  fi
+  [ ! -x "$program" ] || return 0
+  echo "building $name $version in ${program%/*} (a few minutes the first time)"
+  GOBIN=${program%/*} go install "$package@v$version"
+}
+
+install_golangci() { install_tool "$golangci" "$golangci_version" github.com/golangci/golangci-lint/v2/cmd/golangci-lint; }
+
+install_actionlint() { install_tool "$actionlint" "$actionlint_version" github.com/rhysd/actionlint/cmd/actionlint; }
+
+step_tools() { install_golangci && install_actionlint; }
 
 step_gofmt() {
   local file files=() unformatted
@@ -46,35 +67,43 @@ step_shellcheck() {
   [ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}"
 }
 
-step_actionlint() {
-  local dir=$PWD/.cache/actionlint-$actionlint_version
-  [ -x "$dir/actionlint" ] || GOBIN=$dir go install "github.com/rhysd/actionlint/cmd/actionlint@v$actionlint_version" || return
-  "$dir/actionlint" .github/workflows/*.yml
-}
+step_actionlint() { install_actionlint && "$actionlint" .github/workflows/*.yml; }
+
+# compile TAGS PACKAGE... compiles packages and their tests, and links nothing.
+compile() { go list -export -test -tags="$1" "${@:2}" >/dev/null; }
 
 # Each tier of tests must compile on its own. A tag is tried only on the packages that it can change.
-step_vet() {
+step_tiers() {
   local tiered
   readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
-  go vet -tags=hashicorpmetrics,grpcnotrace,release ./... &&
-    go vet -tags=hashicorpmetrics,grpcnotrace,faults "${tiered[@]}" &&
-    go vet -tags=hashicorpmetrics,grpcnotrace "${tiered[@]}" &&
-    go vet -tags= ./raftstore/telemetry
+  compile hashicorpmetrics,grpcnotrace "${tiered[@]}" &&
+    compile hashicorpmetrics,grpcnotrace,faults "${tiered[@]}" &&
+    compile hashicorpmetrics,grpcnotrace,release "${tiered[@]}" &&
+    compile '' ./raftstore/telemetry
 }
 
-step_staticcheck() { go tool staticcheck -tags=hashicorpmetrics,grpcnotrace,release ./...; }
+# new_lines prints FILE:LINE for each line that was added or changed since the commit base, and FILE for each untracked file.
+new_lines() {
+  repo ls-files --others --exclude-standard &&
+    repo diff --unified=0 --find-renames --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ "$base" | awk '
+      /^\+\+\+ b\// { file = substr($0, 7) }
+      /^@@ / {
+        count = split(substr($3, 2), hunk, ",") == 2 ? hunk[2] : 1
+        for (i = 0; i < count; i++) print file ":" (hunk[1] + i)
+      }'
+}
 
+# golangci-lint's own --new-from-rev would also hide the findings of govet and staticcheck in old lines.
 step_golangci() {
-  local dir=$PWD/.cache/golangci-lint-$golangci_version
-  # conda-forge's build saves some minutes of compiling.
-  if [ ! -x "$dir/bin/golangci-lint" ] && command -v micromamba >/dev/null; then
-    micromamba create --quiet --yes --prefix "$dir" --override-channels --channel conda-forge "golangci-lint=$golangci_version" || true
-  fi
-  if [ ! -x "$dir/bin/golangci-lint" ]; then
-    echo "building golangci-lint $golangci_version in $dir (a few minutes the first time)"
-    GOBIN=$dir/bin nice go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci_version" || return
-  fi
-  GIT_DIR=$PWD/.git GIT_WORK_TREE=$PWD "$dir/bin/golangci-lint" run ./...
+  local findings lines
+  install_golangci && lines=$(new_lines) || return
+  findings=$(GIT_DIR=$PWD/.git GIT_WORK_TREE=$PWD "$golangci" run --issues-exit-code=0 --show-stats=false \
+    --output.text.path=stdout --output.text.colors=false --output.text.print-issued-lines=false ./...) || return
+  awk -F : '
+    NR == FNR { is_new[$0] = 1; next }
+    /\((errcheck|errorlint)\)$/ && !($1 in is_new) && !(($1 ":" $2) in is_new) { next }
+    NF { print; failed = 1 }
+    END { exit failed }' <(echo "$lines") <(echo "$findings")
 }
 
 step_apidiff() { packaging/apidiff.sh; }
