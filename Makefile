@@ -29,6 +29,7 @@ export RAPID_SEED ?= 1
 
 # What root makes in another user's checkout belongs to that user.
 GIVE := chown -hR --reference=Makefile
+GIVE_CACHE := [ -O Makefile ] || [ ! -d .cache ] || $(GIVE) .cache
 
 # How the nodes of the demo and of the fault suite attach containers: bridge, routed; mixed in the suite.
 MODE ?=
@@ -128,14 +129,13 @@ test-fresh: root ## The demo as newcomers run it, on a bare Debian that is gone 
 root:
 	@[ "$$(id -u)" = 0 ] || { echo "this makes network namespaces and starts containerd: run it as root (sudo make $(MAKECMDGOALS))" >&2; exit 1; }
 
-# In CI, `make test` adds the race detector and containerd 2, and caches no result.
-ifdef CI
-test-packages: export CGO_ENABLED := 1
-# What the tests build themselves shares the build cache of the programs, which have no cgo.
-PACKAGE_FLAGS := -race -count 1 -exec 'env CGO_ENABLED=0'
-else
-test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
-endif
+# internal/testx/testplan selects tests, and appends them to the command after its `--`.
+TESTPLAN = $(GO) run ./internal/testx/testplan
+# Outside CI, `make test` skips the packages that no change since their last pass can reach. ALL=1 skips none.
+SELECTION = $(if $(CI)$(filter-out 0,$(ALL)),all,changed)
+# netsetup takes longest, so it starts first.
+PACKAGES = ./netsetup $$($(GO) list ./... | grep -v '/integration$$')
+TEST_PACKAGES = ./packaging/gotest.sh pkgname -p 3 -parallel $$((4 * $$(nproc)))
 
 # The whole-node tests of `make test`, as a pattern.
 FEATURES = ^($(shell awk '/^Test/ {print $$1}' integration/testdata/features.txt | paste -sd'|'))$$
@@ -148,22 +148,36 @@ test-deps: root
 ci-deps: root
 	@./packaging/deps.sh ci
 
-# Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
-.PHONY: test
-test: test-deps ## What every change must pass: each package, and one whole-node test per feature (needs root)
-	@echo "make test: about six minutes; the first run also compiles for some minutes"
-	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; \
-	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
-
-# netsetup takes longest, so it starts first.
-.PHONY: test-packages
+.PHONY: test-packages test-with-race test-without-race
 test-packages: root ## One half of `make test`: each package's own tests
-	@./packaging/gotest.sh pkgname $(PACKAGE_FLAGS) -p 3 -parallel $$((4 * $$(nproc))) ./netsetup \
-		$$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/integration$$')
+ifdef CI
+# In CI, `make test` adds the race detector where it can find something, and containerd 2. It caches no result.
+TEST_PARTS := test-with-race test-nodes test-without-race
+test-packages: test-with-race test-without-race
+else
+TEST_PARTS := test-packages test-nodes
+test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
+test-packages:
+	@$(TESTPLAN) $(SELECTION) $(PACKAGES) -- $(TEST_PACKAGES)
+endif
+
+# What the tests build themselves shares the build cache of the programs, which have no cgo.
+test-with-race: root
+	@$(TESTPLAN) race $(PACKAGES) -- env CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 -race -exec 'env CGO_ENABLED=0'
+
+test-without-race: root
+	@$(TESTPLAN) no-race $(PACKAGES) -- $(TEST_PACKAGES) -count 1
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes on the distribution's containerd, in namespaces that they make
-	@./packaging/gotest.sh testname -count 1 -run '$(FEATURES)' ./integration
+	@$(TESTPLAN) $(SELECTION) ./integration -- ./packaging/gotest.sh testname -count 1 -run '$(FEATURES)'
+
+# Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
+.PHONY: test
+test: test-deps ## What every change must pass: each package that a change reaches, and one whole-node test per feature (needs root); ALL=1: every package
+	@echo "make test: this takes some minutes, and the first run also compiles"
+	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 $(TEST_PARTS) || status=$$?; $(GIVE_CACHE); \
+	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
 .PHONY: test-rest
 test-rest: ci-deps ## What CI adds first: all other whole-node tests without a build tag, with nerdctl and containerd 2
@@ -219,10 +233,14 @@ test-mutations: root deps ## Break each promise of testdata/mutations in a copy,
 test-mutations-whole: root deps ## The same with the tests on whole nodes, one at a time: the better part of an hour
 	JOBS=1 ./packaging/mutations.sh --whole
 
-.PHONY: lint
-lint: ## Formatting, linters, go.mod, API compatibility; known vulnerabilities if their database can be reached
+.PHONY: lint-deps
+lint-deps:
 	@./packaging/deps.sh lint
-	@trap '[ ! -d .cache ] || $(GIVE) .cache' EXIT; ./packaging/lint.sh
+	@trap '$(GIVE_CACHE)' EXIT; ./packaging/lint.sh tools
+
+.PHONY: lint
+lint: lint-deps ## Formatting, linters, go.mod, API compatibility; known vulnerabilities if their database can be reached
+	@trap '$(GIVE_CACHE)' EXIT; ./packaging/lint.sh
 	@if curl -sfo /dev/null -m 10 $(VULNDB)/index/db.json; then $(MAKE) --no-print-directory govulncheck; \
 	else echo "lint: $(VULNDB) cannot be reached, known vulnerabilities are not looked for"; fi
 

@@ -95,7 +95,7 @@ taken() {
 [[ $what = all || $what = test || $what = ci || $what = bench ]] || exit 0
 # What root makes in another user's checkout belongs to that user.
 mkdir -p .cache
-trap '[ -z "${policy:-}" ] || rm -f /usr/sbin/policy-rc.d; chown -hR --reference=Makefile .cache' EXIT
+trap '[ -z "${policy:-}" ] || rm -f /usr/sbin/policy-rc.d; [ -O Makefile ] || chown -hR --reference=Makefile .cache' EXIT
 go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
 if [ "$what" != bench ]; then

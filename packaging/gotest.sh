@@ -7,7 +7,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 format=$1
 shift
-events=$(mktemp)
+# internal/testx/testplan names the file for the events, to learn which packages have passed.
+events=${STELLAR_TEST_EVENTS:-$(mktemp)}
+[ -n "${STELLAR_TEST_EVENTS:-}" ] || trap 'rm -f "$events"' EXIT
+unset STELLAR_TEST_EVENTS
 
 progress() {
   local what=packages ended='"Package":"[^"]*","Elapsed"'
@@ -18,7 +21,6 @@ progress() {
   done
 }
 exec {ticker}> >(progress)
-trap 'rm -f "$events"' EXIT
 
 # The race detector otherwise sleeps for a second whenever a process exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"

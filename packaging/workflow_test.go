@@ -11,7 +11,7 @@ import (
 // TestWorkflowStages: GitHub's workflow runs the make targets that .ci/run does, and no others.
 func TestWorkflowStages(t *testing.T) {
 	t.Parallel()
-	local := wordsOf(t, "../.ci/run", `(?m)^for stage in (.*); do$`)
+	local := wordsOf(t, "../.ci/run", `(?m)^ *stage .*make ([a-z-]+)`)
 	workflow := wordsOf(t, "../.github/workflows/ci.yml", `(?m)^ +stage: \[(.*)\]$|CI=true make ([a-z-]+)$`)
 	if len(local) == 0 || !slices.Equal(local, workflow) {
 		t.Errorf(".ci/run has the stages %q, and the workflow %q", local, workflow)
