@@ -138,7 +138,7 @@ func (b exposureBed) keepsLogin() {
 	b.server.eventually("the app answers, and /admin needs a login", func() error { return sameNames(b.visitVault(), "vault", "401 Unauthorized") })
 }
 
-// switchesToDiscovery first ignores the warning, to prove that it is true, and then applies the printed fix.
+// switchesToDiscovery first ignores the finding, to prove that /admin then refuses, and then applies the printed fix.
 func (b exposureBed) switchesToDiscovery() {
 	const (
 		finding = "the router admin of vault on node a uses the middleware sso of gatekeeper on node a"
@@ -149,7 +149,7 @@ func (b exposureBed) switchesToDiscovery() {
 	b.keepsLogin()
 	b.server.docker("rm", "-f", "traefik")
 	b.runTraefik(b.server.discoverySocket(b.network))
-	b.serves(adminURL, "private")
+	b.serves(adminURL, "403 Forbidden")
 
 	b.apps.write("compose.yaml", appsWithLogin+"      "+loginLabel+"\n")
 	b.apps.plain("up", "-d")

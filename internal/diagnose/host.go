@@ -198,7 +198,8 @@ func report(f check.Facts) api.CheckReport {
 		finding := &findings[i]
 		finding.Message, finding.Mend = servicehint.ForHost(finding.Message), servicehint.ForHost(finding.Mend)
 	}
-	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: findings, Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts, Advice: servicehint.AllForHost(f.KernelAdvice())}
+	advice := append(servicehint.AllForHost(f.KernelAdvice()), f.DiscoveryAdvice()...)
+	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: findings, Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts, Advice: advice}
 }
 
 // askContainerd fills in whether containerd answers, and its version.

@@ -145,6 +145,7 @@ func (j *judgement) agent() {
 		case c.Name == cause.DockerNetwork:
 			problem, fix := splitReason(c.Reason)
 			j.warn(c.Name, j.f.Node, problem, fix)
+		case c.Name == cause.Discovery && c.State == api.OK: // Facts.DiscoveryAdvice reports it.
 		case c.Name == cause.Discovery:
 			problem, fix, _ := strings.Cut(c.Reason, cause.FixSeparator)
 			j.warn(c.Name, j.f.Node, problem, fix)
@@ -165,6 +166,16 @@ func (j *judgement) agent() {
 			j.error(c.Name, c.Name, problem, fix)
 		}
 	}
+}
+
+// DiscoveryAdvice returns the notes of the node's discovery sockets.
+func (f Facts) DiscoveryAdvice() (advice []string) {
+	for _, c := range f.Status {
+		if c.Name == cause.Discovery && c.State == api.OK {
+			advice = append(advice, strings.Replace(c.Reason, cause.FixSeparator, "; ", 1))
+		}
+	}
+	return advice
 }
 
 // splitReason divides the reason of a failed status check into the problem and the fix. The fix begins with the first

@@ -24,7 +24,6 @@ import (
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
@@ -41,7 +40,9 @@ type Config struct {
 	BootID        string // changes with each boot of the machine
 	Listeners     ListenerStore
 	Pinner        Pinner // optional; Run closes it
-	Logger        *slog.Logger
+	// IsConnected reports whether a Docker network of this node is connected to the given network. It must not block.
+	IsConnected func(network string) bool
+	Logger      *slog.Logger
 }
 
 // ListenerStore keeps sockets open while the agent restarts, so that clients wait instead of failing.
@@ -92,12 +93,11 @@ type outcome struct {
 }
 
 type networkOutcome struct {
-	own        *report // this node's report; nil until this process has read the local containers
-	isListed   bool    // the network's socket is serving a container list
-	containers []*dockerapi.Container
-	problems   []string
-	members    []member
-	reports    map[ipam.NodeID]*report
+	listInput
+	listing
+	own      *report // this node's report; nil until this process has read the local containers
+	isListed bool    // the network's socket is serving a container list
+	problems []string
 }
 
 // New returns a Keeper that has not started.
@@ -136,6 +136,8 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 		var retry <-chan time.Time
 		if finished := k.round(ctx); !finished {
 			retry = time.After(retryInterval)
+		} else if expiry, found := k.state.nextExpiry(); found {
+			retry = time.After(time.Until(expiry))
 		}
 		select {
 		case <-ctx.Done():
@@ -175,15 +177,20 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	k.state.Reports = k.latestReports(local)
 	pinned := k.pinAddresses()
 	failures := k.sockets.reconcile(ctx, k.state.Networks)
+	k.state.Removed = k.removedNamesakes(time.Now())
 	next := &outcome{networks: map[string]networkOutcome{}, replaced: make(chan struct{})}
 	for name, n := range k.state.Networks {
 		reports := k.state.Reports[name]
-		out := networkOutcome{problems: k.problems(n, local, failures[name]), members: n.Members, reports: reports}
+		out := networkOutcome{problems: k.problems(n, local, failures[name]), listInput: listInput{
+			self: k.cfg.Node, network: n, reports: reports, removed: k.state.Removed[name], unreachable: unreachable,
+			// Until the split projects are known, replicas would be taken for namesakes, and lose their routes.
+			isConnected: n.Splits != nil && k.cfg.IsConnected(name),
+		}}
 		if local != nil {
 			out.own = reports[k.cfg.Node]
 		}
 		if s := k.sockets.open[name]; s != nil && k.isListable(n, s, unreachable) {
-			out.isListed, out.containers = true, merge(n.Members, reports, unreachable)
+			out.isListed, out.listing = true, out.merge()
 			k.state.Lost = k.state.Lost.without(name)
 			s.list.Set(n.Network, out.containers)
 		}

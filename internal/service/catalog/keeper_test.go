@@ -50,6 +50,7 @@ func newTestNodes(t *testing.T, version ipam.Version) (a, b *testNode) {
 	create := func(name string) *testNode {
 		n := &testNode{t: t, state: ipam.New(), cfg: Config{
 			Node: nodeID(name), Name: name, RunDir: t.TempDir(), DataDir: t.TempDir(), Listeners: noStore{}, Logger: slog.New(slog.DiscardHandler),
+			IsConnected: func(string) bool { return false },
 		}}
 		n.keeper.Store(New(n.cfg))
 		n.apply(ipam.InitCluster{ClusterID: strings.Repeat("c", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("10.1.0.0/16"), SubnetBits: 24})

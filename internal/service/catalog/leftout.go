@@ -3,10 +3,12 @@ package catalog
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"regexp"
 	"slices"
 
 	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
 
@@ -25,7 +27,9 @@ type leftOut struct {
 	// Middlewares names the Traefik middlewares that this container defines. A middleware is included only if some
 	// container in the discovery list uses it. Sending its name reveals nothing new, because every node already sees
 	// the name in that container's labels.
-	Middlewares []middleware `json:"middlewares,omitempty"`
+	Middlewares []traefik.Name `json:"middlewares,omitempty"`
+	// Copied names each of the Middlewares that the listed containers define too, all with the same settings.
+	Copied []traefik.Name `json:"copied,omitempty"`
 }
 
 var caddyLabel = regexp.MustCompile(`^caddy(_\d+)?(\.|$)`)
@@ -49,19 +53,24 @@ func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.Nod
 	for _, e := range reports[self].Containers {
 		listed[e.ID] = true
 	}
-	used := usedMiddlewares(reports)
+	used, defined := listedMiddlewares(reports)
 	for _, c := range slices.Concat(now.Containers, now.Outsiders) {
 		if listed[containerID(self, c.Key)] {
 			continue
 		}
-		config := parseTraefik(c.Labels)
-		if !config.hasLabels && !hasCaddyLabel(c.Labels) {
+		config := traefik.Parse(c.Name, c.Labels)
+		if !config.HasLabels && !hasCaddyLabel(c.Labels) {
 			continue
 		}
 		out := leftOut{Name: c.Name, State: dockerState(c.State, false)}
-		for _, m := range config.defines {
-			if used[m] {
-				out.Middlewares = append(out.Middlewares, m)
+		middlewares := config.Middlewares()
+		for _, m := range slices.Sorted(maps.Keys(middlewares)) {
+			if !used[m] {
+				continue
+			}
+			out.Middlewares = append(out.Middlewares, m)
+			if len(defined[m]) == 1 && defined[m][middlewares[m]] {
+				out.Copied = append(out.Copied, m)
 			}
 		}
 		list = append(list, out)
@@ -79,14 +88,23 @@ func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.Nod
 	return list
 }
 
-func usedMiddlewares(reports map[ipam.NodeID]*report) map[middleware]bool {
-	used := map[middleware]bool{}
+// listedMiddlewares returns the middlewares that the reports' containers use, and the distinct settings with which these
+// containers define each middleware.
+func listedMiddlewares(reports map[ipam.NodeID]*report) (used map[traefik.Name]bool, defined map[traefik.Name]map[string]bool) {
+	used, defined = map[traefik.Name]bool{}, map[traefik.Name]map[string]bool{}
 	for _, r := range reports {
 		for _, e := range r.Containers {
-			for _, u := range parseTraefik(e.Labels).uses {
-				used[u.middleware] = true
+			config := traefik.Parse(e.Name, e.Labels)
+			for _, m := range config.UsedMiddlewares() {
+				used[m] = true
+			}
+			for m, settings := range config.Middlewares() {
+				if defined[m] == nil {
+					defined[m] = map[string]bool{}
+				}
+				defined[m][settings] = true
 			}
 		}
 	}
-	return used
+	return used, defined
 }

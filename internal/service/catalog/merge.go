@@ -2,8 +2,13 @@ package catalog
 
 import (
 	"maps"
+	"slices"
+	"strings"
 
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
+	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
 
@@ -17,32 +22,90 @@ const nodeLabel = "stellar.io/node"
 // A stale container is listed with its last known state. Listing it as stopped would make Traefik drop its middlewares.
 const unreachableLabel = "stellar.io/unreachable"
 
-// merge joins the nodes' reports into one container list. It has no side effects.
+// listInput holds everything from which a network's container list is computed.
+type listInput struct {
+	self        ipam.NodeID
+	network     network
+	isConnected bool // The network is a connected Docker network on this node.
+	reports     map[ipam.NodeID]*report
+	removed     []namesake // the removed containers that still keep their names
+	unreachable func(ipam.NodeID) bool
+}
+
+// listing is the container list of one socket.
+type listing struct {
+	containers []*dockerapi.Container
+	findings   []traefik.Finding
+	namesakes  []namesake // the existing containers that have a namesake on another machine
+}
+
+// merge joins the nodes' reports into one container list, in which each machine's Traefik definitions keep their
+// meaning. It has no side effects.
 //
-// An unreachable container is dropped if its service has a working replica. Without such a replica, the container stays
-// listed, so that a reverse proxy keeps the service's routes and certificates.
-func merge(members []member, reports map[ipam.NodeID]*report, unreachable func(ipam.NodeID) bool) (list []*dockerapi.Container) {
-	accepted := make([][]entry, len(members))
-	served := map[string]bool{} // the services that have a replica that can answer
-	for i, m := range members {
-		accepted[i] = m.accept(reports[m.ID], unreachable(m.ID))
-		for _, e := range accepted[i] {
-			if e.Service != "" && e.canAnswer() {
-				served[e.Service] = true
-			}
+// An unreachable container is dropped if it has a working replica. Without such a replica, the container stays listed,
+// so that a reverse proxy keeps the service's routes and certificates.
+func (in listInput) merge() (out listing) {
+	all := in.entries()
+	out.findings = in.separate(all)
+	kept := map[ipam.NodeID][]entry{}
+	for _, e := range all {
+		if e.hasNamesake {
+			out.namesakes = append(out.namesakes, namesake{Node: e.node.ID, Entry: e.entry})
+		}
+		if !e.Stale || !in.hasWorkingReplica(e, all) {
+			e.Labels = e.servedLabels
+			kept[e.node.ID] = append(kept[e.node.ID], e.entry)
 		}
 	}
 	taken := map[string]bool{}
-	for i, m := range members {
-		var kept []entry
-		for _, e := range accepted[i] {
-			if !e.Stale || !served[e.Service] {
-				kept = append(kept, e)
-			}
-		}
-		list = append(list, m.publish(kept, taken)...)
+	for _, m := range in.network.Members {
+		out.containers = append(out.containers, m.publish(kept[m.ID], taken)...)
 	}
-	return list
+	return out
+}
+
+// nodeEntry is an entry with its node, and with the results of listInput.separate.
+type nodeEntry struct {
+	entry
+	node         member
+	servedLabels map[string]string
+	hasNamesake  bool
+}
+
+// entries returns the accepted entries of all nodes, beginning with this node's entries.
+func (in listInput) entries() (all []nodeEntry) {
+	for _, m := range in.network.Members {
+		for _, e := range m.accept(in.reports[m.ID], in.unreachable(m.ID)) {
+			all = append(all, nodeEntry{entry: e, node: m})
+		}
+	}
+	return all
+}
+
+// hasWorkingReplica reports whether another container can take the requests of a stale container. Outside connected
+// networks, equal project and service names are enough, unless the Traefik definitions had to be kept apart.
+func (in listInput) hasWorkingReplica(stale nodeEntry, all []nodeEntry) bool {
+	identity := stale.identity(stale.node.ID)
+	matchesByName := !in.isConnected && !stale.hasNamesake && stale.Service != ""
+	return slices.ContainsFunc(all, func(other nodeEntry) bool {
+		if !other.canAnswer() {
+			return false
+		}
+		if matchesByName && other.Service == stale.Service {
+			return true
+		}
+		return in.network.Splits.AreReplicas(identity, other.identity(other.node.ID))
+	})
+}
+
+// identity returns the facts that decide whether the container of the given node is a replica of another container.
+func (e entry) identity(node ipam.NodeID) project.Identity {
+	if strings.EqualFold(e.Labels["com.docker.compose.oneoff"], "true") {
+		// The container of `compose run` is no replica, although `stellar compose` gives it a service label.
+		return project.Identity{Node: node, Project: e.Labels["com.docker.compose.project"]}
+	}
+	name, service, _ := strings.Cut(e.Service, "/")
+	return project.Identity{Node: node, Project: name, Service: service, ServiceLabel: e.Labels[labels.Service]}
 }
 
 func (e entry) canAnswer() bool {

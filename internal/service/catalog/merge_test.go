@@ -33,6 +33,11 @@ func reportOf(containers ...inventory.Container) *report {
 	return localReport("node", ipam.DefaultNetwork, &inventory.Snapshot{Containers: containers}, nil)
 }
 
+// inputOf returns the input for the socket of node a, on which the network is not a connected one.
+func inputOf(reports map[ipam.NodeID]*report, unreachable ipam.NodeID) listInput {
+	return listInput{self: "a", network: network{Members: testMembers}, reports: reports, unreachable: func(id ipam.NodeID) bool { return id == unreachable }}
+}
+
 func TestMerge(t *testing.T) {
 	t.Parallel()
 	here, there, db := running("web", "10.1.0.2"), running("web", "10.1.1.2"), running("db", "10.1.1.3")
@@ -59,7 +64,7 @@ func TestMerge(t *testing.T) {
 		{"dockerd has stopped its containers", reportOf(here), withoutDockerd(there.Key, false), "", "db@b web@a"},
 		{"and another container has the address", nil, withoutDockerd(events.Key{ID: "new"}, true), "", "db@b"},
 	} {
-		list := merge(testMembers, map[ipam.NodeID]*report{"a": c.a, "b": c.b}, func(id ipam.NodeID) bool { return id == c.unreachable })
+		list := inputOf(map[ipam.NodeID]*report{"a": c.a, "b": c.b}, c.unreachable).merge().containers
 		var got []string
 		nodes := map[string]string{}
 		for _, listed := range list {
@@ -83,7 +88,7 @@ func TestUnreachableLabel(t *testing.T) {
 	web.Labels = map[string]string{unreachableLabel: "true"}
 	reports := map[ipam.NodeID]*report{"a": reportOf(web), "b": reportOf(running("db", "10.1.1.2"))}
 	var got []string
-	for _, c := range merge(testMembers, reports, func(id ipam.NodeID) bool { return id == "b" }) {
+	for _, c := range inputOf(reports, "b").merge().containers {
 		got = append(got, c.Name+":"+c.State+":"+c.Labels[unreachableLabel])
 	}
 	if want := []string{"web:running:", "db:running:true"}; !slices.Equal(got, want) {

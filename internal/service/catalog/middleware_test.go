@@ -54,7 +54,7 @@ func TestMissingMiddleware(t *testing.T) {
 		}
 		reports["b"] = received
 		var codes, reasons string
-		for _, check := range middlewareChecks(testMembers, reports, merge(testMembers, reports, func(ipam.NodeID) bool { return false })) {
+		for _, check := range traefikChecks(inputOf(reports, "").merge().findings) {
 			codes, reasons = codes+check.Name, reasons+check.Reason
 		}
 		if codes != c.want || strings.Contains(string(sent)+reasons, "secret") {

@@ -25,6 +25,8 @@ type state struct {
 	topology
 	Reports map[string]map[ipam.NodeID]*report `json:"reports"` // by network and node
 	Lost    lostReports                        `json:"lost,omitzero"`
+	// Removed holds, by network, the removed containers that still keep their names.
+	Removed map[string][]namesake `json:"removed,omitempty"`
 	// BootID identifies the boot in which the reports' Docker addresses are valid.
 	BootID string `json:"bootID,omitempty"`
 	// Pins holds the bridge port of each reported Docker address. A restarted agent uses it to detect addresses that
@@ -38,7 +40,7 @@ func (s state) inBoot(bootID string) state {
 	if s.BootID == bootID {
 		return s
 	}
-	next := state{topology: s.topology, Reports: map[string]map[ipam.NodeID]*report{}, Lost: s.Lost, BootID: bootID}
+	next := state{topology: s.topology, Reports: map[string]map[ipam.NodeID]*report{}, Lost: s.Lost, Removed: s.Removed, BootID: bootID}
 	for network, reports := range s.Reports {
 		next.Reports[network] = map[ipam.NodeID]*report{}
 		for node, r := range reports {
@@ -111,7 +113,8 @@ func (f *stateFile) has(s state) bool {
 		return len(f.saved.Networks) == 0 && s.Lost.All == f.saved.Lost.All
 	}
 	sameReports := s.BootID == f.saved.BootID && reflect.DeepEqual(s.Reports, f.saved.Reports) && s.Lost.equal(f.saved.Lost)
-	return sameReports && slices.Equal(s.Pins, f.saved.Pins) && reflect.DeepEqual(s.Networks, f.saved.Networks)
+	sameReservations := slices.Equal(s.Pins, f.saved.Pins) && reflect.DeepEqual(s.Removed, f.saved.Removed)
+	return sameReports && sameReservations && reflect.DeepEqual(s.Networks, f.saved.Networks)
 }
 
 func ignoreMissing(err error) error {

@@ -104,7 +104,7 @@ func (r *report) problems(m member) (list []string) {
 	return list
 }
 
-// Checks returns the warnings for `stellar status` and `stellar check`.
+// Checks returns the warnings for `stellar status` and `stellar check`. A check with the state api.OK is only a note.
 func (k *Keeper) Checks() (checks []api.Check) {
 	networks := k.published.Load().networks
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
@@ -117,7 +117,7 @@ func (k *Keeper) Checks() (checks []api.Check) {
 }
 
 func (n networkOutcome) checks() []api.Check {
-	checks := middlewareChecks(n.members, n.reports, n.containers)
+	checks := traefikChecks(n.findings)
 	for _, text := range n.problems {
 		checks = append(checks, api.Check{Name: cause.Discovery, State: api.Warn, Reason: text})
 	}
@@ -136,7 +136,9 @@ func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySoc
 	n := now.networks[network]
 	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network)}
 	for _, c := range n.checks() {
-		out.Problems = append(out.Problems, c.Reason)
+		if c.State != api.OK {
+			out.Problems = append(out.Problems, c.Reason)
+		}
 	}
 	if !n.isListed {
 		out.Problems = append(out.Problems, problem("stellar check", "the socket does not answer yet"))
@@ -144,7 +146,7 @@ func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySoc
 	for _, c := range n.containers {
 		out.Containers = append(out.Containers, api.DiscoveredContainer{Node: c.Labels[nodeLabel], Name: c.Name, State: c.State})
 	}
-	for _, m := range n.members {
+	for _, m := range n.network.Members {
 		for _, c := range cmp.Or(n.reports[m.ID], &report{}).LeftOut {
 			out.LeftOut = append(out.LeftOut, api.DiscoveredContainer{Node: m.Name, Name: c.Name, State: c.State})
 		}

@@ -3,11 +3,13 @@ package catalog
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/ipam"
 )
@@ -21,6 +23,8 @@ type topology struct {
 type network struct {
 	dockerapi.Network
 	Members []member `json:"members"` // This node comes first, if it is a member.
+	// Splits is nil only in a state that an earlier release has saved.
+	Splits project.Splits `json:"splits"`
 }
 
 // member is a node that holds a subnet in the network.
@@ -46,6 +50,8 @@ func (t topology) advance(v replica.View, self ipam.NodeID) topology {
 		return next
 	}
 	cluster, _ := v.Cluster()
+	splits := project.Splits{}
+	maps.Copy(splits, project.SplitsOf(v.Placements()))
 	for _, n := range cluster.Networks {
 		if !v.Discovery(n.Name) {
 			continue
@@ -53,6 +59,7 @@ func (t topology) advance(v replica.View, self ipam.NodeID) topology {
 		out := network{
 			Network: dockerapi.Network{ID: derivedID(cluster.ID, n.Name), Name: n.Name, Internal: v.Access(n.Name).Internal, Prefixes: n.Prefixes()},
 			Members: membersOf(v.State, n.Name, self),
+			Splits:  splits,
 		}
 		for _, m := range t.Networks[n.Name].Members {
 			// Keep the previous members while the cluster recovers from a backup. The backup lacks the nodes that

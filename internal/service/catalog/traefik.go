@@ -1,0 +1,87 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/service/traefik"
+	"stellar.io/stellar/ipam"
+)
+
+// shortIDLength is the length of the prefix of a container's ID that DNS resolves to the container.
+const shortIDLength = 12
+
+// separate keeps the machines' Traefik definitions apart. It sets servedLabels and hasNamesake in each entry.
+func (in listInput) separate(all []nodeEntry) []traefik.Finding {
+	n := traefik.Network{Self: in.self, Connected: in.isConnected, Splits: in.network.Splits}
+	positions := make([]int, len(all)) // the index in n.Containers of each entry
+	for _, m := range in.network.Members {
+		for i, e := range all {
+			if e.node.ID == m.ID {
+				positions[i] = len(n.Containers)
+				n.Containers = append(n.Containers, m.traefikContainer(e.entry, e.traefikState(in.unreachable(m.ID))))
+			}
+		}
+		for _, removed := range in.removed {
+			if removed.Node == m.ID {
+				n.Containers = append(n.Containers, m.traefikContainer(removed.Entry, traefik.Removed))
+			}
+		}
+		n.LeftOut = append(n.LeftOut, m.leftOutMiddlewares(in.reports)...)
+	}
+	result := traefik.Separate(n)
+	for i, position := range positions {
+		all[i].servedLabels, all[i].hasNamesake = result.Labels[position], result.HasNamesake[position]
+	}
+	return result.Findings
+}
+
+func (e entry) traefikState(isNodeUnreachable bool) traefik.State {
+	switch {
+	case !e.HasProcess():
+		return traefik.Stopped
+	case isNodeUnreachable:
+		return traefik.Unreachable
+	}
+	return traefik.Running
+}
+
+func (m member) traefikContainer(e entry, state traefik.State) traefik.Container {
+	c := traefik.Container{Identity: e.identity(m.ID), NodeName: m.Name, Name: e.Name, Labels: e.Labels, State: state}
+	if e.Docker && len(e.ID) >= shortIDLength {
+		c.UniqueName = e.ID[:shortIDLength]
+	}
+	return c
+}
+
+// leftOutMiddlewares returns the middlewares that containers of node m define outside the network.
+func (m member) leftOutMiddlewares(reports map[ipam.NodeID]*report) (list []traefik.LeftOut) {
+	for _, c := range cmp.Or(reports[m.ID], &report{}).LeftOut {
+		for _, name := range c.Middlewares {
+			list = append(list, traefik.LeftOut{
+				Node: m.ID, NodeName: m.Name, ContainerName: c.Name, Middleware: name, IsCopied: slices.Contains(c.Copied, name),
+			})
+		}
+	}
+	return list
+}
+
+// traefikChecks converts findings to checks. In the node's status they are at most warnings, because the node itself is
+// healthy. The command `stellar check` raises cause.MiddlewareMissing to an error.
+func traefikChecks(findings []traefik.Finding) (checks []api.Check) {
+	for _, f := range findings {
+		check := api.Check{Name: cause.Discovery, State: api.Warn, Reason: problem(strings.ReplaceAll(f.Fix, ";", ","), "%s", f.Problem)}
+		switch f.Severity {
+		case traefik.Refusal:
+			check.Name = cause.MiddlewareMissing
+		case traefik.Note:
+			check.State = api.OK
+		}
+		checks = append(checks, check)
+	}
+	slices.SortFunc(checks, func(a, b api.Check) int { return cmp.Compare(a.Reason, b.Reason) })
+	return slices.Compact(checks)
+}

@@ -1,0 +1,165 @@
+package traefik
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Finding describes a route that does not work as its labels say. Names from labels are shortened, but may hold any
+// character.
+type Finding struct {
+	Problem, Fix string
+	Severity     Severity
+}
+
+// Severity says what a finding means for requests.
+type Severity int
+
+// The severities of findings.
+const (
+	Warning Severity = iota // A route is not served, or may lack a middleware.
+	Refusal                 // A router refuses every request, because its middleware or service is unavailable.
+	Note                    // All routes from labels work. Routes from Traefik's own files may be affected.
+)
+
+func onNode(container, node string) string { return fmt.Sprintf("%.128s on node %s", container, node) }
+
+func (c *container) String() string { return onNode(c.Name, c.NodeName) }
+
+// referenceFindings examines the middlewares and the service of each router of a running container. A name that no
+// container defines causes no finding, because the router would also fail with Docker's own socket.
+func (ns *namespace) referenceFindings() (findings []Finding) {
+	for _, c := range ns.containers {
+		for _, d := range c.definitions {
+			if d.name.kind() != routerKind || !c.isConfigured() {
+				continue
+			}
+			router := owned{d, c}
+			for _, t := range ns.targetsOf(router) {
+				if f, found := ns.examine(router, t); found {
+					findings = append(findings, f)
+				}
+			}
+		}
+	}
+	return findings
+}
+
+// targetsOf returns the service and the middlewares of a router, with the middlewares that these include in turn.
+func (ns *namespace) targetsOf(router owned) (targets []target) {
+	seen := map[string]bool{}
+	add := func(name Name, from *group) {
+		t := ns.resolve(name, from)
+		if id := name.kind() + " " + t.id(); !seen[id] {
+			seen[id] = true
+			targets = append(targets, t)
+		}
+	}
+	own := ns.groupOf(router.name, router.container.Node)
+	if name, ok := referredName(router.name.protocol(), serviceKind, router.container.serviceOf(router.definition)); ok {
+		add(name, own)
+	}
+	for _, name := range router.usedMiddlewares() {
+		add(name, own)
+	}
+	for i := 0; i < len(targets); i++ {
+		if g := targets[i].group; g != nil {
+			for _, d := range g.definitions {
+				for _, name := range d.usedMiddlewares() {
+					add(name, g)
+				}
+			}
+		}
+	}
+	return targets
+}
+
+// examine returns a finding if Traefik cannot use the target of one of a router's references.
+func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
+	user := router.container
+	subject := fmt.Sprintf("the router %.128s of %s uses the %s %.128s", router.name.Short(), user, strings.TrimSuffix(t.name.kind(), "s"), t.name.Short())
+	// The fix copies the labels. Making the other container visible to Traefik would publish that container too.
+	copyFrom := func(definer string) string {
+		return fmt.Sprintf("copy the labels %.256s.* from %s to %s, and recreate %.128s", t.name, definer, user, user.Name)
+	}
+	switch {
+	case t.leftOut != nil:
+		definer := onNode(t.leftOut.ContainerName, t.leftOut.NodeName)
+		problem := subject + " of " + definer + ", which the discovery socket leaves out, so the router refuses every request"
+		return Finding{Problem: problem, Fix: copyFrom(definer), Severity: Refusal}, true
+	case t.isAmbiguous:
+		problem := subject + ", which " + ns.definersOf(t.name) + " define differently, so the router refuses every request"
+		fix := fmt.Sprintf("give the %.128s that the router is to use a name of its own, in its labels and in the labels of %s", t.name.Short(), user)
+		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
+	case t.group == nil || t.name.kind() != middlewareKind || !user.isEnabled:
+		return Finding{}, false
+	}
+	if slices.ContainsFunc(t.group.definitions, func(d owned) bool { return d.container.isConfigured() && d.container.isEnabled }) {
+		return Finding{}, false
+	}
+	i := slices.IndexFunc(t.group.definitions, func(d owned) bool { return d.container.isConfigured() })
+	if i < 0 {
+		return Finding{}, false
+	}
+	definer := t.group.definitions[i].container.String()
+	problem := subject + " of " + definer + ", which lacks traefik.enable=true and is ignored with exposedbydefault=false, " +
+		"so another router may serve its requests without that middleware"
+	return Finding{Problem: problem, Fix: copyFrom(definer)}, true
+}
+
+// conflictFindings reports the routers of running containers that are not served. It leaves out the containers without
+// labels for Traefik, which most installations do not expose.
+func (ns *namespace) conflictFindings(conflicts []conflict) (findings []Finding) {
+	for _, c := range conflicts {
+		loser, rival := c.lost.container, c.rival.container
+		if loser.State != Running || !loser.HasLabels {
+			continue
+		}
+		same := "rule"
+		if c.lost.name.protocol() == udpProtocol {
+			same = "entry point"
+		}
+		result := "serves neither"
+		if c.rival.group.has(ns.Self) {
+			result = "serves only the second"
+		}
+		f := Finding{Problem: fmt.Sprintf("the router %.128s of %s has the same %s as the router %.128s of %s, so this node's discovery socket %s",
+			c.lost.name.Short(), loser, same, c.rival.name.Short(), rival, result)}
+		switch rival.State {
+		case Running:
+			f.Fix = "give one of the routers another " + same + ", or give both containers the same label stellar.io/service if they are replicas"
+		case Stopped:
+			f.Fix = fmt.Sprintf("%s is stopped and keeps its route: if you no longer need that container, remove it", rival)
+		case Removed:
+			f.Fix = fmt.Sprintf("wait up to %.0f minutes: %s was removed, and keeps its route for that long in case it is created again", RemovalGrace.Minutes(), rival)
+		case Unreachable:
+			f.Fix = fmt.Sprintf("node %s is unreachable: if that machine is gone for good, type: stellar node rm %[1]s --force --dead", rival.NodeName)
+		}
+		findings = append(findings, f)
+	}
+	return findings
+}
+
+// ownerlessNotes reports the middlewares whose plain name refuses every request. A router in labels that uses such a
+// name has a finding of its own, but Traefik's static configuration and its files are not visible here.
+func (ns *namespace) ownerlessNotes() (notes []Finding) {
+	for _, name := range slices.Sorted(maps.Keys(ns.groups)) {
+		if name.kind() != middlewareKind || ns.ownerOf(name) != nil {
+			continue
+		}
+		notes = append(notes, Finding{
+			Problem:  fmt.Sprintf("%s define the middleware %.128s differently, so %.128[2]s@docker refuses every request on this node's discovery socket", ns.definersOf(name), name.Short()),
+			Fix:      "if Traefik's own files on this node use that name, give the middleware that they mean a name of its own",
+			Severity: Note,
+		})
+	}
+	return notes
+}
+
+// definersOf names two containers that define a name in different groups.
+func (ns *namespace) definersOf(name Name) string {
+	groups := ns.groups[name]
+	return groups[0].definitions[0].container.String() + " and " + groups[1].definitions[0].container.String()
+}
