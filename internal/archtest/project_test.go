@@ -5,33 +5,49 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/internal/project"
 )
 
 // placementUse matches the name of a placement's type, and a call that returns placements.
 var placementUse = regexp.MustCompile(`\.Placement\b|\.Placements\(`)
 
-// membershipReads returns the places where a file reads a field named Joined or Up.
-func membershipReads(file *ast.File) (places []token.Pos) {
-	calledOrAssigned := map[ast.Expr]bool{}
+// isMembershipField reports whether an expression names the field Joined or Up.
+func isMembershipField(e ast.Expr) bool {
+	if selector, ok := e.(*ast.SelectorExpr); ok {
+		qualifier, isName := selector.X.(*ast.Ident)
+		if isName && qualifier.Name == "api" { // api.Up is not a field.
+			return false
+		}
+		e = selector.Sel
+	}
+	name, ok := e.(*ast.Ident)
+	return ok && (name.Name == "Joined" || name.Name == "Up")
+}
+
+// membershipUses returns the places where a file reads or sets a field named Joined or Up.
+func membershipUses(file *ast.File) (places []token.Pos) {
+	called := map[ast.Expr]bool{}
 	for node := range ast.Preorder(file) {
 		switch n := node.(type) {
 		case *ast.CallExpr:
-			calledOrAssigned[n.Fun] = true
-		case *ast.AssignStmt:
-			for _, target := range n.Lhs {
-				calledOrAssigned[target] = true
+			called[n.Fun] = true
+		case *ast.KeyValueExpr:
+			if _, isField := n.Key.(*ast.Ident); isField && isMembershipField(n.Key) {
+				places = append(places, n.Pos())
 			}
 		case *ast.SelectorExpr:
-			qualifier, isName := n.X.(*ast.Ident)
-			isType := isName && qualifier.Name == "api"
-			isMembership := n.Sel.Name == "Joined" || n.Sel.Name == "Up"
-			if isMembership && !isType && !calledOrAssigned[n] {
+			if isMembershipField(n) && !called[n] {
 				places = append(places, n.Pos())
 			}
 		}
@@ -39,10 +55,68 @@ func membershipReads(file *ast.File) (places []token.Pos) {
 	return places
 }
 
+// blindQuestions returns the places where a file builds a project without the other machines' placements. The answers of
+// such a project only repeat the fields of one placement.
+func blindQuestions(file *ast.File) (places []token.Pos) {
+	for node := range ast.Preorder(file) {
+		call, ok := node.(*ast.CallExpr)
+		if !ok {
+			continue
+		}
+		function, ok := call.Fun.(*ast.SelectorExpr)
+		if !ok || !slices.Contains([]string{"Of", "On", "ForCommand", "ProjectOf"}, function.Sel.Name) {
+			continue
+		}
+		if slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return types.ExprString(arg) == "nil" }) {
+			places = append(places, call.Pos())
+		}
+	}
+	return places
+}
+
+// projectMethods lists the exported methods of project.Project. Each must answer a question of its callers in full.
+// Before you add a method, check that it is not a getter from which callers would build a rule of their own, such as
+// "has this machine joined?" or "is the project up elsewhere?".
+var projectMethods = []string{
+	"AcceptingJoin", "Change", "Connect", "ContainerVerdict", "CopiesOf", "ExternalNamesake", "FirstRecord", "Has", "HomeOf",
+	"IsActive", "IsFirstJoin", "JoinsByNetwork", "MarksJoin", "MayShareNetworks", "MaySplit", "Members", "NeedsJoin",
+	"OnlyElsewhere", "OnlyGuestsElsewhere", "Peers", "RecordPredatesSplit", "Split", "StoppedDataOn", "Verdict", "WantsReplicaOn",
+}
+
+func TestProjectHasNoGetters(t *testing.T) {
+	var methods []string
+	for method := range reflect.TypeFor[project.Project]().Methods() {
+		methods = append(methods, method.Name)
+	}
+	if diff := cmp.Diff(projectMethods, methods); diff != "" {
+		t.Errorf("read the comment of projectMethods (-listed +found):\n%s", diff)
+	}
+}
+
+// TestCopiedProjectRulesAreFound gives the checks of TestOneRuleForProjects some ways to copy a rule.
+func TestCopiedProjectRulesAreFound(t *testing.T) {
+	for statement, want := range map[string]int{
+		"_ = p.Own.Joined": 1,
+		"own.Up = true":    1,
+		"_ = api.PlacementChange{Joined: isSplit}":    1,
+		"_ = project.Of(p, nil).Split()":              1,
+		"_ = file.ProjectOf(name, nil).Split()":       1,
+		"_ = project.Of(p, all).Split(); engine.Up()": 0,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+statement+"}", parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(membershipUses(file)) + len(blindQuestions(file)); got != want {
+			t.Errorf("%s: got %d findings, want %d", statement, got, want)
+		}
+	}
+}
+
 // TestOneRuleForProjects keeps other packages from deciding which machines share a project. Such a decision needs the
 // fields Joined and Up of a placement. The test goes by names, so it covers only the packages that handle placements.
 func TestOneRuleForProjects(t *testing.T) {
-	readsInOwner := 0
+	usesInOwner := 0
 	for _, p := range packages(t) {
 		name := strings.TrimPrefix(p.ImportPath, module+"/")
 		if matches(name, "api/...", "ipam/...") { // These packages transport and replicate the fields.
@@ -50,7 +124,7 @@ func TestOneRuleForProjects(t *testing.T) {
 		}
 		files := token.NewFileSet()
 		handlesPlacements := slices.Contains(p.Imports, module+"/internal/project")
-		var reads []token.Pos
+		var uses []token.Pos
 		for _, base := range p.GoFiles {
 			path := filepath.Join(root, name, base)
 			text, readErr := os.ReadFile(path)
@@ -59,19 +133,19 @@ func TestOneRuleForProjects(t *testing.T) {
 				t.Fatal(err)
 			}
 			handlesPlacements = handlesPlacements || placementUse.Match(text)
-			reads = append(reads, membershipReads(file)...)
+			uses = append(uses, slices.Concat(membershipUses(file), blindQuestions(file))...)
 		}
 		switch {
 		case !handlesPlacements:
 		case matches(name, "internal/project/..."):
-			readsInOwner += len(reads)
+			usesInOwner += len(uses)
 		default:
-			for _, place := range reads {
-				t.Errorf("%s reads the field Joined or Up; ask internal/project instead", files.Position(place))
+			for _, place := range uses {
+				t.Errorf("%s uses the field Joined or Up, or a project without placements; let internal/project decide instead", files.Position(place))
 			}
 		}
 	}
-	if readsInOwner == 0 {
+	if usesInOwner == 0 {
 		t.Error("the test does not even find the rule in internal/project")
 	}
 }

@@ -1,5 +1,5 @@
 // Package project decides which machines share a compose project, and where its services belong. It does no I/O. Both
-// the agent and the CLI use it. Read project.go first, and then verdict.go.
+// the agent and the CLI use it. Read project.go first, and then verdict.go and command.go.
 //
 // Its input is a list of api.Placement, each of which describes one project name on one machine. Machines may use the
 // same name by coincidence; machines that use the same project name are called namesakes. A namesake is a member of
@@ -13,7 +13,6 @@
 package project
 
 import (
-	"cmp"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -28,6 +27,11 @@ type Project struct {
 	namesakes []api.Placement // all other machines that use the project's name
 	members   []api.Placement // the other members; empty if this machine is not a member
 	peers     []api.Placement // see Peers
+
+	// ForCommand sets the remaining fields.
+	command     Command
+	stored      api.Placement   // this machine's placement before the command
+	formerPeers []api.Placement // the peers before the command
 }
 
 // Local returns the local machine's placement of the named project. If the list has no such placement, only Project and
@@ -67,31 +71,6 @@ func Of(own api.Placement, all []api.Placement) Project {
 	p.peers = filter(p.members, mayHaveServices)
 	if own.Joined && len(p.members) == 0 {
 		p.peers = filter(p.namesakes, func(other api.Placement) bool { return mayHaveServices(other) && !isRunning(other) })
-	}
-	return p
-}
-
-// Command holds the information about a project that comes from the command line and the compose files.
-type Command struct {
-	Join        bool     // The user has passed --join.
-	Networks    []string // the Stellar networks of the project's services
-	OwnNetworks bool     // At least one of the project's networks is not external.
-}
-
-// ForCommand returns the project as it will be once the compose command c has run on this machine.
-//
-// The command may make this machine share the project with other machines that use the same project name. Normally that
-// requires --join. If all of the project's networks are external, it is enough that another machine runs the project in
-// one of them.
-func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
-	own.Networks = slices.Concat(own.Networks, c.Networks)
-	p := Of(own, all)
-	joinsByNetwork := !c.OwnNetworks && slices.ContainsFunc(p.namesakes, sharesNetworkWith(own))
-	switch {
-	case c.Join, joinsByNetwork:
-		return p.afterJoin()
-	case !isDeclared(own):
-		p.members, p.peers = nil, nil
 	}
 	return p
 }
@@ -143,21 +122,12 @@ func (p Project) Split() bool { return p.Own.Joined || len(p.peers) > 0 }
 // never split either, so the caller need not read the compose files to find out.
 func (p Project) MaySplit() bool { return p.Own.Joined || len(p.namesakes) > 0 }
 
-// HasJoined reports whether this machine's record of the project is marked as joined. The mark means that this machine
-// shares the project with other machines, or once did.
-func (p Project) HasJoined() bool { return p.Own.Joined }
+// RecordMatters reports whether this machine's record tells other machines where services and their data are, or once
+// did. Stellar deletes such a record only when the user asks for that.
+func RecordMatters(record api.Placement) bool { return record.Joined && mayHaveServices(record) }
 
 // IsActive reports whether this machine has a subnet or an address for the project.
 func (p Project) IsActive() bool { return p.Own.Up || isRunning(p.Own) }
-
-// JoinedElsewhere looks for another machine on which a project with this name is marked as joined and has services. It
-// returns the machine's name, or "" if there is none.
-func (p Project) JoinedElsewhere() string {
-	return cmp.Or(nodesOf(filter(filter(p.namesakes, isJoined), mayHaveServices))...)
-}
-
-// UpElsewhere returns the name of another machine that runs the project in the project's own networks, or "".
-func (p Project) UpElsewhere() string { return cmp.Or(nodesOf(filter(p.namesakes, isUp))...) }
 
 // KeepsNetworks reports whether the cluster would keep the project's unused networks if only the given placements
 // remained. It mirrors the rule in package ipam.
@@ -174,8 +144,10 @@ func isRunning(p api.Placement) bool { return len(p.Running) > 0 }
 func isDeclared(p api.Placement) bool { return p.Joined || p.Up }
 
 // mayHaveServices reports whether services may be assigned to a machine. It is true for a machine without a record,
-// whose stopped services are unknown.
-func mayHaveServices(p api.Placement) bool { return len(p.Services) > 0 || !p.Recorded }
+// whose stopped services are unknown, and for a machine that only has the data of a stopped container.
+func mayHaveServices(p api.Placement) bool {
+	return len(p.Services) > 0 || len(p.Volumes) > 0 || !p.Recorded
+}
 
 func sharesNetworkWith(a api.Placement) func(api.Placement) bool {
 	return func(b api.Placement) bool {

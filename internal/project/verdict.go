@@ -29,14 +29,6 @@ func (p Project) OnlyElsewhere(service string) bool {
 	return !p.Has(service) && len(p.HomeOf(service)) > 0
 }
 
-// Inherits reports whether an existing local container is reason enough to assign its service to this machine. Callers
-// use it to build the initial list of services when this machine has not recorded one yet.
-func (p Project) Inherits(service string) bool {
-	// If the service is already assigned to another machine, the local container may be just a leftover from before the
-	// project moved to Stellar. So count the container only if the project already uses Stellar's networks here.
-	return len(p.HomeOf(service)) == 0 || p.Own.Up || slices.Contains(p.Own.Running, service)
-}
-
 // Service describes a service that is about to start on this machine.
 type Service struct {
 	Name string
@@ -75,12 +67,16 @@ func (p Project) ContainerVerdict(c workload.Container) workload.Verdict {
 	if !p.Own.Recorded {
 		p.Own.Services = nil // The list is only inferred from the running containers.
 	}
-	s := Service{Name: c.Service, KeepsData: len(c.WritableMounts) > 0}
+	return p.Verdict(Service{Name: c.Service, FormerNames: p.formerNames(c), KeepsData: len(c.WritableMounts) > 0})
+}
+
+// formerNames returns the services for which the container's mounts are recorded; see Service.FormerNames.
+func (p Project) formerNames(c workload.Container) (names []string) {
 	storage := cmp.Or(p.Own.Source, &api.ProjectSource{}).Storage
 	for _, source := range c.WritableMounts {
-		s.FormerNames = append(s.FormerNames, storage[workload.StorageName(source)])
+		names = append(names, storage[workload.StorageName(source)])
 	}
-	return p.Verdict(s)
+	return names
 }
 
 // trustsClaimsOn reports whether to believe other machines that claim the service as their own. Believing a wrong claim

@@ -36,13 +36,14 @@ func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	now := newLocalServices(c.Plan, c.Line, all)
+	now.resolve(c.Local.command)
 	for _, name := range unclaimed {
 		if err := c.refuseRivalClaim(name, now); err != nil {
-			return cmp.Or(cl.ChangePlacement(ctx, c.withdrawal()), err)
+			return cmp.Or(cl.ChangePlacement(ctx, c.withdrawal(now)), err)
 		}
 	}
 	if now.Split() && !c.Local.Split() {
-		return cl.ChangePlacement(ctx, api.PlacementChange{Project: c.Plan.Project, Joined: true})
+		return cl.ChangePlacement(ctx, now.project.Change())
 	}
 	return nil
 }
@@ -71,10 +72,9 @@ func (c *Cluster) refuseRivalClaim(service string, now *LocalServices) error {
 }
 
 // withdrawal returns a change that resets this machine's service list to its state before the command.
-func (c *Cluster) withdrawal() api.PlacementChange {
-	own := c.before.Own
-	return api.PlacementChange{
-		Project: c.Plan.Project, Replace: true, Joined: true,
-		Add: own.Services, Named: own.Named, Volumes: filter(own.Services, c.Local.keepsData), Remove: own.Removed,
-	}
+func (c *Cluster) withdrawal(now *LocalServices) api.PlacementChange {
+	own, change := c.before.Own, now.project.Change()
+	change.Replace, change.Add, change.Named, change.Remove = true, own.Services, own.Named, own.Removed
+	change.Volumes = filter(own.Services, c.Local.keepsData)
+	return change
 }

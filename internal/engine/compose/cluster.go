@@ -85,7 +85,7 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 // project's own networks. A network of another project needs a separate request, because the node must join that
 // project to get a subnet.
 func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
-	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Local.Split()}
+	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Local.project.MayShareNetworks()}
 	if c.Namespace == dockerstate.Namespace {
 		// Use nerdctl's containerd namespace even for Docker, so that machines with nerdctl can join the project. Docker's
 		// containers can still use the networks (see admits).

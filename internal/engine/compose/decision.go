@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
@@ -73,7 +74,8 @@ func (s *LocalServices) decide() (d decision, err error) {
 	if len(named) < len(s.line.Services()) { // A named service does not exist. Let Docker or nerdctl report it.
 		return decision{services: named}, nil
 	}
-	if len(named) > 0 && s.recordPredatesSplit() {
+	d.change = s.project.Change()
+	if len(named) > 0 && s.project.RecordPredatesSplit() {
 		s.own.Services, s.own.Named, d.change.Replace = nil, nil, true
 	}
 	services, skipped, err := s.choose(named)
@@ -81,6 +83,7 @@ func (s *LocalServices) decide() (d decision, err error) {
 		return d, err
 	}
 	d.services = union(services)
+	s.explainNamesake(&d)
 	if line := s.elsewhere(); line != "" && s.line.Verb != "run" {
 		d.note("%s", line)
 	}
@@ -89,33 +92,23 @@ func (s *LocalServices) decide() (d decision, err error) {
 	return d, nil
 }
 
-// requireJoin keeps this machine from joining a project by accident. If other machines already share a project with the
-// same name, the user must pass --join once. Until then, requireJoin returns an error.
+// requireJoin keeps this machine from joining a project by accident. If other machines have a project with the same
+// name, the user must pass --join once. Until then, requireJoin returns an error.
 func (s *LocalServices) requireJoin() error {
-	node := s.project.JoinedElsewhere()
-	if node == "" || s.Split() || !s.hasOwnNetworks() {
+	node := s.project.NeedsJoin()
+	if node == "" {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "%w: %s has services on %s", ipam.ErrProjectElsewhere, s.plan.Project, node).
-		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes")
-}
-
-// recordPredatesSplit reports whether this machine's saved service list dates from before the project was split across
-// machines. That is the case after these steps:
-//  1. This machine ran the project alone.
-//  2. The user took the project down.
-//  3. The user now passes --join for the first time.
-//
-// Such a list is out of date, because it may still include services that are now meant for other machines.
-func (s *LocalServices) recordPredatesSplit() bool {
-	joinsNow := s.line.Switch("join") && !s.project.HasJoined() && s.Split()
-	return joinsNow && s.own.Recorded && !s.project.IsActive()
+	hint := "add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes"
+	if network := s.networkToConnect(); network != "" {
+		hint = "to keep unrelated projects apart, first type `stellar docker connect " + runline.Quote(network) + "`; to make them one project, add --join"
+	}
+	return api.Errorf(api.CodeConflict, "%w: %s has services on %s", ipam.ErrProjectElsewhere, s.plan.Project, node).WithHint(hint)
 }
 
 // choose returns the services to start on this machine. It also returns the candidates that it considered, so that the
 // caller can tell the user which services were skipped.
 func (s *LocalServices) choose(named []string) (services, candidates []string, err error) {
-	joinsNow := !s.project.HasJoined() && (s.line.Switch("join") || !s.hasOwnNetworks())
 	switch {
 	case !s.Split():
 		return s.plan.Services(named, !s.line.Switch("no-deps")), nil, nil
@@ -124,7 +117,7 @@ func (s *LocalServices) choose(named []string) (services, candidates []string, e
 	case s.ByProfiles():
 		services, err = s.chooseByProfiles()
 		return services, slices.Concat(s.enabled, s.own.Running), err
-	case joinsNow && len(s.own.Services) == 0:
+	case s.project.IsFirstJoin() && len(s.own.Services) == 0:
 		return s.plan.Services(nil, false), nil, nil
 	}
 	all := s.plan.Services(nil, false)
@@ -185,6 +178,9 @@ func (s *LocalServices) mayAdoptUnasked(service string) bool {
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false
 	}
+	if len(s.project.StoppedDataOn(service)) > 0 {
+		return false
+	}
 	return !s.peersUnknown() && !slices.Contains(s.own.Removed, service)
 }
 
@@ -201,6 +197,9 @@ func (s *LocalServices) explainSkipped(d *decision, skipped []string) {
 			d.note("Service %s mounts the data of %s, which is no longer in the compose file. To replace %[2]s, type: stellar compose up -d --remove-orphans", name, former)
 		case former != "":
 			d.note("Service %s looks like the new name of %s, whose data is on %s. Update the file there, and type there: stellar compose up -d --remove-orphans", name, former, s.homeOf(name))
+		case len(s.project.StoppedDataOn(name)) > 0:
+			d.note("Service %s has a stopped container with data on %s. Start it there, or start it here without that data: stellar compose up -d %[1]s",
+				name, strings.Join(s.project.StoppedDataOn(name), " and "))
 		default:
 			unplaced = append(unplaced, name)
 		}
@@ -242,6 +241,5 @@ func (s *LocalServices) place(d *decision, named []string) {
 	if !s.own.Recorded {
 		placed = slices.Concat(placed, s.own.Services)
 	}
-	d.change.Project, d.change.Joined = s.plan.Project, s.Split()
 	d.change.Add, d.change.Named, d.change.Volumes = placed, named, filter(placed, s.keepsData)
 }

@@ -194,7 +194,7 @@ func (s *LocalServices) nothingToJoin(existing []api.Network) []string {
 	}
 	var others []string
 	for _, p := range s.all {
-		inUse := len(p.Services) > 0 || project.Of(p, nil).IsActive()
+		inUse := len(p.Services) > 0 || project.Of(p, s.all).IsActive()
 		if p.Project != s.plan.Project && inUse {
 			others = append(others, p.Project+" on "+p.Node)
 		}

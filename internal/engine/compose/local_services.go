@@ -23,6 +23,7 @@ type LocalServices struct {
 	enabled    []string // the services that have an enabled profile, or no profile at all
 	leftovers  []string // recorded services that were deleted from the compose file but keep their containers
 
+	command project.Command
 	project project.Project
 	own     *api.Placement  // points to project.Own
 	all     []api.Placement // the placements of all projects in the cluster
@@ -39,15 +40,24 @@ func newLocalServices(plan *Plan, line *Line, all []api.Placement) *LocalService
 	for _, n := range need.Networks {
 		command.Networks = append(command.Networks, n.Name)
 	}
-	s.project = project.ForCommand(project.Local(plan.Project, all), all, command)
-	s.own = &s.project.Own
+	s.resolve(command)
 	return s
 }
 
+// resolve works out which machines share the project once the command has run.
+func (s *LocalServices) resolve(command project.Command) {
+	s.command, s.project = command, project.ForCommand(project.Local(s.plan.Project, s.all), s.all, command)
+	s.own = &s.project.Own
+}
+
 // LocalServicesOf returns a project's LocalServices. Use it outside `stellar compose`, where there is no compose
-// command line.
+// command line. So the result shows the machines that share the project now, and predicts no join.
 func LocalServicesOf(plan *Plan, all []api.Placement) *LocalServices {
-	return newLocalServices(plan, &Line{}, all)
+	s := newLocalServices(plan, &Line{}, all)
+	if s.project.JoinsByNetwork() {
+		s.project = project.Of(*s.own, all)
+	}
+	return s
 }
 
 func (s *LocalServices) hasOwnNetworks() bool {

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/project"
@@ -47,15 +48,22 @@ func AnySplit(all []api.Placement) bool {
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
 	c.Local = newLocalServices(c.Plan, c.Line, all)
 	c.Local.offline = offline
+	if err := c.tellNamesakesApart(ctx); err != nil {
+		return err
+	}
 	changesRecord := c.Line.Creates() || c.Line.Verb == "down" || c.Line.Verb == OverrideVerb
 	needsServices := c.Local.Split() || changesRecord
 	if c.Local.own.Recorded || !needsServices {
 		return nil
 	}
 	// No services are recorded, perhaps because an earlier release started the project. Infer the services from the
-	// existing containers.
+	// existing containers. Stopped containers count too, because `up` without service names starts them.
 	existing, err := c.Services(ctx)
-	c.Local.own.Services = filter(union(existing), c.Local.project.Inherits)
+	var containers []project.Container
+	for _, service := range existing {
+		containers = append(containers, project.Container{Container: workload.Container{Service: service}})
+	}
+	c.Local.own.Services = c.Local.project.FirstRecord(containers).Add
 	return err
 }
 
@@ -167,7 +175,7 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 // Normally c.Record runs after steps that may need a Raft leader. Calling it first saves the user's choice even if the
 // cluster has no leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
-	if len(copies) == 0 || !c.Local.project.HasJoined() || c.Line.Switch("dry-run") {
+	if len(copies) == 0 || c.Local.project.MarksJoin() || c.Line.Switch("dry-run") {
 		return nil
 	}
 	existing, err := c.Services(ctx)
@@ -210,14 +218,15 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 // forget records that the given services no longer belong to this machine, as after `down SERVICE…`.
 func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []string) {
 	own := *c.Local.own
-	change := api.PlacementChange{Project: c.Plan.Project, Joined: c.Local.Split(), Remove: slices.DeleteFunc(slices.Clone(services), func(name string) bool { return !c.Local.has(name) })}
+	change := c.Local.project.Change()
+	change.Remove = filter(services, c.Local.has)
 	if !own.Recorded {
 		// The agent has no service list for this project, for example because an earlier release started it. Locate has
 		// inferred the list from the containers. Save it now, so that the remaining services stay assigned to this
 		// machine.
 		change.Add = own.Services
 	}
-	recordsJoin := c.Local.Split() && own.Recorded && !c.Local.project.HasJoined()
+	recordsJoin := own.Recorded && c.Local.project.MarksJoin()
 	if len(change.Add)+len(change.Remove) == 0 && !recordsJoin {
 		return
 	}

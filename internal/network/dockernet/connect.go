@@ -3,9 +3,9 @@ package dockernet
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
@@ -20,10 +20,7 @@ type Candidate struct {
 	api.DockerNetwork
 	Changed  bool // the network is not connected yet, or its connection is suspended
 	Internal bool
-	// Project is the compose project that has created the network, if any. Services lists the project's services that have a
-	// container on this machine.
-	Project  string
-	Services []string
+	Project  string // the compose project that has created the network, if any
 	// Members maps the IDs of the running containers that need an address to their names.
 	Members map[string]string
 }
@@ -42,24 +39,28 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 //
 // On failure, no connection has changed. On success, the caller can call undo to restore the earlier connections.
 //
-// Connect also cancels any earlier requests for Stellar to manage these networks. undo does not restore those requests.
-func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
-	// Once the job has started, wait for it even if ctx ends, because the caller needs the undo function.
-	done := make(chan struct{})
-	job := func(context.Context) {
-		defer close(done)
+// Connect also cancels any earlier requests for Stellar to manage these networks, and undo restores them.
+func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func(context.Context) error, err error) {
+	err = k.runJob(ctx, func() (err error) {
 		undo, err = k.recordConnections(ctx, call)
-	}
+		return err
+	})
+	return undo, err
+}
+
+// runJob runs job on the goroutine of Run. Once the job has started, runJob waits for it even if ctx ends, because the
+// caller must learn what has changed.
+func (k *Keeper) runJob(ctx context.Context, job func() error) error {
+	done := make(chan error)
 	select {
-	case k.jobs <- job:
-		<-done
-		return undo, err
+	case k.jobs <- func(context.Context) { done <- job() }:
+		return <-done
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
 }
 
-func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnection) (undo func() error, err error) {
+func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnection) (undo func(context.Context) error, err error) {
 	cluster, h, err := k.observeForConnect(ctx, call)
 	if err != nil {
 		return nil, err
@@ -69,31 +70,51 @@ func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnectio
 		return nil, err
 	}
 	// Cancel earlier requests to manage these networks. Otherwise the requests would apply again after a disconnection.
-	err = k.store.update(func(all records) {
-		for _, s := range call.Networks {
-			if r, known := all[s.Name]; known {
-				r.Obstacle = cmp.Or(r.Obstacle, revertedObstacle)
-				all[s.Name] = r
-			}
+	var requested []string
+	for _, s := range call.Networks {
+		if r, known := k.store.records()[s.Name]; known && r.Obstacle == "" {
+			requested = append(requested, s.Name)
 		}
-	})
-	if err != nil {
+	}
+	if err := k.setObstacle(requested, revertedObstacle); err != nil {
 		return nil, err
 	}
-	restore := func(all connections) {
-		for _, s := range call.Networks {
-			delete(all, s.Name)
-			if c, existed := before[s.Name]; existed {
-				all[s.Name] = c
-			}
-		}
-	}
+	restoreRequests := func() error { return k.setObstacle(requested, "") }
 	err = k.changeConnections(func(all connections) {
 		for _, s := range call.Networks {
 			all[s.Name] = connection{Network: s.Network, Cluster: cluster.ID, Seen: h.networks[s.Name].isolation()}
 		}
 	})
-	return func() error { return k.changeConnections(restore) }, err
+	if err != nil {
+		return nil, errors.Join(err, restoreRequests())
+	}
+	return func(ctx context.Context) error {
+		err := k.changeConnections(func(all connections) {
+			for _, s := range call.Networks {
+				delete(all, s.Name)
+				if c, existed := before[s.Name]; existed {
+					all[s.Name] = c
+				}
+			}
+		})
+		if err != nil || len(requested) == 0 {
+			return err
+		}
+		defer k.Changed()
+		return k.runJob(ctx, restoreRequests)
+	}, nil
+}
+
+// setObstacle sets the field Obstacle in the records of the named Docker networks.
+func (k *Keeper) setObstacle(names []string, obstacle string) error {
+	return k.store.update(func(all records) {
+		for _, name := range names {
+			if r, known := all[name]; known {
+				r.Obstacle = obstacle
+				all[name] = r
+			}
+		}
+	})
 }
 
 // changeConnections saves a change of the connections, notifies the agent, and schedules a maintenance round.
@@ -155,7 +176,7 @@ func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h
 			DockerNetwork: h.describe(spec.Name), Changed: all.active(cluster)[spec.Name] != spec.Network,
 			Internal: current.Internal, Project: current.Labels[composeProjectLabel], Members: h.needingAddress(current),
 		}
-		c.State, c.Network, c.Services = api.DockerConnected, spec.Network, h.servicesOf(c.Project)
+		c.State, c.Network = api.DockerConnected, spec.Network
 		list = append(list, c)
 	}
 	return list, nil
@@ -237,23 +258,9 @@ func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all conn
 func (h host) needingAddress(n network) map[string]string {
 	names := map[string]string{}
 	for _, c := range h.members(n) {
-		declines := slices.Contains([]string{"false", "none"}, c.labels["stellar.io/network"])
-		if c.running && !declines {
+		if c.running && !c.declinesStellar() {
 			names[c.id] = c.name
 		}
 	}
 	return names
-}
-
-// servicesOf returns the sorted services of a compose project that have a container, running or not.
-func (h host) servicesOf(project string) []string {
-	services := map[string]bool{}
-	for _, c := range h.containers {
-		// Check the one-off label, because a container can inherit the project and service labels from an image that compose built.
-		isReplica := strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false")
-		if isReplica && c.labels[composeProjectLabel] == project {
-			services[c.labels["com.docker.compose.service"]] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(services))
 }

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
 )
 
 var _ server.DockerConnector = (*Backend)(nil)
@@ -60,16 +61,14 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 	if err := p.Manager.refuseCandidates(candidates); err != nil {
 		return none, err
 	}
-	var plan connectPlan
+	c := connector{Backend: b, parts: p, call: call, candidates: candidates}
 	if !call.ForCompose {
-		if plan, err = planConnect(candidates, call.Join, p.Manager.latest(), p.Manager.Placements()); err != nil {
+		if err := c.makePlan(ctx); err != nil {
 			return none, err
 		}
 	}
-	c := connector{Backend: b, parts: p, call: call, candidates: candidates, plan: plan}
 	if !call.DryRun {
-		if err := c.apply(ctx); err != nil {
-			c.undo(ctx)
+		if err := c.applyOrUndo(ctx); err != nil {
 			return none, err
 		}
 	}
@@ -124,69 +123,95 @@ type connector struct {
 	parts      *Parts
 	call       api.DockerConnection
 	candidates []dockernet.Candidate
+	projects   []string // the compose projects that the call affects
 	plan       connectPlan
 	undoSteps  []func(context.Context) error
+}
+
+func (c *connector) makePlan(ctx context.Context) error {
+	containers, err := c.Docker.AffectedContainers(ctx, c.call, c.candidates)
+	if err != nil {
+		return err
+	}
+	m := c.parts.Manager
+	r := connectRequest{candidates: c.candidates, containers: containers, join: c.call.Join, networks: m.latest(), placements: m.Placements()}
+	c.parts.View(func(s *ipam.State) {
+		self, _ := s.Node(c.ID)
+		r.node = self.Name
+	})
+	if c.plan, err = planConnect(r); err != nil {
+		return err
+	}
+	c.projects = r.affectedProjects()
+	c.parts.View(func(s *ipam.State) { c.plan.notices = append(c.plan.notices, namesakeNotices(s, c.ID, r, c.plan)...) })
+	return nil
+}
+
+// applyOrUndo carries out the plan. After a failure it reverses the completed steps, even if the caller is gone.
+func (c *connector) applyOrUndo(ctx context.Context) error {
+	m := c.parts.Manager
+	thaw := m.projects.Freeze(c.projects)
+	defer m.notifyAgent() // The agent may now record the services that have started meanwhile.
+	defer thaw()
+	err := c.apply(ctx)
+	if err != nil {
+		return c.explainLeftovers(err, c.undo(ctx))
+	}
+	return nil
 }
 
 func (c *connector) apply(ctx context.Context) error {
 	m := c.parts.Manager
 	for _, spec := range c.plan.projects {
-		up, err := c.UpProject(ctx, spec)
-		if api.CodeOf(err) == api.CodeNoLeader {
-			return api.Errorf(api.CodeNoLeader, "cannot join the Stellar network %s: %v", spec.Networks[0].Name, err).
-				WithHint("repeat the command when `stellar status` shows a leader")
-		}
-		if err != nil {
+		if err := c.joinNetwork(ctx, spec); err != nil {
 			return err
-		}
-		c.plan.notices = append(c.plan.notices, up.Notices...)
-		for _, network := range up.Added {
-			c.undoSteps = append(c.undoSteps, func(ctx context.Context) error {
-				_, err := c.downProject(ctx, c.parts, spec.Name, []string{network})
-				return err
-			})
 		}
 	}
 	// Check the capacity again, because a new network gets smaller subnets if the cluster's range is nearly full.
 	if err := m.refuseCandidates(c.candidates); err != nil {
 		return err
 	}
-	for _, change := range c.plan.placements {
-		before := m.Projects().Project(change.Project)
-		if err := c.ChangePlacement(ctx, change); err != nil {
-			return err
-		}
-		if !before.Recorded {
-			c.undoSteps = append(c.undoSteps, func(ctx context.Context) error {
-				return c.ChangePlacement(ctx, api.PlacementChange{Project: change.Project, Forget: true})
-			})
-		}
-	}
 	restore, err := c.Docker.Connect(ctx, c.call)
 	if err != nil {
 		return err
 	}
 	c.undoSteps = append(c.undoSteps, func(ctx context.Context) error {
-		restoreErr := restore()
-		_, err := c.parts.DockerEndpoints(ctx) // The containers must release their addresses before the node can leave.
-		return errors.Join(restoreErr, err)
+		if err := restore(ctx); err != nil {
+			return err
+		}
+		return c.awaitReleased(ctx)
 	})
-	if err := c.awaitAttached(ctx); err != nil {
+	if err := cmp.Or(c.awaitAttached(ctx), ctx.Err()); err != nil {
+		return err
+	}
+	// Record the projects last. Other machines copy the mark of a join, so this step cannot be undone.
+	if err := m.changePlacements(context.WithoutCancel(ctx), c.plan.placements...); err != nil {
 		return err
 	}
 	c.Docker.Await(ctx, "") // After this round, `stellar check` no longer reports the problems that the call has fixed.
 	return nil
 }
 
-// undo reverses the steps of a failed apply, even if the caller is gone.
-func (c *connector) undo(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), usableTimeout)
-	defer cancel()
-	for _, step := range slices.Backward(c.undoSteps) {
-		if err := step(ctx); err != nil {
-			c.parts.Manager.cfg.Logger.Warn("cannot undo a step of a failed connection of Docker networks", "err", err)
-		}
+// joinNetwork creates or joins the one Stellar network of spec.
+func (c *connector) joinNetwork(ctx context.Context, spec api.ProjectSpec) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
+	name := spec.Networks[0].Name
+	if before := c.parts.Manager.latest().network(name); !before.joinedFor(spec.Name) {
+		c.undoSteps = append(c.undoSteps, func(ctx context.Context) error { return c.leaveNetwork(ctx, spec.Name, name, before.Name == "") })
+	}
+	// Ignore cancellation. An abandoned proposal could be committed after the undo step has run.
+	up, err := c.UpProject(context.WithoutCancel(ctx), spec)
+	if api.CodeOf(err) == api.CodeNoLeader {
+		hint := "repeat the command when `stellar status` shows a leader"
+		if errors.Is(err, raftstore.ErrUnknownOutcome) {
+			hint += "; this machine may get a subnet nevertheless, which `" + c.disconnectCommand() + "` frees"
+		}
+		return api.Errorf(api.CodeNoLeader, "cannot join the Stellar network %s: %v", name, err).WithHint(hint)
+	}
+	c.plan.notices = append(c.plan.notices, up.Notices...)
+	return err
 }
 
 // awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then waits up

@@ -3,7 +3,6 @@ package networks
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -18,6 +17,16 @@ import (
 // project, because compose allows no leading underscore.
 func standaloneProject(network string) string { return "_" + network }
 
+// connectRequest holds the input of planConnect.
+type connectRequest struct {
+	candidates []dockernet.Candidate
+	containers []dockernet.Container // see dockernet.Keeper.AffectedContainers
+	join       bool
+	node       string // this node's name
+	networks   Plan
+	placements []api.Placement
+}
+
 // connectPlan lists the cluster changes that are required to connect Docker networks.
 type connectPlan struct {
 	projects   []api.ProjectSpec
@@ -26,72 +35,63 @@ type connectPlan struct {
 }
 
 // planConnect decides which Stellar networks this node creates or joins, and which compose services it records. It is pure.
-func planConnect(candidates []dockernet.Candidate, join bool, plan Plan, placements []api.Placement) (out connectPlan, err error) {
-	for _, c := range candidates {
-		n := plan.network(c.Network)
-		exists := n.Name != ""
-		if exists && n.Project.Name == "" {
-			continue // Every node has a subnet in an operator's network.
+func planConnect(r connectRequest) (out connectPlan, err error) {
+	for _, c := range r.candidates {
+		if err := out.planNetwork(r, c); err != nil {
+			return connectPlan{}, err
 		}
-		owner := cmp.Or(n.Project.Name, c.Project, standaloneProject(c.Network))
-		own := project.Local(owner, placements)
-		if n.joinedFor(owner) {
-			own.Up = true // Until now, the node may have used this network only on behalf of other projects.
-		}
-		shared := project.ForCommand(own, placements, project.Command{Join: join, OwnNetworks: true})
-		elsewhere := cmp.Or(shared.UpElsewhere(), shared.JoinedElsewhere())
-		// Treat a manually created network as external, unless its name follows compose's pattern PROJECT_NETWORK.
-		belongsToCompose := c.Project != "" || strings.HasPrefix(c.Name, owner+"_")
-		takesPart := shared.HasJoined() || n.joinedFor(owner)
-		needsJoin := belongsToCompose && elsewhere != "" && !takesPart
-		if needsJoin && !join {
-			return out, api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, owner, elsewhere).
-				WithHint("to share the network between the machines: " + api.HintRepeat("--join"))
-		}
-		definition := api.ProjectNetwork{Name: c.Network, Internal: c.Internal}
-		if exists {
-			definition = api.ProjectNetwork(n.Definition(n.Access))
-		}
-		// Use nerdctl's namespace, as `stellar compose up` does. This lets both Docker and nerdctl machines join.
-		out.projects = append(out.projects, api.ProjectSpec{
-			Name: owner, Namespace: defaultNamespace, Docker: true, Join: join || takesPart || !belongsToCompose,
-			Networks: []api.ProjectNetwork{definition},
-		})
-		switch standalone := standaloneProject(c.Network); {
-		case !c.Changed || owner == standalone:
-		case owner == c.Project:
-			out.place(c, shared)
-		default:
-			// This node does not run the project that owns the network, so record that it uses the network as an
-			// external network. Otherwise the project would seem to run here, and the next `up` on the project's real
-			// node would need --join.
-			out.placements = append(out.placements, api.PlacementChange{Project: standalone, Uses: []string{owner}})
+	}
+	for _, name := range r.affectedProjects() {
+		if err := out.planProject(r, name); err != nil {
+			return connectPlan{}, err
 		}
 	}
 	return out, nil
 }
 
-// place plans to assign the compose services in the Docker network c to this node. The agents rely on these assignments
-// to recognize a container that runs on the wrong node.
-//
-// A service can have a container here although it is already assigned to other nodes. Such a service keeps its
-// assignment, and the user gets a notice.
-func (p *connectPlan) place(c dockernet.Candidate, shared project.Project) {
-	if slices.ContainsFunc(p.placements, func(change api.PlacementChange) bool { return change.Project == c.Project }) {
-		return
+// ownerOf returns the project that owns the Stellar network of c, or will own it. The result is "" for an operator's
+// network.
+func (r connectRequest) ownerOf(c dockernet.Candidate) string {
+	if n := r.networks.network(c.Network); n.Name != "" {
+		return n.Project.Name
 	}
-	change := api.PlacementChange{Project: c.Project, Joined: shared.Split()}
-	for _, service := range c.Services {
-		switch nodes := shared.HomeOf(service); {
-		case shared.Own.Recorded && shared.Has(service):
-		case len(nodes) == 0:
-			change.Add = append(change.Add, service)
-		default:
-			p.notices = append(p.notices, fmt.Sprintf("the service %s of project %s belongs to %s; "+
-				"its container on this machine gets no names in the cluster if it keeps data", service, c.Project, strings.Join(nodes, ", ")))
+	return cmp.Or(c.Project, standaloneProject(c.Network))
+}
+
+// planNetwork plans to create or join the Stellar network of c.
+func (p *connectPlan) planNetwork(r connectRequest, c dockernet.Candidate) error {
+	n, owner := r.networks.network(c.Network), r.ownerOf(c)
+	if owner == "" {
+		return nil // Every node has a subnet in an operator's network.
+	}
+	// Treat a manually created network as external, unless its name follows compose's pattern PROJECT_NETWORK.
+	belongsToCompose := c.Project != "" || strings.HasPrefix(c.Name, owner+"_")
+	isGuestAlready := n.joinedFor(owner) && owner != c.Project
+	command := project.Command{Connect: true, Join: r.join, OwnNetworks: belongsToCompose && !isGuestAlready}
+	shared := project.ForCommand(project.Local(owner, r.placements), r.placements, command)
+	if node := shared.NeedsJoin(); node != "" {
+		hint := r.keepApartHint(owner) + "; " + joinHint
+		if owner != c.Project {
+			hint = "to share the network between the machines: " + api.HintRepeat("--join")
 		}
+		return api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, owner, node).WithHint(hint)
 	}
-	p.placements = append(p.placements, change)
+	definition := api.ProjectNetwork{Name: c.Network, Internal: c.Internal}
+	if n.Name != "" {
+		definition = api.ProjectNetwork(n.Definition(n.Access))
+	}
+	// Use nerdctl's namespace, as `stellar compose up` does. This lets both Docker and nerdctl machines join.
+	p.projects = append(p.projects, api.ProjectSpec{
+		Name: owner, Namespace: defaultNamespace, Docker: true, Join: shared.MayShareNetworks(),
+		Networks: []api.ProjectNetwork{definition},
+	})
+	if standalone := standaloneProject(c.Network); owner != standalone && owner != c.Project {
+		// This node does not run the project that owns the network, so record that it uses the network as an external
+		// network. Otherwise the project would seem to run here, and the next `up` on the project's real node would need
+		// --join.
+		p.placements = append(p.placements, api.PlacementChange{Project: standalone, Uses: []string{owner}})
+	}
+	return nil
 }
 
 // refuseUnusable returns an error if the Stellar network n cannot give addresses to this node's Docker containers. Pass

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
 )
@@ -45,8 +46,12 @@ func TestPlanConnect(t *testing.T) {
 			want: outcome{Project: "shop", Join: true, Placements: []api.PlacementChange{{Project: "shop", Joined: true, Add: []string{"web"}}}},
 		},
 	} {
-		c := dockernet.Candidate{DockerNetwork: api.DockerNetwork{Name: tt.docker, Network: "net"}, Changed: true, Project: tt.project, Services: []string{"db", "web"}}
-		plan, err := planConnect([]dockernet.Candidate{c}, tt.join, Plan{Networks: tt.networks}, tt.placements)
+		c := dockernet.Candidate{DockerNetwork: api.DockerNetwork{Name: tt.docker, Network: "net"}, Changed: true, Project: tt.project}
+		r := connectRequest{candidates: []dockernet.Candidate{c}, join: tt.join, networks: Plan{Networks: tt.networks}, placements: tt.placements}
+		for _, service := range []string{"db", "web"} {
+			r.containers = append(r.containers, dockernet.Container{Container: workload.Container{Project: tt.project, Service: service, Networks: []string{"net"}}})
+		}
+		plan, err := planConnect(r)
 		got := outcome{Refused: err != nil, Placements: plan.placements}
 		for _, spec := range plan.projects {
 			got.Project, got.Join = spec.Name, spec.Join

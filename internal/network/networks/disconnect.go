@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -110,15 +111,15 @@ func (p *Parts) awaitDetached(ctx context.Context, outcomes []api.DockerConnecti
 func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerConnectionOutcome) (notice string) {
 	m := p.Manager
 	n := m.latest().network(o.Network)
-	project := n.Project.Name
+	owner := n.Project.Name
 	servesOtherDockerNetwork := m.sharesWithDocker(n) || b.Docker.Connects(n.Name)
-	if !n.joinedFor(project) || servesOtherDockerNetwork {
+	if !n.joinedFor(owner) || servesOtherDockerNetwork {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	down, err := b.downProject(ctx, p, project, []string{n.Name})
-	for _, name := range []string{project, standaloneProject(n.Name)} {
+	down, err := b.downProject(ctx, p, owner, []string{n.Name})
+	for _, name := range []string{owner, standaloneProject(n.Name)} {
 		if err == nil && m.recordedOnlyByConnect(name) {
 			err = b.ChangePlacement(ctx, api.PlacementChange{Project: name, Forget: true})
 		}
@@ -136,10 +137,10 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 // recordedOnlyByConnect reports whether this node's record of a project can be deleted. All of these must be true:
 //   - `stellar compose` has not started the project on this node.
 //   - The node has left all of the project's networks.
-//   - The record is not marked as joined. A joined record is needed to tell which machine has a service's data.
-func (m *Manager) recordedOnlyByConnect(project string) bool {
-	p := m.Projects().ProjectOf(project, nil)
-	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.joinedFor(project) })
-	startedByStellar := p.Own.Source != nil
-	return p.Own.Recorded && !p.HasJoined() && !startedByStellar && !hasNetwork
+//   - No other machine needs the record to tell which machine has a service's data.
+func (m *Manager) recordedOnlyByConnect(name string) bool {
+	record := m.Projects().Project(name)
+	hasNetwork := slices.ContainsFunc(m.latest().Networks, func(n Network) bool { return n.joinedFor(name) })
+	startedByStellar := record.Source != nil
+	return record.Recorded && !project.RecordMatters(record) && !startedByStellar && !hasNetwork
 }

@@ -29,11 +29,16 @@ func (b *Backend) ChangePlacement(ctx context.Context, c api.PlacementChange) er
 	if err != nil {
 		return err
 	}
-	if err := p.Manager.projects.Change(c); err != nil {
+	return p.Manager.changePlacements(ctx, c)
+}
+
+// changePlacements saves all of the changes or none, and then tries to publish them.
+func (m *Manager) changePlacements(ctx context.Context, changes ...api.PlacementChange) error {
+	if err := m.projects.Change(changes...); err != nil {
 		return err
 	}
-	p.Manager.notifyAgent() // A container that now belongs on this node must get its DNS names, even without a leader.
-	p.Manager.projects.Publish(ctx)
+	m.notifyAgent() // A container that now belongs on this node must get its DNS names, even without a leader.
+	m.projects.Publish(ctx)
 	return nil
 }
 
@@ -72,5 +77,5 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 // runsNowhereElse reports whether no other node runs the named project. A node that merely uses the project's networks
 // as external networks does not count.
 func (m *Manager) runsNowhereElse(name string) bool {
-	return m.Projects().ProjectOf(name, m.Placements()).UpElsewhere() == ""
+	return m.Projects().ProjectOf(name, m.Placements()).OnlyGuestsElsewhere()
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -49,6 +50,7 @@ type Keeper struct {
 	// publishing is a semaphore that lets only one Publish call run at a time. Without it, a slow call could overwrite
 	// newer data in the cluster.
 	publishing chan struct{}
+	frozen     atomic.Pointer[[]string] // see Freeze
 }
 
 // New returns a Keeper that has loaded the saved record.
@@ -71,10 +73,28 @@ func (k *Keeper) Placements() (list []api.Placement) {
 	return list
 }
 
-// Change applies a placement change to this node's record and saves it. It needs no leader.
-func (k *Keeper) Change(c api.PlacementChange) error {
+// Change applies placement changes to this node's record, and saves all of them or none. It needs no leader.
+func (k *Keeper) Change(changes ...api.PlacementChange) error {
 	view, _ := k.cfg.Latest()
-	return k.store.change(view, c)
+	return k.store.change(view, changes...)
+}
+
+// Freeze keeps the agent from adopting services of the given projects, and from marking joins, until the caller calls
+// thaw. Change still works. A command that may yet be undone uses Freeze, so that its intermediate state is not
+// recorded. Only one Freeze may be in effect at a time.
+func (k *Keeper) Freeze(projects []string) (thaw func()) {
+	k.publishing <- struct{}{} // A running Publish may be about to mark a join.
+	defer func() { <-k.publishing }()
+	k.frozen.Store(&projects)
+	return func() {
+		k.frozen.Store(nil)
+		k.cfg.Changed()
+	}
+}
+
+func (k *Keeper) isFrozen(project string) bool {
+	frozen := k.frozen.Load()
+	return frozen != nil && slices.Contains(*frozen, project)
 }
 
 // RememberSubnets saves the subnets that this node is about to give up, so that it can ask for them again.
@@ -106,11 +126,7 @@ func (k *Keeper) Publish(ctx context.Context) {
 	if !caughtUp {
 		return
 	}
-	joined, unrelated := k.store.read(view).Joins(view.Published, sync.OnceValue(k.Placements))
-	err := k.store.update(view, func(f *record.File) error {
-		f.MarkJoins(joined, unrelated)
-		return nil
-	})
+	err := k.markJoins(view)
 	for _, c := range k.store.publishCommands(view) {
 		if proposeErr := k.cfg.Cluster.Propose(ctx, c); proposeErr != nil {
 			err = proposeErr
@@ -120,4 +136,16 @@ func (k *Keeper) Publish(ctx context.Context) {
 	if err != nil {
 		k.cfg.Logger.Debug("the services of compose projects are not published yet", "err", err)
 	}
+}
+
+// markJoins records which of this node's projects other nodes have joined. It does nothing during a Freeze.
+func (k *Keeper) markJoins(view View) error {
+	if k.frozen.Load() != nil {
+		return nil
+	}
+	joined, unrelated := k.store.read(view).Joins(view.Published, sync.OnceValue(k.Placements))
+	return k.store.update(view, func(f *record.File) error {
+		f.MarkJoins(joined, unrelated)
+		return nil
+	})
 }

@@ -81,21 +81,23 @@ func (r *store) update(view View, change func(*record.File) error) error {
 	return nil
 }
 
-// change applies a placement change to the record and saves it.
-func (r *store) change(view View, c api.PlacementChange) error {
+// change applies placement changes to the record, and saves all of them or none.
+func (r *store) change(view View, changes ...api.PlacementChange) error {
 	return r.update(view, func(f *record.File) error {
-		if c.Forget {
-			f.Forget(c.Project)
-			return nil
+		for _, c := range changes {
+			if c.Forget {
+				f.Forget(c.Project)
+				continue
+			}
+			if err := r.apply(f, view, c); err != nil {
+				return err
+			}
+			f.Strays = slices.DeleteFunc(f.Strays, func(s record.Stray) bool { return s.Project == c.Project && slices.Contains(c.Add, s.Name) })
+			f.Adopted = slices.DeleteFunc(f.Adopted, func(s record.Service) bool {
+				own := f.Project(s.Project)
+				return !slices.Contains(own.Services, s.Name) || slices.Contains(own.Named, s.Name)
+			})
 		}
-		if err := r.apply(f, view, c); err != nil {
-			return err
-		}
-		f.Strays = slices.DeleteFunc(f.Strays, func(s record.Stray) bool { return s.Project == c.Project && slices.Contains(c.Add, s.Name) })
-		f.Adopted = slices.DeleteFunc(f.Adopted, func(s record.Service) bool {
-			own := f.Project(s.Project)
-			return !slices.Contains(own.Services, s.Name) || slices.Contains(own.Named, s.Name)
-		})
 		return nil
 	})
 }
@@ -111,8 +113,7 @@ func (r *store) apply(f *record.File, view View, c api.PlacementChange) error {
 	f.Projects = slices.DeleteFunc(f.Projects, func(p api.Placement) bool { return p.Project == c.Project })
 	if len(f.Projects) >= ipam.MaxPlacements {
 		i := slices.IndexFunc(f.Projects, func(p api.Placement) bool {
-			mattersToPeers := project.Of(p, nil).HasJoined() && len(p.Services) > 0
-			return !mattersToPeers && !slices.Contains(view.WithSubnet, p.Project)
+			return !project.RecordMatters(p) && !slices.Contains(view.WithSubnet, p.Project)
 		})
 		if i < 0 {
 			return api.Errorf(api.CodeExhausted, "too many compose projects on this node (maximum %d)", ipam.MaxPlacements).

@@ -33,7 +33,7 @@ func (k *Keeper) PlaceService(view View, c workload.Container) workload.Verdict 
 		all = k.Placements()
 	}
 	verdict := file.Verdict(c, all)
-	hasUnrecordedVolume := slices.ContainsFunc(c.WritableMounts, workload.IsVolume) && !slices.Contains(own.Volumes, c.Service)
+	hasUnrecordedVolume := len(c.WritableMounts) > 0 && !slices.Contains(own.Volumes, c.Service)
 	var err error
 	switch {
 	case verdict == workload.Stray:
@@ -42,8 +42,8 @@ func (k *Keeper) PlaceService(view View, c workload.Container) workload.Verdict 
 	case verdict == workload.Placed && hasUnrecordedVolume:
 		err = k.store.addVolume(view, c)
 		k.cfg.Changed()
-	case verdict == workload.Adopted && c.Started && own.Recorded:
-		// Add the service only to an existing project record. Only `stellar compose` may create that record.
+	case verdict == workload.Adopted && c.Started && own.Recorded && !k.isFrozen(c.Project):
+		// Add the service only to an existing project record. Only a user's command may create that record.
 		if err = k.store.adopt(view, c); err == nil {
 			k.cfg.Logger.Info("service recorded for this node", "project", c.Project, "service", c.Service)
 			k.cfg.Changed()
@@ -69,8 +69,8 @@ func (r *store) adopt(view View, c workload.Container) error {
 	})
 }
 
-// addVolume records that a service uses a volume. This is needed for volumes that only the image declares, because
-// `stellar compose` does not detect them.
+// addVolume records that a service keeps data. This is needed for volumes that only the image declares, because
+// `stellar compose` does not detect them, and for mounts that the user adds with plain `docker compose`.
 func (r *store) addVolume(view View, c workload.Container) error {
 	return r.update(view, func(f *record.File) error {
 		if !slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just removed the service.
