@@ -70,6 +70,7 @@ func TestDockerConnectCommands(t *testing.T) {
 	home.refusesToConnect(server)
 	home.connectsBeforeManaged(server)
 	home.joinsProject(server)
+	home.keepsNamesakesApart(server)
 	home.recreatesNetwork(server)
 	home.disconnectsWithoutLeader(server)
 	home.changesCluster()
@@ -131,8 +132,29 @@ func (c dockerConsole) joinsProject(server dockerConsole) {
 	c.types(`stellar docker disconnect shop_default; test -z "$(stellar service ls shop -o name)"`, 0)
 	c.reports("no findings")
 	server.types("stellar compose up -d web", 0)
-	c.followsHint(c.types("stellar docker connect shop_default", 7, "also on "+server.name), "stellar docker connect")
+	refusal := c.types("stellar docker connect shop_default", 7, "also on "+server.name)
+	c.followsHint(refusal, "docker network create")
+	c.types("stellar docker disconnect shop-"+c.name+" && docker network rm shop-"+c.name, 0)
+	c.followsHint(refusal, "stellar docker connect shop_default")
 	server.gets("shop-web-1", map[string]string{"db": "db"})
+}
+
+// keepsNamesakesApart starts a project panel on each machine, in a plain external network, and then moves both into the
+// cluster. Only --join may make them one project.
+func (c dockerConsole) keepsNamesakesApart(server dockerConsole) {
+	const file = composeServer + "services: {ui: {<<: *server}}\nnetworks: {default: {name: tools, external: true}}"
+	here, there := dockerConsole{c.dockerBed, c.project("panel", file)}, dockerConsole{server.dockerBed, server.project("panel", file)}
+	there.types("docker network create tools; docker compose up -d; stellar docker connect tools", 0)
+	refusal := here.types("docker network create tools; docker compose up -d; stellar compose up -d", 7, "to keep unrelated projects apart")
+	here.types("stellar docker connect tools --dry-run", 0, "these names in the network tools: panel-ui-1, ui;")
+	here.followsHint(refusal, "stellar docker connect")
+	for _, machine := range []dockerConsole{here, there, here} {
+		machine.types("stellar compose up -d", 0, "stay apart")
+	}
+	here.types("stellar compose up -d --join", 0, "On other machines: ui on "+server.name)
+	for _, machine := range []dockerConsole{here, there} {
+		machine.types("stellar compose down; stellar service forget panel; docker network rm tools", 0)
+	}
 }
 
 // recreatesNetwork connects a network that has --docker, and has Docker create the name again with other settings.

@@ -42,14 +42,26 @@ func membershipUses(file *ast.File) (places []token.Pos) {
 		switch n := node.(type) {
 		case *ast.CallExpr:
 			called[n.Fun] = true
-		case *ast.KeyValueExpr:
-			if _, isField := n.Key.(*ast.Ident); isField && isMembershipField(n.Key) {
-				places = append(places, n.Pos())
-			}
+		case *ast.CompositeLit:
+			places = append(places, membershipKeys(n)...)
 		case *ast.SelectorExpr:
 			if isMembershipField(n) && !called[n] {
 				places = append(places, n.Pos())
 			}
+		}
+	}
+	return places
+}
+
+// membershipKeys returns the places where a literal of a placement or of its change sets the field Joined or Up. A
+// literal whose type is elided may be such a literal too.
+func membershipKeys(literal *ast.CompositeLit) (places []token.Pos) {
+	if literal.Type != nil && !strings.Contains(types.ExprString(literal.Type), "Placement") {
+		return nil
+	}
+	for _, element := range literal.Elts {
+		if pair, ok := element.(*ast.KeyValueExpr); ok && isMembershipField(pair.Key) {
+			places = append(places, pair.Pos())
 		}
 	}
 	return places

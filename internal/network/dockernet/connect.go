@@ -172,6 +172,9 @@ func candidatesOf(call api.DockerConnection, all connections, cluster Cluster, h
 		if err := refuseMismatch(call, spec, cluster.Networks[spec.Network], current, declared); err != nil {
 			return nil, err
 		}
+		if err := all.refuseUnknownOption(spec.Name, current, declared); err != nil {
+			return nil, err
+		}
 		c := Candidate{
 			DockerNetwork: h.describe(spec.Name), Changed: all.active(cluster)[spec.Name] != spec.Network,
 			Internal: current.Internal, Project: current.Labels[composeProjectLabel], Members: h.needingAddress(current),

@@ -39,6 +39,7 @@ func TestCandidatesOf(t *testing.T) {
 		{"only Stellar's is internal", func(in *input) { in.stellar.Internal = true }, "shop-front is internal"},
 		{"icc off", func(in *input) { in.current.Options = map[string]string{iccOption: "0"} }, "enable_icc=false"},
 		{"icc on", func(in *input) { in.current.Options = map[string]string{iccOption: "true"} }, ""},
+		{"unknown option", func(in *input) { in.current.Options = map[string]string{"com.docker.network.bridge.sealed": "1"} }, "unknown option"},
 		{"built in", func(in *input) { in.call.Networks[0].Name, in.call.ForCompose = "host", true }, "built-in"},
 		{"missing", func(in *input) { in.current = network{} }, "no network named"},
 		{"missing before compose", func(in *input) { in.current, in.stellar.Internal, in.call.ForCompose = network{}, true, true }, ""},
