@@ -13,6 +13,9 @@ linters:
     errcheck:
       # Output for people: there is nowhere to report its failure.
       exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
+    govet:
+      # Without this one, the analyzers are the same as in go vet.
+      disable: [inline]
     staticcheck:
       # These are the default checks of the program staticcheck.
       checks: [all, -QF*, -SA9003, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
