@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
@@ -160,6 +161,34 @@ func TestDockerAddress(t *testing.T) {
 	} {
 		if got := c.report.Containers[0].DockerAddress; got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+// TestUnreachableNamesakeStaysListed checks that only a real replica replaces a container on an unreachable machine.
+func TestUnreachableNamesakeStaysListed(t *testing.T) {
+	t.Parallel()
+	here, there := running("web", "10.1.0.2"), running("web", "10.1.1.2")
+	here.Project, there.Project = "shop", "shop"
+	for _, c := range []struct {
+		name        string
+		isConnected bool
+		splits      project.Splits
+		otherRule   string
+		want        int
+	}{
+		{"unrelated projects", true, nil, "a", 2},
+		{"a split project", true, project.Splits{"shop": {"b"}}, "a", 1},
+		{"equal labels outside a connected network", false, nil, "a", 1},
+		{"different labels outside a connected network", false, nil, "b", 2},
+	} {
+		in := inputOf(map[ipam.NodeID]*report{
+			"a": reportOf(labelled(here, "http.routers.web.rule=Host(`a`)")),
+			"b": reportOf(labelled(there, "http.routers.web.rule=Host(`"+c.otherRule+"`)")),
+		}, "b")
+		in.isConnected, in.network.Splits = c.isConnected, c.splits
+		if got := len(in.merge().containers); got != c.want {
+			t.Errorf("%s: the socket lists %d containers, want %d", c.name, got, c.want)
 		}
 	}
 }

@@ -86,3 +86,23 @@ func TestLeftOutReachesPeers(t *testing.T) {
 		t.Errorf("the socket leaves out %s", got)
 	}
 }
+
+// TestLeftOutLoginIsNotReplaced checks that another machine's middleware stands in for a left-out middleware only if
+// both have the same settings.
+func TestLeftOutLoginIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	const login = "http.middlewares.sso.basicauth.users="
+	for users, wantFindings := range map[string]int{"ann": 0, "ben": 1} {
+		reports := map[ipam.NodeID]*report{
+			"a": reportOf(labelled(running("vault", "10.1.0.2"), login+"ann")),
+			"b": reportOf(labelled(running("films", "10.1.1.2"), "http.routers.films.middlewares=sso")),
+		}
+		now := &inventory.Snapshot{Outsiders: []inventory.Container{labelled(running("gatekeeper", "10.1.1.3"), login+users)}}
+		reports["b"].LeftOut = findLeftOut("b", now, reports)
+		in := inputOf(reports, "")
+		in.isConnected = true
+		if got := in.merge().findings; len(got) != wantFindings {
+			t.Errorf("users %s: got %v", users, got)
+		}
+	}
+}
