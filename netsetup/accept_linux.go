@@ -24,9 +24,9 @@ func (ipt *iptables) describe() (noderules.Iptables, noderules.Node) {
 	networks, docker := ipt.filters.networks.Load(), ipt.docker.state.Load()
 	settings := noderules.Iptables{
 		LinkPrefix: hostPrefix, Uplinks: ipt.forwarding.uplinkNames(), UplinksUnknown: ipt.forwarding.observed.Load() == nil,
-		DNS: ipt.cfg.DNS, DockerPresent: docker.present,
+		DNS: ipt.cfg.DNS, DockerPresent: len(docker.all) > 0,
 	}
-	node := noderules.Node{Host: ipt.describeHost(), Networks: networks.describe(), Docker: docker.describe(networks, nil)}
+	node := noderules.Node{Host: ipt.describeHost(), Networks: networks.describe(), Docker: docker.describe(networks, nil), Lookalikes: docker.lookalikes}
 	node.Forwards.Spec = loadOrZero(&ipt.forwarding.ports.applied).Spec
 	return settings, node
 }

@@ -64,7 +64,7 @@ func describeOpened(ipv4 []nlx.Link, ipv6 ipv6Transit) noderules.Opened {
 }
 
 func (s *dockerState) describe(networks *networkList, uplinkNames []string) *noderules.Docker {
-	d := &noderules.Docker{Uplinks: uplinkNames}
+	d := &noderules.Docker{Uplinks: uplinkNames, CustomBridges: s.customBridges()}
 	for _, w := range networks.named() {
 		if w.NoGuests {
 			d.NoGuests = append(d.NoGuests, w.Prefix)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -28,6 +29,7 @@ type dockerBridges struct {
 
 	mu         sync.Mutex                // guards what follows, and one sync
 	translated map[netip.Addr]netip.Addr // Docker's address for each lease that the rules translate
+	custom     []string                  // the last result of dockerState.customBridges
 	synced     bool                      // this process has called writeRules
 }
 
@@ -105,7 +107,8 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 			return err
 		}
 		told, networks := d.filters.networksSet.Load(), d.filters.networks.Load()
-		s := observeDocker(links, addrs, networks)
+		s := observeDocker(links, addrs, networks, d.custom)
+		d.custom = s.customBridges()
 		before := d.state.Swap(s)
 		if !before.sameBridges(s) {
 			d.changed.Store(true)
@@ -133,11 +136,11 @@ func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err e
 	for _, l := range docker.Leases {
 		translated[l.Addr] = l.DockerAddr
 	}
-	hasOwnBridges, hasGuests := len(s.bridges)+len(s.orphans) > 0, s.present && len(docker.NoGuests) > 0
+	hasOwnBridges, hasGuests := len(s.bridges)+len(s.orphans) > 0, len(s.all) > 0 && len(docker.NoGuests) > 0
 	if !hasOwnBridges && !hasGuests {
 		docker = nil
 	}
-	err = d.filters.rules.Update(func(node *noderules.Node) { node.Docker = docker })
+	err = d.filters.rules.Update(func(node *noderules.Node) { node.Docker, node.Lookalikes = docker, s.lookalikes })
 	if d.failed.Store(err != nil); err != nil {
 		return err
 	}
@@ -258,7 +261,28 @@ func (d *dockerBridges) cleanup() error {
 	})
 }
 
-// concerns reports whether a link is one of the bridges or ports. It makes no system call.
+// concerns reports whether a change of the link may change the rules. It makes no system call.
 func (d *dockerBridges) concerns(l nlx.Link) bool {
-	return dockerstate.IsBridgeName(l.Name) || d.state.Load().hasLink(l.Index)
+	s := d.state.Load()
+	revealsBridge := isDockerPort(l) && !s.isDockerBridge(l.MasterIndex)
+	return strings.HasPrefix(l.Name, noderules.ManagedBridgePrefix) || s.hasLink(l.Index) || revealsBridge
+}
+
+// BlockedGuest reports whether src belongs to one of Docker's bridges that NetworkSpec.NoGuests keeps from connecting to dst.
+// If so, it returns the name of that bridge. Otherwise it returns "".
+func (n *Network) BlockedGuest(src, dst netip.Addr) (bridge string, err error) {
+	if !n.filters.networks.Load().of(dst).NoGuests {
+		return "", nil
+	}
+	var addrs []nlx.Addr
+	if err := n.withConn(func(c *nlx.Conn) (err error) { addrs, err = c.Addrs(); return err }); err != nil {
+		return "", fmt.Errorf("list the host's addresses: %w", err)
+	}
+	for _, b := range n.docker.state.Load().all {
+		hasSource := slices.ContainsFunc(addrs, func(a nlx.Addr) bool { return a.Index == b.index && a.Prefix.Contains(src) && a.Prefix.Addr() != src })
+		if hasSource && !dockerstate.IsBridgeName(b.name) && !slices.Contains(n.forwarding.uplinkNames(), b.name) {
+			return b.name, nil
+		}
+	}
+	return "", nil
 }

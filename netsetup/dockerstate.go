@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/ipam"
 )
 
@@ -70,19 +69,20 @@ func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
 
 // dockerState is an immutable snapshot of the host's Docker bridges and their ports.
 type dockerState struct {
-	present bool           // the host has a bridge with a name like Docker's
-	bridges []dockerBridge // the bridges that belong to Stellar networks
+	// all lists all of Docker's bridges, and other bridges with a name like Docker's.
+	all        []bridgeID
+	lookalikes []string       // see noderules.Node.Lookalikes
+	bridges    []dockerBridge // the bridges that belong to Stellar networks
 	// orphans lists the managed bridges whose address matches no network, because the network was removed or this node has left it.
 	orphans []string
 	ports   []dockerPort
 }
 
-// observeDocker finds Docker's bridges and our endpoints among the host's links. It is pure.
-func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *dockerState {
-	s, macs := &dockerState{}, map[int]net.HardwareAddr{}
+// observeDocker finds Docker's bridges and our endpoints among the host's links. It is pure. custom is the last known
+// result of dockerState.customBridges.
+func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList, custom []string) *dockerState {
+	s, macs := &dockerState{all: findDockerBridges(links, custom), lookalikes: findLookalikes(links)}, map[int]net.HardwareAddr{}
 	for _, l := range links {
-		hasDockerName := l.Name == noderules.DockerDefaultBridge || strings.HasPrefix(l.Name, noderules.DockerBridgePrefix)
-		s.present = s.present || isBridge(l) && hasDockerName
 		if !isBridge(l) || !dockerstate.IsBridgeName(l.Name) {
 			continue
 		}
@@ -143,9 +143,9 @@ func (s *dockerState) hasLink(index int) bool {
 		slices.ContainsFunc(s.ports, func(p dockerPort) bool { return p.HostIndex == index })
 }
 
-// sameBridges reports whether s and o contain the same bridges, assigned to the same networks.
+// sameBridges reports whether s and o contain the same bridges, assigned to the same networks, and the same lookalikes.
 func (s *dockerState) sameBridges(o *dockerState) bool {
-	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.orphans, o.orphans)
+	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.orphans, o.orphans) && slices.Equal(s.lookalikes, o.lookalikes)
 }
 
 // withoutDockerHalves removes Docker's address ranges from subnets, in place. A subnet with a Docker bridge is split in

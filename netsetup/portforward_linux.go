@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
@@ -141,7 +140,7 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 	networks := pf.filters.networks.Load()
 	out := portforward.Host{
 		Gateway: pf.cfg.Gateway, Group: noderules.EncodedLinkGroup(), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
-		NextHops: map[netip.Addr]portforward.NextHop{}, DockerBridges: dockerstate.BridgePrefix,
+		NextHops: map[netip.Addr]portforward.NextHop{},
 	}
 	if s.Empty() {
 		return out

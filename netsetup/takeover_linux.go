@@ -29,6 +29,7 @@ func (n *Network) takeOverRules(c *nlx.Conn, links []nlx.Link) error {
 	node.Networks, node.OwnDNS, node.ClusterIPv6 = networks.describe(), fs.ownDNS.Load(), loadOrZero(&n.v6.wanted).IsValid()
 	node.NodeAddrs = slices.DeleteFunc(node.NodeAddrs, n.cfg.Subnet.Contains)
 	node.BridgeInUse = slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Group == linkGroup && l.MasterIndex != 0 })
+	node.Lookalikes = findLookalikes(links)
 	node.Endpoints = fs.adoptEndpoints(c, installed.Endpoints, networks)
 	if err := n.forwarding.describeCurrent(c, &node); err != nil {
 		return err
@@ -130,7 +131,8 @@ func (d *dockerBridges) describeCurrent(c *nlx.Conn, links []nlx.Link, installed
 		return nil, err
 	}
 	d.translated = installed.DockerAddrs
-	docker := observeDocker(links, addrs, networks).describe(networks, d.forwarding.uplinkNames())
+	d.custom = installed.Docker.CustomBridges
+	docker := observeDocker(links, addrs, networks, d.custom).describe(networks, d.forwarding.uplinkNames())
 	docker.NoGuests = installed.Docker.NoGuests
 	docker.Bridges = slices.DeleteFunc(docker.Bridges, func(b noderules.DockerBridge) bool { return !slices.Contains(installed.DockerBridges, b.Name) })
 	return docker, nil

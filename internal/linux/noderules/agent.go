@@ -75,10 +75,8 @@ func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
 
 // protectOtherAgents returns rules that keep this node's containers from connecting to the agents of other nodes.
 func (b *builder) protectOtherAgents() []rules.Rule {
-	return []rules.Rule{
-		rule("from containers", fromContainers(), rules.Jump(b.otherAgentsChain())),
-		rule("from Docker's bridges", rules.Only(rules.IPv4), fromManagedBridge(), notToManagedBridge(), rules.Jump(b.otherAgentsChain())),
-	}
+	check := rules.Jump(b.otherAgentsChain())
+	return append(oneRule("from containers", fromContainers(), check), b.unlessToManagedBridge("from Docker's bridges", b.fromManagedBridge(), check)...)
 }
 
 // otherAgentsChain declares a chain that blocks connections from local containers to other nodes' agents. The check

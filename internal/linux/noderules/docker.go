@@ -20,12 +20,12 @@ const (
 	DockerDefaultBridge = "docker0"
 	// DockerBridgePrefix is the name prefix of the bridges that Docker creates for user-defined networks.
 	DockerBridgePrefix = "br-"
-	// ManagedBridgePrefix begins the names of the Docker bridges that Stellar has created for its networks.
-	ManagedBridgePrefix = "br-st"
 
 	bridgeSet  = "bridges"   // The names of Docker.Bridges.
 	passageSet = "passages"  // The names of Docker.Bridges and Docker.Uplinks.
 	noGuestSet = "no-guests" // Docker.NoGuests.
+
+	customBridgeSet = "custom-bridges" // Docker.CustomBridges.
 
 	// approvedMark is the bit of the packet mark that iptables accepts. It is removed right after iptables' forward chain.
 	approvedMark = 1 << 26
@@ -34,7 +34,7 @@ const (
 	leaseLabel = 127 - uplinks.MaxSourceRoutes
 )
 
-// Docker describes the Docker bridges of a host. A bridge with ManagedBridgePrefix that is not in Bridges
+// Docker describes the Docker bridges of a host. A managed bridge that is not in Bridges
 // is orphaned: its network is gone, and it is cut off from the cluster.
 type Docker struct {
 	Bridges []DockerBridge
@@ -43,6 +43,8 @@ type Docker struct {
 	// NoGuests lists the Stellar networks that refuse connections from guests. A guest is a container on a Docker
 	// bridge that Stellar does not manage, such as docker0.
 	NoGuests []netip.Prefix
+	// CustomBridges lists Docker's bridges whose names are neither DockerDefaultBridge nor begin with DockerBridgePrefix.
+	CustomBridges []string
 }
 
 // DockerBridge is a Docker bridge that belongs to a named network.
@@ -62,11 +64,6 @@ type Lease struct {
 	// NoDefaultRoute is true if the container's default route does not lead to this bridge.
 	NoDefaultRoute bool
 }
-
-func fromManagedBridge() rules.Expr    { return rules.InName.HasPrefix(ManagedBridgePrefix) }
-func toManagedBridge() rules.Expr      { return rules.OutName.HasPrefix(ManagedBridgePrefix) }
-func notFromManagedBridge() rules.Expr { return rules.InName.LacksPrefix(ManagedBridgePrefix) }
-func notToManagedBridge() rules.Expr   { return rules.OutName.LacksPrefix(ManagedBridgePrefix) }
 
 func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
 
@@ -113,14 +110,32 @@ func (b *builder) checkDockerBridges() []rules.Rule {
 	b.ip.interfaceSet(passageSet, slices.Concat(b.bridgeNames(), b.Docker.Uplinks))
 	closed := b.ip.rangeSet(noGuestSet, mergedSpans(b.Docker.NoGuests...))
 	guestRequest := slices.Concat(rules.NotIn(passageSet, rules.InName), request(), rules.In(closed, rules.Destination))
-	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker",
-		rule("from a bridge", fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
+	list := []rules.Rule{
+		rule("from a bridge", b.fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
 		rule("published ports", translatedToPort(), rules.Return()),
-		rule("from containers to a bridge", toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
-		rule("from uplinks to a bridge", toManagedBridge(), b.isBridgeOrUplink(rules.InName), rules.Goto(b.approveChain())),
+		rule("from containers to a bridge", b.toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
+		rule("from uplinks to a bridge", b.toManagedBridge(), b.isBridgeOrUplink(rules.InName), rules.Goto(b.approveChain())),
 		rule("from other interfaces to a lease", rules.HasLabel(leaseLabel), request(), deny()),
 		rule("from Docker's default bridge", in(DockerDefaultBridge), guestRequest, deny()),
-		rule("from Docker's other networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny())))
+		rule("from Docker's other networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny()),
+	}
+	if len(b.Docker.CustomBridges) > 0 {
+		list = append(list, rule("from Docker's bridges with custom names", rules.In(b.customBridges(), rules.InName), guestRequest, deny()))
+	}
+	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker", list...))
+}
+
+func (b *builder) customBridges() string {
+	return b.ip.interfaceSet(customBridgeSet, b.Docker.CustomBridges)
+}
+
+// notFromDocker matches packets that do not come from one of Docker's bridges. b.Docker must not be nil.
+func (b *builder) notFromDocker() rules.Expr {
+	match := slices.Concat(rules.InName.LacksPrefix(DockerBridgePrefix), notIn(DockerDefaultBridge))
+	if len(b.Docker.CustomBridges) > 0 {
+		match = slices.Concat(match, rules.NotIn(b.customBridges(), rules.InName))
+	}
+	return match
 }
 
 // fromBridgeChain checks the packets from managed and orphaned bridges. With br_netfilter it also sees the frames that
@@ -133,7 +148,7 @@ func (b *builder) fromBridgeChain() string {
 	}
 	return b.ip.ipv4Chain("from-bridge", append(slices.Concat(routed, bridged),
 		rule("other sources", rules.In(bridgeSet, rules.InName), deny()),
-		rule("inside a bridge of no network", toManagedBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Return()),
+		rule("inside a bridge of no network", b.toManagedBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Return()),
 		rule("published ports", translatedToPort(), rules.Return()),
 		rule("from a bridge of no network", b.inCluster(rules.Destination), deny()))...)
 }
@@ -162,8 +177,8 @@ func (b *builder) unmarkApproved() []rules.Rule {
 	unmark := rules.SetMarkBit(approvedMark, false)
 	return ipv4Only(
 		rule("not approved", rules.LacksMarkBit(approvedMark), rules.Return()),
-		rule("approved from a bridge", fromManagedBridge(), unmark, rules.Return()),
-		rule("approved to a bridge", toManagedBridge(), unmark))
+		rule("approved from a bridge", b.fromManagedBridge(), unmark, rules.Return()),
+		rule("approved to a bridge", b.toManagedBridge(), unmark))
 }
 
 // protectDockerGateways returns rules that block connections from other machines to the gateway addresses of Stellar's
@@ -178,5 +193,5 @@ func (b *builder) protectDockerGateways() []rules.Rule {
 		gateways = append(gateways, pool.Addr())
 	}
 	toGateway := slices.Concat(nearby(rules.Destination, b.pools()...), rules.In(b.ip.addressSet("gateways", gateways), rules.Destination))
-	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, notFromManagedBridge(), b.isBridgeOrUplink(rules.InName), request(), deny()))
+	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, rules.NotIn(bridgeSet, rules.InName), b.isBridgeOrUplink(rules.InName), request(), deny()))
 }

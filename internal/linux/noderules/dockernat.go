@@ -76,7 +76,7 @@ func (b *builder) translateDockerSources() []rules.Rule {
 	}
 	ownsLease := slices.Concat(rules.In(dockerAddrSet, rules.Source), rules.LacksMarkBit(reassignedMark))
 	list := []rules.Rule{
-		rule("unrelated", rules.Source.Outside(supernet(b.bridgeNetworks()...)), rules.Destination.Outside(supernet(b.bridgeNetworks()...)), notToManagedBridge(), rules.Return()),
+		rule("unrelated", rules.Source.Outside(supernet(b.bridgeNetworks()...)), rules.Destination.Outside(supernet(b.bridgeNetworks()...)), outLacksManagedPrefix(), rules.Return()),
 		rule("published ports", translatedToPort(), rules.Return()),
 		b.masqueradeWithoutRouteBack(),
 		rule("to Docker's addresses", rules.ConnStatus.Lacks(rules.StatusTranslated), rules.In(bridgeSet, rules.OutName), rules.KeepSource()),

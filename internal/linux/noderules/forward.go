@@ -71,8 +71,8 @@ func (b *builder) checkForwardedPorts() []rules.Rule {
 // setForwardedMark sets or clears forwardedMark on the packets from and to Docker's bridges.
 func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
 	for _, ifname := range []rules.Value{rules.InName, rules.OutName} {
-		list = append(list, rule("managed bridges", ifname.HasPrefix(ManagedBridgePrefix), rules.SetMarkBit(forwardedMark, set)))
-		for _, name := range b.Forwards.Spec.OtherBridges(ManagedBridgePrefix) {
+		list = append(list, rule("managed bridges", b.managedBridge(ifname), rules.SetMarkBit(forwardedMark, set)))
+		for _, name := range b.unmanagedDeliveryBridges() {
 			list = append(list, rule("bridge "+name, ifname.Is(rules.Name(name)...), rules.SetMarkBit(forwardedMark, set)))
 		}
 	}

@@ -2,6 +2,7 @@ package noderules
 
 import (
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
@@ -56,15 +57,22 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 			}
 		}
 	}
+	// checkDockerBridges has already confined the packets of managed bridges. Without that check, a name with the prefix
+	// of managed bridges exempts only the traffic within such bridges.
+	fromBridge := b.fromManagedBridge()
+	if b.Docker == nil {
+		fromBridge = slices.Concat(fromBridge, b.toManagedBridge())
+	}
 	list := []rules.Rule{
 		rule("from this node's containers", fromContainers(), rules.Return()),
-		rule("from Docker's bridges in networks", fromManagedBridge(), rules.Return()),
+		rule("from Docker's bridges in networks", fromBridge, rules.Return()),
 		rule("from members", rules.In(set(memberSet, ingress.Members), rules.Source), rules.Return()),
-		rule("not to containers or clients", notToContainers(), notToManagedBridge(), rules.Destination.Outside(b.Subnet),
-			rules.NotIn(set(remoteSet, ingress.Remote), rules.Destination), rules.Return()),
-		rule("replies", reply(), rules.Return()),
-		rule("published ports", toPublishedPort(), rules.Return()),
 	}
+	toOthers := slices.Concat(notToContainers(), rules.Destination.Outside(b.Subnet), rules.NotIn(set(remoteSet, ingress.Remote), rules.Destination))
+	list = append(list, b.unlessToManagedBridge("not to containers or clients", toOthers, rules.Return())...)
+	list = append(list,
+		rule("replies", reply(), rules.Return()),
+		rule("published ports", toPublishedPort(), rules.Return()))
 	if b.Tunnel != "" {
 		list = append(list, rule("from the tunnel", in(b.Tunnel), rules.Return()))
 	}

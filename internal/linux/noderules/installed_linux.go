@@ -32,7 +32,7 @@ func formerTables() []rules.TableID {
 // releases are understood too. A starting agent keeps these settings until it has read the cluster's state.
 type Installed struct {
 	// Node holds the settings that were read from the nftables sets. It is incomplete, because the agent can determine
-	// the rest by inspecting the host. For example, Node.Docker contains only NoGuests.
+	// the rest by inspecting the host. For example, Node.Docker contains only NoGuests and CustomBridges.
 	Node
 	DockerBridges []string                  // The names of the managed bridges.
 	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
@@ -68,7 +68,7 @@ func (w *Writer) Installed(h Host) (Installed, error) {
 		DiscoveryPins: parseDiscoveryPins(own[discoveryPinSet]),
 	}}
 	if closed, exists := docker[noGuestSet]; exists {
-		installed.Docker = &Docker{NoGuests: prefixesIn(closed)}
+		installed.Docker = &Docker{NoGuests: prefixesIn(closed), CustomBridges: interfacesIn(docker[customBridgeSet])}
 	}
 	otherRouters, isEarly := opened["routers"]
 	installed.OpenedUnmarked = isEarly && len(otherRouters) == 0

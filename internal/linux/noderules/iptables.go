@@ -64,25 +64,26 @@ func (ipt Iptables) Exception(n Node) Exception {
 	selectors := ipt.selectors(n)
 	e := ipt.acceptContainers(selectors, n.Tunnel, n.Subnet)
 	var pools []netip.Prefix
+	var bridges []string
 	if n.Docker != nil {
+		bridges = n.managedBridgePatterns()
 		for _, bridge := range n.Docker.Bridges {
 			pools = append(pools, bridge.Pool)
 			e.Raw = append(e.Raw, "-d "+bridge.Pool.String()+" -j ACCEPT")
 		}
 	}
-	hasBridges, bridges := len(e.Raw) > 0, ManagedBridgePrefix+"+"
 	acceptMarked := func(bridge string, mark int) {
 		for _, option := range []string{"-i", "-o"} {
 			e.Docker = append(e.Docker, fmt.Sprintf("%s %s -m mark --mark %#x/%#[3]x -j ACCEPT", option, bridge, mark))
 		}
 	}
-	if hasBridges {
-		acceptMarked(bridges, approvedMark)
+	for _, bridge := range bridges {
+		acceptMarked(bridge, approvedMark)
+		if !n.Forwards.Spec.Empty() {
+			acceptMarked(bridge, forwardedMark)
+		}
 	}
-	if hasBridges && !n.Forwards.Spec.Empty() {
-		acceptMarked(bridges, forwardedMark)
-	}
-	for _, bridge := range n.Forwards.Spec.OtherBridges(ManagedBridgePrefix) {
+	for _, bridge := range n.unmanagedDeliveryBridges() {
 		acceptMarked(bridge, forwardedMark)
 	}
 	var first []string
@@ -94,7 +95,7 @@ func (ipt Iptables) Exception(n Node) Exception {
 			first = append(first, fmt.Sprintf("! -s %s ! -d %[1]s -i %s -o %[2]s -j RETURN", n.Range, link))
 		}
 	}
-	if hasBridges {
+	for _, bridge := range bridges {
 		// For Stellar's Docker bridges, the rules below are needed only for WireGuard clients. All other traffic on
 		// those bridges is handled by Exception.Docker and by Docker's own rules.
 		var managed selector
@@ -102,7 +103,7 @@ func (ipt Iptables) Exception(n Node) Exception {
 			managed.addrs = wide
 		}
 		clients := n.Subnet.String()
-		first = append(first, managed.match("-s")+"! -d "+clients+" -i "+bridges+" -j RETURN", "! -s "+clients+" "+managed.match("-d")+"-o "+bridges+" -j RETURN")
+		first = append(first, managed.match("-s")+"! -d "+clients+" -i "+bridge+" -j RETURN", "! -s "+clients+" "+managed.match("-d")+"-o "+bridge+" -j RETURN")
 	}
 	e.Forward = append(first, e.Forward...)
 	if ipt.DNS {

@@ -32,7 +32,7 @@ func (b *builder) isolateNetworks() []rules.Rule {
 	betweenContainers := slices.Concat(b.inCluster(rules.Source), b.inCluster(rules.Destination), b.notNode(rules.Source), b.notNode(rules.Destination))
 	list = append(list,
 		rule("translated to a published port", toPublishedPort(), rules.Return()),
-		rule("multicast inside Docker's bridges", rules.Only(rules.IPv4), fromManagedBridge(), toManagedBridge(), b.notInCluster(rules.Destination), rules.Return()),
+		rule("multicast inside Docker's bridges", rules.Only(rules.IPv4), b.fromManagedBridge(), b.toManagedBridge(), b.notInCluster(rules.Destination), rules.Return()),
 		rule("between networks", betweenContainers, rules.Goto(b.grantChain())),
 		rule("answers of internal networks", fromInternal(), reply(), rules.Return()),
 		rule("no way out of internal networks", fromInternal(), deny()))

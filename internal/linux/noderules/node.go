@@ -44,6 +44,9 @@ type Node struct {
 	// RedirectDNS is true if queries to port 53 of the gateway must be redirected to the DNS server's actual port.
 	RedirectDNS bool
 
+	// Lookalikes lists the interfaces whose names begin with ManagedBridgePrefix, but which are not managed bridges.
+	Lookalikes []string
+
 	Docker        *Docker
 	DiscoveryPins []DiscoveryPin
 	Forwards      Forwards

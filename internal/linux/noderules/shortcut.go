@@ -36,7 +36,7 @@ func (b *builder) acceptUnrelated() []rules.Rule {
 		otherAddresses = slices.Concat(otherAddresses, rules.Source.Outside(p), rules.Destination.Outside(p))
 	}
 	return oneRule(shortcutPrefix+"unrelated to Stellar", otherAddresses, notFromContainers(), notToContainers(),
-		rules.ForIPv4(slices.Concat(notFromManagedBridge(), notToManagedBridge())), rules.Accept())
+		rules.ForIPv4(slices.Concat(inLacksManagedPrefix(), outLacksManagedPrefix())), rules.Accept())
 }
 
 // acceptInsideNetworks accepts packets between two containers of one network.
@@ -49,10 +49,10 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 	}
 	sent, received := fromContainers(), slices.Concat(toContainers(), b.fromMember())
 	if len(b.bridges) > 0 {
-		sent = slices.Concat(sent, rules.ForIPv4(notToManagedBridge()))
+		sent = slices.Concat(sent, rules.ForIPv4(outLacksManagedPrefix()))
 	}
 	if b.Docker != nil {
-		received = slices.Concat(received, rules.ForIPv4(slices.Concat(rules.InName.LacksPrefix(DockerBridgePrefix), notIn(DockerDefaultBridge))))
+		received = slices.Concat(received, rules.ForIPv4(b.notFromDocker()))
 	}
 	for _, m := range b.localNetworkMatches() {
 		list = append(list,
@@ -96,6 +96,6 @@ func (b *builder) acceptOnBridge(bridge DockerBridge) rules.Rule {
 	toBridge := slices.Concat(rules.Destination.Within(bridge.Pool), out(bridge.Name))
 	return rule(shortcutPrefix+"inside the network of "+bridge.Name, inside(bridge.Prefixes[0]), b.ip.jumpIPv4("inside-"+bridge.Name,
 		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.isBridgeOrUplink(rules.OutName), approve(), rules.Accept()),
-		rule("received", rules.Source.Outside(bridge.Pool), toBridge, notFromManagedBridge(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
+		rule("received", rules.Source.Outside(bridge.Pool), toBridge, inLacksManagedPrefix(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
 		rule("bridged", fromBridge, toBridge, rules.Accept())))
 }

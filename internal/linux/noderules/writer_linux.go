@@ -68,7 +68,7 @@ func (d *Docker) withoutBridges() *Docker {
 	if d == nil {
 		return nil
 	}
-	return &Docker{Uplinks: d.Uplinks, NoGuests: d.NoGuests}
+	return &Docker{Uplinks: d.Uplinks, NoGuests: d.NoGuests, CustomBridges: d.CustomBridges}
 }
 
 // Started reports whether Start has succeeded and Stop has not been called since.

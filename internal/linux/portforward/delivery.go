@@ -3,7 +3,6 @@ package portforward
 import (
 	"net/netip"
 	"slices"
-	"strings"
 )
 
 // Delivery describes how this node delivers the packets of a forwarded port to a local container.
@@ -45,13 +44,10 @@ func (s Spec) DeliveryTo(lease netip.Addr, protocol uint8) (delivery Delivery, o
 	return Delivery{}, false
 }
 
-// OtherBridges returns the sorted names of the bridges to which forwarded ports deliver packets. It omits names that
-// start with prefix.
-func (s Spec) OtherBridges(prefix string) (names []string) {
+// Bridges returns the sorted names of the bridges to which forwarded ports deliver packets.
+func (s Spec) Bridges() (names []string) {
 	for _, d := range PinnedDeliveries(s) {
-		if !strings.HasPrefix(d.Bridge, prefix) {
-			names = append(names, d.Bridge)
-		}
+		names = append(names, d.Bridge)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
