@@ -10,7 +10,7 @@ import (
 // connected networks, or to the node of such a container.
 var wantedConnectedFeatures = []string{
 	"a peer on the same bridge", "a connected peer on another node", "a peer without Docker", "a grant", "the laptop", "a stranger at a forwarded port",
-	"several networks", "only internal networks", "bridge", "routed", string(Ufw),
+	"a guest at a private network", "several networks", "only internal networks", "bridge", "routed", string(Ufw),
 	string(Attach), string(Detach), string(Recreate), string(Reboot), string(KillAgent), string(FlushFirewall), string(Join), string(Restore),
 }
 
@@ -37,6 +37,8 @@ func connectedFeatures(s Scenario) map[string]bool {
 			add(string(w.Nodes[c.Node].Iptables), true)
 		}
 		for _, p := range w.Paths() {
+			isPrivate := p.At == AtContainer && w.Networks[p.Network].AllowFrom == "private" && !w.Networks[p.Network].Project
+			add("a guest at a private network", isPrivate && p.From.Kind == FromGuest && w.InConnectedNetworks(p.To) && w.Reach(p) == Forbidden)
 			if !w.InConnectedNetworks(p.To) || w.Reach(p) != Allowed {
 				continue
 			}

@@ -271,10 +271,10 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	case FromHost:
 		return Allowed
 	case FromGuest: // See "Docker's other containers" in security.md.
-		n := s.Networks[p.Network]
-		madeWithDockerFlag := p.Network != 0 && !w.ConnectsBridges
-		privateExcludesGuests := n.Project || madeWithDockerFlag
-		if n.AllowFrom == "none" || n.AllowFrom == "private" && privateExcludesGuests {
+		allow := s.Networks[p.Network].AllowFrom
+		// In a cluster with guests, each named network belongs to a project, or has connected or managed Docker networks.
+		carriesDocker := p.Network != 0
+		if allow == "none" || allow == "private" && carriesDocker {
 			return Forbidden
 		}
 		return Unspecified // Docker's rules decide
