@@ -180,7 +180,15 @@ func (w *tracing) inbound(ctx context.Context) (api.Trace, error) {
 	if err != nil {
 		return api.Trace{}, err
 	}
-	t := trace.Join(w.from.TraceEnd, w.to.TraceEnd, &api.TraceSide{}, &there, nil)
+	var here api.TraceSide
+	if w.to.id != w.b.id.ID { // The source may be one of this node's Docker containers, which only this node can refuse.
+		refusal, err := w.p.guestRefusal(w.from.Address, w.to.Address)
+		if err != nil {
+			return api.Trace{}, err
+		}
+		here.Leave = trace.Admission(w.b.id.Name, w.from.TraceEnd, refusal)
+	}
+	t := trace.Join(w.from.TraceEnd, w.to.TraceEnd, &here, &there, nil)
 	w.mentionPort(ctx, &t)
 	return w.withConnection(ctx, t, &there), nil
 }

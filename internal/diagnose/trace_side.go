@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -34,6 +35,13 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
 	}
 	f := b.sideFacts(p, s)
+	if fromOutside := f.Ingress.Rule != ""; fromOutside {
+		refusal, err := p.guestRefusal(s.Remote.Address, s.Local.Address)
+		if err != nil {
+			return api.TraceSide{}, err
+		}
+		f.Ingress = cmp.Or(refusal, f.Ingress)
+	}
 	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.pathTo(ctx, s.Remote.Node, b.id.Name)

@@ -56,6 +56,7 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 			if p := n.current(); p != nil {
 				p.Agent.DockerChanged()
 				p.Networks.DockerChanged()
+				p.Networks.DockerUseChanged()
 			}
 		},
 		OnLost: func(e netsetup.Endpoint) {

@@ -98,6 +98,13 @@ func Enter(f *Facts) []api.TraceHop {
 	return p.hops
 }
 
+// Admission returns the hop in which a node applies --allow-from to a source. The result is empty for the zero Wall.
+func Admission(node string, source api.TraceEnd, w Wall) []api.TraceHop {
+	p := &path{f: &Facts{Node: node, Remote: source}}
+	p.networkRule(whatIngress, cause.AllowFrom, w)
+	return p.hops
+}
+
 // networkRule adds the hop of a network's setting, if one applies.
 func (p *path) networkRule(what, code string, w Wall) {
 	switch {

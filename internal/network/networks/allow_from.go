@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,20 +62,36 @@ func openToLANNotice(network string) string {
 }
 
 // OpenToLAN returns a note for each Docker network that is more open than the default. That is the case if the network
-// uses --allow-from private while the default is "none". The caller passes the names of the networks that have Docker
+// admits all private addresses while the default is "none". The caller passes the names of the networks that have Docker
 // containers on this node.
 func OpenToLAN(s *ipam.State, names []string) (notes []string) {
 	if dockerAllowFrom(s) != ipam.AllowNone {
 		return nil
 	}
+	plan := PlanOf(s, "")
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		n, _ := s.Network(name)
-		forDocker := n.Project.Name != "" || s.InDocker(name)
-		if forDocker && s.AllowFrom(name) == ipam.AllowPrivate {
+		n := plan.network(name)
+		if admitsLAN := listsPrivate(n.AllowFrom) || !n.Limited(); admitsLAN && n.carriesDocker() {
 			notes = append(notes, openToLANNotice(name))
 		}
 	}
 	return notes
+}
+
+// exposureNotice returns a warning for a Docker network that is being connected to n, if n accepts outside clients that
+// Docker would block. It returns "" if n does not exist yet, or has the settings of a network that was created for Docker.
+func (n Network) exposureNotice() string {
+	createdForDocker := n.Project.Name != "" || n.Docker
+	switch {
+	case n.Name == "" || n.AllowFrom == ipam.AllowNone:
+		return ""
+	case n.AllowFrom == ipam.AllowPrivate && createdForDocker:
+		return ""
+	case listsPrivate(n.AllowFrom):
+		return openToLANNotice(n.Name)
+	}
+	return fmt.Sprintf("the Stellar network %s has --allow-from %s, so those sources reach the containers' unpublished ports, even from other Docker networks; to close them, on a server: %s",
+		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
 }
 
 // proposeCreate proposes c, and applies the default --allow-from value to a new network that specifies none. If a member is

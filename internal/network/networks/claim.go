@@ -33,6 +33,7 @@ func (m *Manager) keepClaiming(ctx context.Context) {
 			}
 		}
 		m.full.Store(&full)
+		m.recordMarkers(plan)
 		m.projects.Publish(ctx)
 	}
 }

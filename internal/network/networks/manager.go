@@ -208,7 +208,7 @@ func (m *Manager) read() (p Plan, caughtUp bool) {
 			p = PlanOf(v.State, m.cfg.Node).keepHeld(v.State, p, m.cfg.Node)
 		}
 	})
-	return p, caughtUp
+	return m.withOwnDockerNetworks(p), caughtUp
 }
 
 // follow applies a plan in three steps: it stops allocating in lost subnets, updates the isolation rules, and opens new

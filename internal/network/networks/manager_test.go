@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -24,6 +25,7 @@ import (
 type cluster struct {
 	t         *testing.T
 	endpoints []netsetup.Endpoint // attached before the start
+	docker    *dockernet.Keeper   // nil on a node without Docker
 
 	mu      sync.Mutex // guards what follows
 	state   *ipam.State
@@ -138,6 +140,7 @@ func (c *cluster) start(dir string) (m *Manager, stop func()) {
 		Node: node, File: filepath.Join(dir, "networks.json"), Cluster: c, Kernel: c, Logger: slog.New(slog.DiscardHandler),
 		Allocator: holder.Config{Cluster: "00112233445566778899aabbccddeeff", JournalPath: filepath.Join(dir, "journal"), Store: proposer{c}, CommitWait: 50 * time.Millisecond},
 		Phase:     func(phase string) { c.t.Fatal(phase) },
+		Docker:    c.docker, DockerBridges: func() map[string]string { return nil },
 	})
 	if err := m.Start(c.t.Context(), first, c.endpoints); err != nil {
 		c.t.Fatal(err)

@@ -39,6 +39,9 @@ type Network struct {
 	Unclaimed bool           `json:"unclaimed,omitempty"` // This node holds Subnet, but the restored state does not record that.
 	Docker    bool           `json:"docker,omitempty"`    // see ipam.State.InDocker
 	Overlap   HostRange      `json:"overlap,omitzero"`    // if set, the network is unavailable on this node
+
+	// UsedByDocker is true if some node has a Docker network in this network, although neither Project nor Docker is set.
+	UsedByDocker bool `json:"usedByDocker,omitempty"`
 }
 
 // Mode returns how this node attaches the network's containers. Only the default network can
@@ -75,15 +78,6 @@ func (n Network) admits(namespace string) bool {
 	return n.Access.Admits(namespace) || ofDocker && admitsDocker
 }
 
-// closedToGuests reports whether n blocks "guests": Docker containers that are attached to an unrelated Docker bridge.
-//
-// Guests have private addresses, so `--allow-from private` would normally admit them. Compose networks and `--docker`
-// networks block them anyway, because Docker also isolates its networks from each other. The operator must allow guests
-// explicitly.
-func (n Network) closedToGuests() bool {
-	return (n.Project.Name != "" || n.Docker) && n.AllowFrom == ipam.AllowPrivate
-}
-
 // lacksSubnet reports whether this node should have a subnet in the network and has none.
 func (n Network) lacksSubnet() bool { return n.Project.Name == "" && !n.Subnet.Prefix.IsValid() }
 
@@ -101,12 +95,13 @@ func (n Network) filter(endpoints []netsetup.Endpoint) (out []netsetup.Endpoint)
 func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	c, _ := s.Cluster()
 	p := Plan{Generation: c.Generation, Index: s.Index(), Grants: slices.Collect(s.Grants()), IPv6: s.IPv6()}
+	marked := markedNetworks(s)
 	for _, n := range c.Networks {
 		sub, _ := s.SubnetIn(n.Name, node)
 		n.NextSubnet = 0 // Ignore the allocation cursor, so that it does not make plans differ.
 		p.Networks = append(p.Networks, Network{
 			Network: n, Access: s.Access(n.Name), Subnet: sub, AllowFrom: s.AllowFrom(n.Name), Created: s.Created(n), Reclaimed: s.Reclaimed(n.Name),
-			Docker: s.InDocker(n.Name),
+			Docker: s.InDocker(n.Name), UsedByDocker: marked[n.Name],
 		})
 	}
 	for placement := range s.Placements() {

@@ -16,6 +16,9 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 	if self, _ := s.Node(node); !reclaim || self.Removed {
 		return p
 	}
+	for i, n := range p.Networks { // The backup may lack a marker, which its node has yet to publish again.
+		p.Networks[i].UsedByDocker = n.UsedByDocker || was.network(n.Name).UsedByDocker
+	}
 	for _, n := range was.named() {
 		if n.Subnet.Node != node || was.Generation >= generation && !n.Unclaimed {
 			continue

@@ -1,0 +1,90 @@
+package networks
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/ipam"
+)
+
+// A guest is a container on a Docker bridge that does not belong to the destination's network. Docker isolates its
+// networks from each other, so a Stellar network that carries a Docker network must refuse guests.
+//
+// Only the guest's own node can do that, because Docker masquerades the guest as that node. So every node must know
+// which networks carry a Docker network. For a project's network and for --docker, the network's settings say so. For
+// any other network, the node with the Docker network publishes a marker: a placement without services. Unlike a new
+// replicated field, a placement needs no upgrade of the other members.
+
+// markerPrefix and a network's name form the project name of the marker. Compose allows no leading underscore, and
+// a network's name has no underscore, so the name is neither a real project's nor a standalone project's.
+const markerPrefix = "_docker_"
+
+// closedToGuests reports whether n refuses guests although its --allow-from admits their private addresses. To admit
+// guests, the operator names their prefix in place of "private".
+func (n Network) closedToGuests() bool { return n.carriesDocker() && listsPrivate(n.AllowFrom) }
+
+// carriesDocker reports whether the network has, or is meant to have, a connected or managed Docker network on any node.
+func (n Network) carriesDocker() bool { return n.Project.Name != "" || n.Docker || n.UsedByDocker }
+
+func listsPrivate(a ipam.AllowFrom) bool {
+	return slices.Contains(strings.Split(string(a), ","), string(ipam.AllowPrivate))
+}
+
+// markedNetworks returns the names of the networks for which some node has published a marker.
+func markedNetworks(s *ipam.State) map[string]bool {
+	marked := map[string]bool{}
+	for p := range s.Placements() {
+		if name, isMarker := strings.CutPrefix(p.Project, markerPrefix); isMarker {
+			marked[name] = true
+		}
+	}
+	return marked
+}
+
+// needsMarker reports whether this node has a Docker network in n that the other nodes cannot infer from n's settings.
+func (m *Manager) needsMarker(n Network) bool {
+	if m.cfg.Docker == nil || n.Name == "" || n.Project.Name != "" || n.Docker {
+		return false
+	}
+	return m.cfg.Docker.Connects(n.Name) || m.sharesWithDocker(n)
+}
+
+// withOwnDockerNetworks returns p with UsedByDocker set for this node's Docker networks. So this node refuses its guests
+// even while no leader accepts the marker.
+func (m *Manager) withOwnDockerNetworks(p Plan) Plan {
+	p.Networks = slices.Clone(p.Networks)
+	for i, n := range p.Networks {
+		p.Networks[i].UsedByDocker = n.UsedByDocker || m.needsMarker(n)
+	}
+	return p
+}
+
+// recordMarkers adds and removes the markers in this node's record of projects, which the caller then publishes.
+func (m *Manager) recordMarkers(p Plan) {
+	record := m.Projects()
+	var changes []api.PlacementChange
+	for _, own := range record.Projects {
+		if name, isMarker := strings.CutPrefix(own.Project, markerPrefix); isMarker && !m.needsMarker(p.network(name)) {
+			changes = append(changes, api.PlacementChange{Project: own.Project, Forget: true})
+		}
+	}
+	for _, n := range p.Networks {
+		if marker := markerPrefix + n.Name; m.needsMarker(n) && !record.Project(marker).Recorded {
+			// The cluster stores no empty placement, so the marker repeats the network's name in Uses.
+			changes = append(changes, api.PlacementChange{Project: marker, Uses: []string{"_" + n.Name}})
+		}
+	}
+	for _, c := range changes {
+		if err := m.projects.Change(c); err != nil {
+			m.cfg.Logger.Warn("cannot tell the other nodes which networks Docker uses, will retry", "err", err)
+		}
+	}
+}
+
+// DockerUseChanged schedules an update of the rules and markers that depend on this node's Docker networks. It never blocks.
+func (m *Manager) DockerUseChanged() {
+	m.Changed()
+	chans.Notify(m.unpublished)
+}
