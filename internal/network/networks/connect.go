@@ -74,7 +74,7 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 	}
 	result := api.DockerConnectionResult{Notices: c.plan.notices}
 	for _, candidate := range candidates {
-		if notice := exposureNotice(p.Manager.latest().network(candidate.Network)); notice != "" && candidate.Changed {
+		if notice := p.Manager.latest().network(candidate.Network).exposureNotice(); notice != "" && candidate.Changed {
 			result.Notices = append(result.Notices, notice)
 		}
 		result.Networks = append(result.Networks, b.withCluster(p, api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed}))

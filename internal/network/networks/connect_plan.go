@@ -112,16 +112,6 @@ func refuseUnusable(n Network) error {
 	return nil
 }
 
-// exposureNotice returns a warning if the Stellar network accepts outside clients that Docker would block. It returns "" if
-// the network blocks those clients too, or does not exist yet.
-func exposureNotice(n Network) string {
-	if n.Name == "" || n.AllowFrom == ipam.AllowNone || n.closedToGuests() {
-		return ""
-	}
-	return fmt.Sprintf("the Stellar network %s has --allow-from %s, so those sources reach the containers' unpublished ports, even from other Docker networks; to close them, on a server: %s",
-		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
-}
-
 // reservedPerSubnet counts a subnet's first address, its gateway and its last address.
 const reservedPerSubnet = 3
 

@@ -86,22 +86,3 @@ func TestRefuseCrowded(t *testing.T) {
 		}
 	}
 }
-
-func TestExposureNotice(t *testing.T) {
-	t.Parallel()
-	staging := ipam.Network{Name: "staging"}
-	for name, tt := range map[string]struct {
-		network Network
-		warns   bool
-	}{
-		"new":                   {},
-		"closed":                {network: Network{Network: staging, AllowFrom: ipam.AllowNone}},
-		"created with --docker": {network: Network{Network: staging, AllowFrom: ipam.AllowPrivate, Docker: true}},
-		"created without flags": {network: Network{Network: staging, AllowFrom: ipam.AllowPrivate}, warns: true},
-		"from an early release": {network: Network{Network: staging}, warns: true},
-	} {
-		if got := exposureNotice(tt.network); (got != "") != tt.warns {
-			t.Errorf("%s: the notice is %q", name, got)
-		}
-	}
-}

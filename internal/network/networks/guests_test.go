@@ -109,7 +109,7 @@ func TestClosedToGuests(t *testing.T) {
 	}
 }
 
-func TestNoticeOfExposure(t *testing.T) {
+func TestExposureNotice(t *testing.T) {
 	t.Parallel()
 	staging := ipam.Network{Name: "staging"}
 	for name, tt := range map[string]struct {
