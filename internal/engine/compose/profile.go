@@ -60,6 +60,7 @@ func (s *LocalServices) chooseByProfiles() (services []string, err error) {
 			// The service seems to belong to no machine, but some machines' services are unknown. One of those machines
 			// may hold its data. Skip the service, so that it does not start here on an empty volume.
 		case verdict == workload.Adopted && len(s.project.StoppedDataOn(name)) > 0:
+			// The same applies if another machine has the service's data in a stopped container.
 		default:
 			services = append(services, name)
 		}

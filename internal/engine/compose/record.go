@@ -219,7 +219,7 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []string) {
 	own := *c.Local.own
 	change := c.Local.project.Change()
-	change.Remove = filter(services, c.Local.has)
+	change.Remove = filter(services, func(name string) bool { return c.Local.has(name) || slices.Contains(own.Volumes, name) })
 	if !own.Recorded {
 		// The agent has no service list for this project, for example because an earlier release started it. Locate has
 		// inferred the list from the containers. Save it now, so that the remaining services stay assigned to this
