@@ -19,6 +19,8 @@ type PortForward struct {
 	Path       string     `json:"path"` // "direct" or "tunnel", or empty if the container is on Node
 	// Problem explains why the port does not answer. It is nil if no problem is known.
 	Problem *CheckFinding `json:"problem,omitempty"`
+	// Warning is set when a port is added whose target's name belongs to unrelated containers.
+	Warning *CheckFinding `json:"warning,omitempty"`
 }
 
 // Listen returns the listening port in the syntax of PortForwardSpec.Port.

@@ -41,16 +41,17 @@ func (a *app) portAddCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a.warnOfPort(stderr, "the port is added, but ", f)
+		a.warnOfPort(stderr, "the port is added, but ", f.Problem)
+		a.warnOfPort(stderr, "", f.Warning)
 		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{
 			{"Node", f.Node}, {"Port", f.Listen() + " (" + f.Reach + ", IPv4 only)"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
 		})
 	})
 }
 
-func (a *app) warnOfPort(stderr io.Writer, prefix string, f api.PortForward) {
-	if f.Problem != nil {
-		fmt.Fprintf(stderr, "warning: %s%s\n  fix: %s\n", prefix, printable(f.Problem.Message), printable(a.renderHint(f.Problem.Mend)))
+func (a *app) warnOfPort(stderr io.Writer, prefix string, f *api.CheckFinding) {
+	if f != nil {
+		fmt.Fprintf(stderr, "warning: %s%s\n  fix: %s\n", prefix, printable(f.Message), printable(a.renderHint(f.Mend)))
 	}
 }
 
@@ -109,7 +110,7 @@ func (a *app) portRmCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a.warnOfPort(stderr, "", f)
+		a.warnOfPort(stderr, "", f.Problem)
 		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Removed", f.Listen()}, {"Node", f.Node}, {"Target", f.Destination()}})
 	})
 }

@@ -21,17 +21,18 @@ import (
 
 // place is what a person named: where packets come from or go to.
 type place struct {
-	node     ipam.NodeID     // whose it is; "": an address that is nobody's here
-	hostPort string          // where that node is reached; "": not known, or this node
-	ref      api.EndpointRef // zero: the node's host, or nobody's
-	address  netip.Addr      // zero: it has none
-	name     string          // for people: NAMESPACE/ID, the node's name, or the address
-	called   string          // what nerdctl calls the container; "": not known
-	dnsNames []string        // in full; they need not be unique
-	down     string          // why the endpoint carries no packets; "": it does
-	network  string          // of the address; "": none
-	project  string          // its compose project
-	client   bool            // a WireGuard client of node
+	node        ipam.NodeID     // whose it is; "": an address that is nobody's here
+	hostPort    string          // where that node is reached; "": not known, or this node
+	ref         api.EndpointRef // zero: the node's host, or nobody's
+	address     netip.Addr      // zero: it has none
+	name        string          // for people: NAMESPACE/ID, the node's name, or the address
+	called      string          // what nerdctl calls the container; "": not known
+	dnsNames    []string        // in full; they need not be unique
+	down        string          // why the endpoint carries no packets; "": it does
+	network     string          // of the address; "": none
+	project     string          // its compose project
+	serviceName string          // its DNS service; "": none
+	client      bool            // a WireGuard client of node
 	// subnetAddress is a host's address in its subnet, from which its IPv6 address follows.
 	subnetAddress netip.Addr
 	// endpoints are those of its container that the typed name fits; see byContainer.
@@ -153,6 +154,7 @@ func dnsNames(l ipam.Lease, named ipam.LeaseNames) (out []string) {
 
 // withService adds the name of an endpoint's service, which may be "".
 func (p place) withService(name string) place {
+	p.serviceName = name
 	if full := zone.FullName(name, "", p.network); full != "" {
 		p.dnsNames = append(p.dnsNames, full)
 	}
@@ -244,15 +246,16 @@ func (d directory) find(s string) (place, error) {
 }
 
 // seenByAsker is byContainer, but keeps only the containers that share a network with the asker, and
-// of those only its project's, as far as there are any.
+// of those only its project's, as far as there are any. In a connected network, the asker's machine comes first.
 func (d directory) seenByAsker(all []place) []place {
 	shares := func(p place) bool {
 		src, dst := d.pair(d.asker, p)
 		return d.route(src.network, dst.network) == sameNetwork
 	}
 	related := func(p place) bool { return p.project != "" && p.project == d.asker.project }
+	isLocal := func(p place) bool { return p.node == d.asker.node && d.asker.mayBeConnected() }
 	found := byContainer(all)
-	for _, keep := range []func(place) bool{shares, related} {
+	for _, keep := range []func(place) bool{shares, related, isLocal} {
 		if slices.ContainsFunc(found, keep) {
 			found = slices.DeleteFunc(found, func(p place) bool { return !keep(p) })
 		}

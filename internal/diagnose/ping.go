@@ -34,6 +34,9 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 		}
 	}
 	d.asker = from
+	if d, err = b.forTarget(d, p, r.Target); err != nil {
+		return err
+	}
 	to, err := d.target(r.Target)
 	if err != nil {
 		return err

@@ -49,6 +49,9 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 	if d.asker, err = find(s.From); err != nil {
 		return from, to, err
 	}
+	if d, err = b.forTarget(d, p, s.To); err != nil {
+		return from, to, err
+	}
 	dst, err := find(s.To)
 	if err != nil {
 		return from, to, err

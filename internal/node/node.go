@@ -248,6 +248,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	offers := n.newAnnouncer(p)
 	p.DockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
+	p.LocalNames = offers.Local
 	p.relays = feeder.NewRelayKeeper(control.SocketOf(n.opts.Config.SocketPath()), n.log)
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)

@@ -35,6 +35,8 @@ type Parts struct {
 	Forwards   *forwards.Keeper
 
 	DockerHealth *dockerstate.HealthWatcher
+	// LocalNames returns the names of this node's containers, or nil while they are unknown.
+	LocalNames func() *zone.Local
 }
 
 // Ready returns the node's components, or an error that explains why the node is still starting.

@@ -14,6 +14,9 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	if f.Problem != nil {
 		m.Problem = fromFinding(*f.Problem)
 	}
+	if f.Warning != nil {
+		m.Warning = fromFinding(*f.Warning)
+	}
 	return m
 }
 
@@ -25,6 +28,9 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	}
 	if m.GetProblem() != nil {
 		f.Problem = new(toFinding(m.GetProblem()))
+	}
+	if m.GetWarning() != nil {
+		f.Warning = new(toFinding(m.GetWarning()))
 	}
 	return f
 }

@@ -366,7 +366,9 @@ type PortForward struct {
 	// direct or tunnel; empty: the container is on the node that listens.
 	Path string `protobuf:"bytes,8,opt,name=path,proto3" json:"path,omitempty"`
 	// Why the port does not answer; missing: nothing is known against it.
-	Problem       *CheckFinding `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem *CheckFinding `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Only in the answer to Add: unrelated containers have the name of the target.
+	Warning       *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,6 +466,13 @@ func (x *PortForward) GetProblem() *CheckFinding {
 	return nil
 }
 
+func (x *PortForward) GetWarning() *CheckFinding {
+	if x != nil {
+		return x.Warning
+	}
+	return nil
+}
+
 var File_stellar_v1_ports_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_ports_proto_rawDesc = "" +
@@ -488,7 +497,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\"B\n" +
 	"\x13PortsRemoveResponse\x12+\n" +
-	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xa3\x02\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xd7\x02\n" +
 	"\vPortForward\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\x04port\x18\x02 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x18\n" +
@@ -499,7 +508,9 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\tcontainer\x18\x06 \x01(\tR\tcontainer\x12\x18\n" +
 	"\aaddress\x18\a \x01(\tR\aaddress\x12\x12\n" +
 	"\x04path\x18\b \x01(\tR\x04path\x122\n" +
-	"\aproblem\x18\t \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem2\xd9\x01\n" +
+	"\aproblem\x18\t \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem\x122\n" +
+	"\awarning\x18\n" +
+	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning2\xd9\x01\n" +
 	"\x05Ports\x12@\n" +
 	"\x03Add\x12\x1b.stellar.v1.PortsAddRequest\x1a\x1c.stellar.v1.PortsAddResponse\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.PortsListRequest\x1a\x1d.stellar.v1.PortsListResponse\x12I\n" +
@@ -535,17 +546,18 @@ var file_stellar_v1_ports_proto_depIdxs = []int32{
 	6, // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
 	7, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
 	8, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
-	0, // 5: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
-	2, // 6: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
-	4, // 7: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
-	1, // 8: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
-	3, // 9: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
-	5, // 10: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	8, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
+	0, // 6: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
+	2, // 7: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
+	4, // 8: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
+	1, // 9: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
+	3, // 10: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
+	5, // 11: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
+	9, // [9:12] is the sub-list for method output_type
+	6, // [6:9] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_ports_proto_init() }

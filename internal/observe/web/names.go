@@ -75,7 +75,7 @@ func listNames(ctx context.Context, src Source) ([]nameRow, error) {
 
 func (r *nameRow) add(e zone.Entry) {
 	r.all, r.Shared = append(r.all, e), r.Shared || e.Shared
-	if e.Container != "" && e.Type == "A" {
+	if e.Container != "" && e.Type == "A" && e.State != zone.StateHidden {
 		r.Replicas++
 		if e.State == answered {
 			r.Answered++

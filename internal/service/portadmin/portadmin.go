@@ -62,8 +62,11 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if err == nil && !exists {
 		err = b.checkListener(ctx, p, f, s)
 	}
-	if err != nil || s.DryRun {
-		return describe(forwards.Route{PortForward: f}), err
+	if err != nil {
+		return Describe(f), err
+	}
+	if s.DryRun {
+		return b.withNamesakes(p, Describe(f), exists), nil
 	}
 	if err := p.Propose(ctx, ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort}); err != nil {
 		return api.PortForward{}, err
@@ -78,7 +81,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		}
 		isSilent := out.Problem != nil && out.Problem.Code == cause.PortSilent
 		if !isSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
-			return out, nil
+			return b.withNamesakes(p, out, true), nil
 		}
 	}
 }

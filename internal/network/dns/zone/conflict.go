@@ -18,30 +18,6 @@ type Conflict struct {
 	Containers []string // "NAMESPACE/ID on NODE", sorted
 }
 
-// Inventory holds the hosts, static records and node names from the replicated state. It is a copy, so Conflicts can
-// run without locking the state.
-type Inventory struct {
-	hosts   []Host
-	records []Record
-	nodes   map[ipam.NodeID]string
-}
-
-// InventoryOf copies the hosts, static records and node names from the replicated state.
-func InventoryOf(s *ipam.State) Inventory {
-	in := Inventory{records: RecordsOf(s), nodes: map[ipam.NodeID]string{}}
-	for n := range s.Nodes() {
-		in.nodes[n.ID] = n.Name
-	}
-	for sub := range s.Subnets() {
-		for l := range s.Leases(sub.SubnetKey) {
-			if h, ok := HostOf(s, l); ok {
-				in.hosts = append(in.hosts, h)
-			}
-		}
-	}
-	return in
-}
-
 // Conflicts returns the names that unrelated containers share and the names that shadow a record,
 // sorted by name.
 func (in Inventory) Conflicts() (out []Conflict) {
@@ -49,18 +25,10 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	for _, r := range in.records {
 		records[r.Name] = append(records[r.Name], r)
 	}
-	users := map[string][]*Host{}
-	for i := range in.hosts {
-		h := &in.hosts[i]
-		for _, name := range addNames(h.ownNames(), h.sharedNames()) {
-			full := HostName(name, h.Network)
-			users[full] = append(users[full], h)
-		}
-	}
-	for full, hosts := range users {
+	for full, hosts := range in.hostsByName() {
 		name := strings.TrimSuffix(full, ".")
-		if in.inConflict(hosts) {
-			out = append(out, Conflict{Name: name, Containers: in.describe(hosts)})
+		if mixed := in.mixedUp(hosts); len(mixed) > 0 {
+			out = append(out, Conflict{Name: name, Containers: in.describe(mixed)})
 		}
 		for _, record := range shadowed(full, hosts[0].Network) {
 			if slices.ContainsFunc(records[record], func(r Record) bool { return !r.leadsTo(full, hosts) }) {
@@ -70,6 +38,31 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	}
 	slices.SortFunc(out, func(a, b Conflict) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Record, b.Record)) })
 	return out
+}
+
+// mixedUp returns those hosts of one name that a client cannot tell apart.
+//
+// In a connected network each machine keeps its own names, so only the containers of one machine can conflict. A node
+// outside the network does not know whether Docker's containers are in a connected network, and leaves that to the
+// network's nodes.
+func (in Inventory) mixedUp(hosts []*Host) (mixed []*Host) {
+	network := hosts[0].Network
+	allOfDocker := !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.isDocker() })
+	byMachine := in.local.connects(network) || allOfDocker && !in.ownNetworks[network]
+	groups := map[ipam.NodeID][]*Host{}
+	for _, h := range hosts {
+		var key ipam.NodeID
+		if byMachine {
+			key = h.Node
+		}
+		groups[key] = append(groups[key], h)
+	}
+	for _, group := range groups {
+		if in.inConflict(group) {
+			mixed = append(mixed, group...)
+		}
+	}
+	return mixed
 }
 
 // inConflict reports whether it is a problem that the hosts share a DNS name. Sharing is harmless in two cases:

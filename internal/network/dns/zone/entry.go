@@ -17,9 +17,10 @@ type Entry struct {
 	// Source is the origin of the name: "host", "service", "machine" or "record".
 	Source    string `json:"source"`
 	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
-	// State is "answered", or the reason why DNS answers omit the entry: "not ready" or "machine does not answer".
+	// State is "answered", or the reason why DNS answers omit the entry: "not ready", "machine does not answer" or
+	// StateHidden.
 	State string `json:"state"`
-	// Shared is true if several containers have this host name, so that the name resolves to all of them.
+	// Shared is true if this host name resolves to several containers.
 	Shared bool `json:"shared,omitempty"`
 }
 
@@ -46,16 +47,22 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
+// StateHidden is the Entry.State of another machine's container whose name a container of this node has reserved.
+const StateHidden = "hidden by local container"
+
 // appendHostEntries appends the entries of all containers with the given fully qualified name. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	// A replica competes only with the replicas in its own compose project, so find each project's best rank.
 	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
+	reserved := z.reservationOf(full, netip.Addr{})
+	isHidden := func(a netip.Addr) bool { return reserved != nil && !reserved.admits(z.hosts.get(a)) }
+	isShared := len(slices.DeleteFunc(slices.Clone(n.hosts), isHidden)) > 1
 	for _, a := range addrs {
 		h := z.hosts.get(a)
 		best, seen := bestOfProject[h.Project]
 		rank, withheld := z.rankAs(n, h)
 		isBestSoFar := !seen || rank < best
-		if !withheld && isBestSoFar {
+		if !withheld && !isHidden(a) && isBestSoFar {
 			bestOfProject[h.Project] = rank
 		}
 	}
@@ -71,10 +78,13 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 			if h.hiddenID(full) {
 				continue
 			}
-			e.Source, e.Shared = "host", len(n.hosts) > 1
+			e.Source, e.Shared = "host", isShared
 		}
 		if rank, withheld := z.rankAs(n, h); withheld || rank > bestOfProject[h.Project] {
 			e.State = omittedState(rank)
+		}
+		if isHidden(a) {
+			e.State, e.Shared = StateHidden, false
 		}
 		out = append(out, z.withAAAA(e, h)...)
 	}

@@ -3,7 +3,6 @@ package zone
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"stellar.io/stellar/internal/project"
@@ -132,7 +131,7 @@ func (x *localIndex) named(short string, match func(LocalNames) bool) (found []*
 
 // dockerContainer returns the container behind a host, or nil unless it is in a user-defined Docker network here.
 func (x *localIndex) dockerContainer(h *Host) *LocalContainer {
-	return x.inDocker[h.Owner[strings.IndexByte(h.Owner, '/')+1:]]
+	return x.inDocker[h.containerID()]
 }
 
 func (x *localIndex) identity(c *LocalContainer) project.Identity {

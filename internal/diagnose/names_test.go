@@ -1,0 +1,32 @@
+package diagnose
+
+import (
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// TestTargetWithNamesake looks up "panel", which both machines have, for a source on the machine "here".
+func TestTargetWithNamesake(t *testing.T) {
+	t.Parallel()
+	at := func(node ipam.NodeID, host byte, name string) place {
+		l := ipam.Lease{Addr: addrIn("front", host), Owner: ipam.Owner{Namespace: "moby", ID: string(node) + name, Interface: "stellar0"}, Subnet: ipam.SubnetKey{Network: "front"}}
+		return leasePlace(ipam.Node{ID: node}, l, ipam.LeaseNames{Primary: name})
+	}
+	proxy, own, other := at("here", 2, "proxy"), at("here", 3, "panel"), at("there", 4, "panel")
+	d := directory{
+		topology: testTopology, asker: proxy, endpoints: []place{proxy, other, own},
+		nodeName: func(id ipam.NodeID) string { return string(id) }, services: func() []api.ServiceInstance { return nil },
+	}
+	if got, err := d.findWithServices("panel"); err != nil || got.address != own.address {
+		t.Errorf("panel is at %s (%v), want %s", got.address, err, own.address)
+	}
+	d.endpoints = []place{proxy, other}
+	reserved := zone.Reserved{Owners: []*zone.LocalContainer{{Name: "panel", Stopped: true}}, Admits: func(h zone.Host) bool { return h.Node == "here" }}
+	if _, err := d.withoutNamesakes("panel", reserved); err == nil || !strings.Contains(err.Error(), "panel on node here, which is stopped") {
+		t.Errorf("while the local panel is stopped, the lookup returns %v", err)
+	}
+}
