@@ -164,7 +164,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f.PortForwards = <-ports
 	f.Unsent = probes.unsent
 	r := report(f)
-	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p))
+	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p))
 	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port
 		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+closed.Mend)
 	}
