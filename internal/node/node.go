@@ -298,6 +298,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		p.Routes.Changed() // a network may have become available, or unavailable
 	})
 	n.docker.OnConnectionsChange(func() {
+		p.Networks.DockerUseChanged()
 		p.Agent.DockerChanged()
 		n.ContainersChanged()
 		offers.Changed()
