@@ -177,7 +177,7 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	k.state.Reports = k.latestReports(local)
 	pinned := k.pinAddresses()
 	failures := k.sockets.reconcile(ctx, k.state.Networks)
-	k.state.Removed = k.removedNamesakes(time.Now())
+	k.state.Removed = k.removedContainers(time.Now())
 	next := &outcome{networks: map[string]networkOutcome{}, replaced: make(chan struct{})}
 	for name, n := range k.state.Networks {
 		reports := k.state.Reports[name]

@@ -28,15 +28,15 @@ type listInput struct {
 	network     network
 	isConnected bool // The network is a connected Docker network on this node.
 	reports     map[ipam.NodeID]*report
-	removed     []namesake // the removed containers that still keep their names
+	removed     []reservation // the removed containers that still keep their names
 	unreachable func(ipam.NodeID) bool
 }
 
 // listing is the container list of one socket.
 type listing struct {
-	containers []*dockerapi.Container
-	findings   []traefik.Finding
-	namesakes  []namesake // the existing containers that have a namesake on another machine
+	containers   []*dockerapi.Container
+	findings     []traefik.Finding
+	reservations []reservation // the existing containers that are to keep their names after a removal
 }
 
 // merge joins the nodes' reports into one container list, in which each machine's Traefik definitions keep their
@@ -49,8 +49,8 @@ func (in listInput) merge() (out listing) {
 	out.findings = in.separate(all)
 	kept := map[ipam.NodeID][]entry{}
 	for _, e := range all {
-		if e.hasNamesake {
-			out.namesakes = append(out.namesakes, namesake{Node: e.node.ID, Entry: e.entry})
+		if e.keepAfterRemoval {
+			out.reservations = append(out.reservations, reservation{Node: e.node.ID, Entry: e.entry})
 		}
 		if !e.Stale || !in.hasWorkingReplica(e, all) {
 			e.Labels = e.servedLabels
@@ -67,9 +67,10 @@ func (in listInput) merge() (out listing) {
 // nodeEntry is an entry with its node, and with the results of listInput.separate.
 type nodeEntry struct {
 	entry
-	node         member
-	servedLabels map[string]string
-	hasNamesake  bool
+	node             member
+	servedLabels     map[string]string
+	hasNamesake      bool
+	keepAfterRemoval bool
 }
 
 // entries returns the accepted entries of all nodes, beginning with this node's entries.
@@ -108,10 +109,9 @@ func (e entry) identity(node ipam.NodeID) project.Identity {
 	return project.Identity{Node: node, Project: name, Service: service, ServiceLabel: e.Labels[labels.Service]}
 }
 
-func (e entry) canAnswer() bool {
-	isHealthy := e.Health == "" || e.Health == dockerapi.Healthy
-	return e.State == dockerapi.Running && isHealthy && !e.Stale
-}
+func (e entry) isHealthy() bool { return e.Health == "" || e.Health == dockerapi.Healthy }
+
+func (e entry) canAnswer() bool { return e.State == dockerapi.Running && e.isHealthy() && !e.Stale }
 
 // owns reports whether the container's address is in the subnet of node m. A container without an address also passes.
 func (m member) owns(e entry) bool { return !e.Address.IsValid() || m.Subnet.Contains(e.Address) }

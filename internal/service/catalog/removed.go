@@ -8,28 +8,28 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// namesake is a container whose Traefik names or routes another machine has too.
+// reservation keeps a container's Traefik names and routes for traefik.RemovalGrace after the container's removal.
 //
-// An update, such as Watchtower's, removes a container before it creates the next one. A removed namesake therefore
-// keeps its names for traefik.RemovalGrace. Otherwise the other machine's app or login would take its place meanwhile.
-type namesake struct {
+// An update, such as Watchtower's, removes a container before it creates the next one. Without the reservation, another
+// machine's app or login would take its place meanwhile, or a router would lose its login.
+type reservation struct {
 	Node  ipam.NodeID `json:"node"`
 	Entry entry       `json:"entry"`
 	Until time.Time   `json:"until"` // when a removed container gives up its names; zero while the container exists
 }
 
-// isSucceededBy reports whether e is the namesake's container or its replacement.
-func (n namesake) isSucceededBy(e entry) bool {
-	sameService := e.Service != "" && e.Service == n.Entry.Service
-	return e.ID == n.Entry.ID || e.Name == n.Entry.Name || sameService
+// isSucceededBy reports whether e is the reserved container or its replacement.
+func (r reservation) isSucceededBy(e entry) bool {
+	sameService := e.Service != "" && e.Service == r.Entry.Service
+	return e.ID == r.Entry.ID || e.Name == r.Entry.Name || sameService
 }
 
-// removedNamesakes returns the next value of state.Removed. It compares the namesakes of the previous round with the
+// removedContainers returns the next value of state.Removed. It compares the reservations of the previous round with the
 // latest reports.
-func (k *Keeper) removedNamesakes(now time.Time) (all map[string][]namesake) {
+func (k *Keeper) removedContainers(now time.Time) (all map[string][]reservation) {
 	previous := k.published.Load().networks
 	for name, n := range k.state.Networks {
-		for _, c := range slices.Concat(k.state.Removed[name], previous[name].namesakes) {
+		for _, c := range slices.Concat(k.state.Removed[name], previous[name].reservations) {
 			latest := k.state.Reports[name][c.Node]
 			if !n.has(c.Node) || latest == nil || slices.ContainsFunc(latest.Containers, c.isSucceededBy) {
 				continue
@@ -42,7 +42,7 @@ func (k *Keeper) removedNamesakes(now time.Time) (all map[string][]namesake) {
 				continue
 			}
 			if all == nil {
-				all = map[string][]namesake{}
+				all = map[string][]reservation{}
 			}
 			all[name] = append(all[name], c)
 		}

@@ -24,7 +24,7 @@ func TestRemovedNamesakeKeepsItsRoute(t *testing.T) {
 		t.Helper()
 		now = now.Add(later)
 		k.state.Reports = map[string]map[ipam.NodeID]*report{name: {"a": reportOf(own...), "b": reportOf(diary)}}
-		k.state.Removed = k.removedNamesakes(now)
+		k.state.Removed = k.removedContainers(now)
 		in := inputOf(k.state.Reports[name], "")
 		in.isConnected, in.removed = true, k.state.Removed[name]
 		out := in.merge()

@@ -26,7 +26,7 @@ type state struct {
 	Reports map[string]map[ipam.NodeID]*report `json:"reports"` // by network and node
 	Lost    lostReports                        `json:"lost,omitzero"`
 	// Removed holds, by network, the removed containers that still keep their names.
-	Removed map[string][]namesake `json:"removed,omitempty"`
+	Removed map[string][]reservation `json:"removed,omitempty"`
 	// BootID identifies the boot in which the reports' Docker addresses are valid.
 	BootID string `json:"bootID,omitempty"`
 	// Pins holds the bridge port of each reported Docker address. A restarted agent uses it to detect addresses that

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
@@ -14,7 +15,7 @@ import (
 // shortIDLength is the length of the prefix of a container's ID that DNS resolves to the container.
 const shortIDLength = 12
 
-// separate keeps the machines' Traefik definitions apart. It sets servedLabels and hasNamesake in each entry.
+// separate keeps the machines' Traefik definitions apart. It stores the results in the entries.
 func (in listInput) separate(all []nodeEntry) []traefik.Finding {
 	n := traefik.Network{Self: in.self, Connected: in.isConnected, Splits: in.network.Splits}
 	positions := make([]int, len(all)) // the index in n.Containers of each entry
@@ -35,6 +36,7 @@ func (in listInput) separate(all []nodeEntry) []traefik.Finding {
 	result := traefik.Separate(n)
 	for i, position := range positions {
 		all[i].servedLabels, all[i].hasNamesake = result.Labels[position], result.HasNamesake[position]
+		all[i].keepAfterRemoval = result.KeepAfterRemoval[position]
 	}
 	return result.Findings
 }
@@ -51,6 +53,7 @@ func (e entry) traefikState(isNodeUnreachable bool) traefik.State {
 
 func (m member) traefikContainer(e entry, state traefik.State) traefik.Container {
 	c := traefik.Container{Identity: e.identity(m.ID), NodeName: m.Name, Name: e.Name, Labels: e.Labels, State: state}
+	c.IsUnready = e.State == dockerapi.Paused || !e.isHealthy()
 	if e.Docker && len(e.ID) >= shortIDLength {
 		c.UniqueName = e.ID[:shortIDLength]
 	}

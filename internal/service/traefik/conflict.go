@@ -154,7 +154,7 @@ func withoutLostRequests(r route, conflicts []conflict) string {
 		lost := c.lost
 		isSameRoute := r.id() == lost.id()
 		// A lost catch-all route, such as an error page, must not take the other apps of its machine with it.
-		inSameContainer := slices.ContainsFunc(r.group.definitions, func(d owned) bool { return d.container == lost.container })
+		inSameContainer := r.group.hasContainer(lost.container)
 		hadPrecedence := inSameContainer && lost.priority() > r.priority() && !r.hasOtherHostsThan(lost.alternative)
 		overlaps := isSameRoute || r.sharesHostWith(lost.alternative) || hadPrecedence
 		switch {

@@ -21,7 +21,7 @@ type Severity int
 const (
 	Warning Severity = iota // A route is not served, or may lack a middleware.
 	Refusal                 // A router refuses every request, because its middleware or service is unavailable.
-	Note                    // All routes from labels work. Routes from Traefik's own files may be affected.
+	Note                    // The cause may be harmless, or is one that also breaks the route under plain Docker.
 )
 
 func onNode(container, node string) string { return fmt.Sprintf("%.128s on node %s", container, node) }
@@ -93,6 +93,9 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 		problem := subject + ", which " + ns.definersOf(t.name) + " define differently, so the router refuses every request"
 		fix := fmt.Sprintf("give the %.128s that the router is to use a name of its own, in its labels and in the labels of %s", t.name.Short(), user)
 		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
+	case t.isDownFor(ns.groupOf(router.name, user.Node)):
+		problem := fmt.Sprintf("%s of %s, which is not running or not healthy, so the router refuses every request", subject, t.group.definitions[0].container)
+		return Finding{Problem: problem, Fix: "start that container, or give " + user.String() + " the middleware's labels", Severity: Note}, true
 	case t.group == nil || t.name.kind() != middlewareKind || !user.isEnabled:
 		return Finding{}, false
 	}

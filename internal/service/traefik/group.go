@@ -37,6 +37,10 @@ func (g *group) add(d owned) {
 
 func (g *group) has(node ipam.NodeID) bool { return slices.Contains(g.nodes, node) }
 
+func (g *group) hasContainer(c *container) bool {
+	return slices.ContainsFunc(g.definitions, func(d owned) bool { return d.container == c })
+}
+
 // namespace holds the definitions of all containers of a network, divided into groups.
 type namespace struct {
 	Network
@@ -44,8 +48,6 @@ type namespace struct {
 	groups     map[Name][]*group
 	leftOut    map[Name][]LeftOut
 	rules      map[serviceOnNode][]string // the alternatives of the rules that lead to each service
-	// interchangeable holds the names whose definitions all do the same. It is nil during the first division.
-	interchangeable map[Name]bool
 }
 
 func newNamespace(n Network) *namespace {
@@ -65,13 +67,6 @@ func newNamespace(n Network) *namespace {
 		}
 	}
 	ns.divide()
-	ns.interchangeable = map[Name]bool{}
-	for name, groups := range ns.groups {
-		ns.interchangeable[name] = len(groups) == 1
-	}
-	if n.Connected {
-		ns.divide() // The second division also compares the neighbouring middlewares; see meaning.
-	}
 	ns.nameGroups()
 	return ns
 }
@@ -91,7 +86,7 @@ func (ns *namespace) ownerOf(name Name) *group {
 	if local := ns.groupOf(name, ns.Self); local != nil {
 		return local
 	}
-	if groups := ns.groups[name]; len(groups) == 1 || ns.interchangeable[name] {
+	if groups := ns.groups[name]; len(groups) == 1 {
 		return groups[0]
 	}
 	return nil
@@ -179,10 +174,6 @@ func connectedComponents(count int, adjacent func(i, j int) bool) (components []
 
 // meaning describes one machine's definitions of a name. The descriptions of two machines are equal if their settings
 // are equal and their references lead to the same groups.
-//
-// In the second division, a middleware's description includes the other middlewares of its container. Suppose that a
-// container defines "headers" for an app and "auth" for its /admin. While the container is stopped, Traefik drops both
-// routers. If another machine's identical "headers" kept the first router alive, /admin would be open.
 func (ns *namespace) meaning(machine *group) string {
 	variants := map[string]bool{}
 	for _, d := range machine.definitions {
@@ -192,11 +183,6 @@ func (ns *namespace) meaning(machine *group) string {
 		text := d.settings(describe)
 		if d.name.kind() == routerKind {
 			text += describe("service", d.container.serviceOf(d.definition)) + "\n" + d.ruleText()
-		}
-		if d.name.kind() == middlewareKind && ns.interchangeable != nil {
-			for _, neighbour := range d.container.ofKind(d.name.protocol(), middlewareKind) {
-				text += "\n" + ns.resolve(neighbour.name, machine).id()
-			}
 		}
 		variants[text] = true
 	}

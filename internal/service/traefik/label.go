@@ -70,9 +70,10 @@ func (d *definition) option(path string) string { return d.options[path].value }
 type Config struct {
 	HasLabels bool // The container has at least one label for Traefik.
 
-	isEnabled   bool          // The container has the label traefik.enable=true.
-	derivedName string        // the name of the routers and services that Traefik derives
-	definitions []*definition // in the order of their keys, followed by the derived definitions
+	isEnabled        bool          // The container has the label traefik.enable=true.
+	allowsNonRunning bool          // The container has the label traefik.docker.allownonrunning=true.
+	derivedName      string        // the name of the routers and services that Traefik derives
+	definitions      []*definition // in the order of their keys, followed by the derived definitions
 }
 
 // Parse reads the labels of the named container. It returns the zero value for a container with traefik.enable=false.
@@ -92,6 +93,9 @@ func Parse(container string, labels map[string]string) (c Config) {
 			if c.isEnabled, _ = strconv.ParseBool(labels[key]); !c.isEnabled {
 				return Config{}
 			}
+		}
+		if strings.EqualFold(path, "docker.allownonrunning") {
+			c.allowsNonRunning, _ = strconv.ParseBool(labels[key])
 		}
 		name, option, isDefinition := splitKey(path)
 		if !isDefinition {

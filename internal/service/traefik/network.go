@@ -32,9 +32,11 @@ type Container struct {
 	UniqueName string
 	Labels     map[string]string
 	State      State
+	// IsUnready is true if the container is paused, or has not passed its health check. Traefik then ignores its labels.
+	IsUnready bool
 }
 
-// State says whether a container can serve requests. Only findings depend on it.
+// State says whether a container can serve requests. It has no influence on which machine owns a name.
 type State int
 
 // The states of a container.
@@ -45,8 +47,8 @@ const (
 	Removed     // The container keeps its names for RemovalGrace.
 )
 
-// RemovalGrace is how long the caller must keep a removed container in Network.Containers if the container had a
-// namesake. An update removes a container before it creates the next one, and no name may change its owner meanwhile.
+// RemovalGrace is how long the caller must keep a removed container in Network.Containers if Result.KeepAfterRemoval
+// asks for that. An update removes a container before it creates the next one, and no name may change its owner meanwhile.
 const RemovalGrace = 5 * time.Minute
 
 // LeftOut is a middleware that is defined by a container outside the network. Traefik cannot see the definition.
@@ -65,7 +67,13 @@ type container struct {
 }
 
 // isConfigured reports whether Traefik reads the container's labels now.
-func (c *container) isConfigured() bool { return c.State == Running || c.State == Unreachable }
+func (c *container) isConfigured() bool {
+	if c.allowsNonRunning {
+		return c.State != Removed
+	}
+	isUp := c.State == Running || c.State == Unreachable
+	return isUp && !c.IsUnready
+}
 
 // hasName reports whether DNS resolves host to the container.
 func (c *container) hasName(host string) bool {

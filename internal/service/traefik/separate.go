@@ -15,8 +15,8 @@ const (
 	ruleMatchingNothing = "ClientIP(`" + noClient + "`)"
 	// unusedEntryPoint disables a UDP router, which has no rule.
 	unusedEntryPoint = "stellar-unused"
-	// refusingMiddleware is the name of a middleware that refuses every request. It replaces a reference that cannot be
-	// resolved, because Traefik would drop the router, and another router could then serve the path without a login.
+	// refusingMiddleware is the name of a middleware that refuses every request. It replaces a reference that Traefik
+	// could not resolve, because Traefik would drop the router, and another router could then serve the path without a login.
 	refusingMiddleware = "stellar-refuse"
 	// refusingService is Traefik's own HTTP service that answers every request with status 418.
 	refusingService = "noop@internal"
@@ -32,7 +32,10 @@ type Result struct {
 	// HasNamesake says for each of Network.Containers whether removing the container could give one of its names or
 	// routes to another machine.
 	HasNamesake []bool
-	Findings    []Finding
+	// KeepAfterRemoval says for each of Network.Containers whether it has a namesake, or defines a middleware that
+	// another container uses. See RemovalGrace.
+	KeepAfterRemoval []bool
+	Findings         []Finding
 }
 
 // Separate returns the labels with which each machine's routers keep their own services and middlewares.
@@ -43,7 +46,7 @@ func Separate(n Network) (r Result) {
 	for _, c := range conflicts {
 		inConflict[c.lost.group], inConflict[c.rival.group] = true, true
 	}
-	ownsTLSStore := false
+	ownsTLSStore, isDependedOn := false, ns.definersOfSharedMiddlewares()
 	for _, c := range ns.containers {
 		edit := labelEdit{original: c.Labels}
 		hasNamesake := false
@@ -64,9 +67,31 @@ func Separate(n Network) (r Result) {
 			}
 		}
 		r.Labels, r.HasNamesake = append(r.Labels, edit.result()), append(r.HasNamesake, hasNamesake)
+		r.KeepAfterRemoval = append(r.KeepAfterRemoval, hasNamesake || isDependedOn[c])
 	}
 	r.Findings = slices.Concat(ns.referenceFindings(), ns.conflictFindings(conflicts), ns.ownerlessNotes())
 	return r
+}
+
+// definersOfSharedMiddlewares returns the containers that define a middleware which a container without that definition
+// uses.
+func (ns *namespace) definersOfSharedMiddlewares() map[*container]bool {
+	shared, definers := map[*group]bool{}, map[*container]bool{}
+	for _, c := range ns.containers {
+		for _, d := range c.definitions {
+			for _, name := range d.usedMiddlewares() {
+				g := ns.resolve(name, ns.groupOf(d.name, c.Node)).group
+				if g == nil || shared[g] || g.hasContainer(c) {
+					continue
+				}
+				shared[g] = true
+				for _, definer := range g.definitions {
+					definers[definer.container] = true
+				}
+			}
+		}
+	}
+	return definers
 }
 
 // write edits the labels of one definition of group g.
@@ -117,11 +142,11 @@ func (ns *namespace) write(edit *labelEdit, d owned, g *group, conflicts []confl
 func (ns *namespace) servedReference(edit *labelEdit, name Name, from *group) string {
 	protocol, kind, short := name.parts()
 	switch t := ns.resolve(name, from); {
-	case t.group != nil:
-		return t.group.served.Short()
-	case t.mustRefuse() && kind == middlewareKind:
+	case kind == middlewareKind && (t.mustRefuse() || t.isDownFor(from)):
 		edit.defineRefusal(newName(protocol, kind, refusingMiddleware))
 		return refusingMiddleware
+	case t.group != nil:
+		return t.group.served.Short()
 	case t.mustRefuse() && protocol == httpProtocol:
 		return refusingService
 	}

@@ -34,6 +34,11 @@ func inState(state State, c Container) Container {
 	return c
 }
 
+func unready(c Container) Container {
+	c.IsUnready = true
+	return c
+}
+
 // changes lists the labels that Separate has added or changed, as "NAME@NODE KEY=VALUE".
 func changes(t *testing.T, n Network) (list []string) {
 	t.Helper()
@@ -95,7 +100,7 @@ func TestSeparate(t *testing.T) {
 		containers: []Container{
 			app("a/p/vault", annsLogin, "http.middlewares.zip.compress=true"), app("b/q/films", bensLogin, "http.middlewares.zip.compress=true"),
 		},
-		want: []string{"films@b http.middlewares.auth-b.basicauth.users=ben:secret", "films@b http.middlewares.zip-b.compress=true"},
+		want: []string{"films@b http.middlewares.auth-b.basicauth.users=ben:secret"},
 	}, {
 		name: "equal chains of different logins, and a shared chain",
 		containers: []Container{
@@ -153,6 +158,17 @@ func TestSeparate(t *testing.T) {
 			"one@b http.middlewares.auth-b.basicauth.users=ann:secret", "one@b http.middlewares.auth" + refuses,
 			"two@c http.middlewares.auth-c.basicauth.users=ben:secret", "two@c http.middlewares.auth" + refuses,
 		},
+	}, {
+		name:       "the container of a login is stopped",
+		containers: []Container{inState(Stopped, app("b/p/sso", annsLogin, uses("sso", "auth"))), app("b/q/web", host("web", "w"), uses("web", "auth"))},
+		want:       []string{"web@b http.middlewares.stellar-refuse" + refuses, "web@b http.routers.web.middlewares=stellar-refuse"},
+	}, {
+		name:       "or has not passed its health check",
+		containers: []Container{unready(app("a/p/sso", annsLogin)), app("b/q/web", host("web", "w"), uses("web", "auth"))},
+		want:       []string{"web@b http.middlewares.stellar-refuse" + refuses, "web@b http.routers.web.middlewares=stellar-refuse"},
+	}, {
+		name:       "but Traefik reads the labels of that stopped container",
+		containers: []Container{inState(Stopped, app("a/p/sso", annsLogin, "docker.allowNonRunning=true")), app("b/q/web", host("web", "w"), uses("web", "auth"))},
 	}, {
 		name:       "a machine's own login is outside the network",
 		containers: []Container{app("a/p/one", annsLogin), app("b/q/web", host("web", "w"), uses("web", "auth"))},
@@ -252,6 +268,16 @@ func TestSeparate(t *testing.T) {
 				t.Errorf("changed labels (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestKeepAfterRemoval(t *testing.T) {
+	t.Parallel()
+	r := Separate(Network{Self: "a", Connected: true, Containers: []Container{
+		app("a/p/sso", annsLogin), app("a/p/web", uses("web", "auth,zip"), "http.middlewares.zip.compress=true"), app("a/p/db"), app("b/p/db"),
+	}})
+	if want := []bool{true, false, true, true}; !slices.Equal(r.KeepAfterRemoval, want) {
+		t.Errorf("got %v, want %v", r.KeepAfterRemoval, want)
 	}
 }
 
