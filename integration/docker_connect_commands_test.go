@@ -204,6 +204,12 @@ func (c dockerConsole) disconnectsWithoutLeader(server dockerConsole) {
 
 func (c dockerConsole) changesCluster() {
 	c.types("stellar docker connect proxy; stellar cluster leave --yes --force", 0)
+	c.eventually("the agent removes the former cluster's interface", func() error {
+		if c.interfaces("app") > 1 {
+			return errors.New("app still has it")
+		}
+		return nil
+	})
 	c.types("stellar cluster init --network auto; stellar network create proxy", 0)
 	out := c.reports("former cluster")
 	c.wantInterfaces("app", 1)
