@@ -60,6 +60,11 @@ func (r *Relay) DockerNetwork(network string) string {
 	return ""
 }
 
+// HasLink reports whether one of the container's Docker networks has a corresponding Stellar network.
+func (r *Relay) HasLink(dockerNetwork string) bool {
+	return slices.ContainsFunc(r.Links, func(l DockerLink) bool { return l.DockerNetwork == dockerNetwork })
+}
+
 // DockerHas reports whether name is in DockerNames. name must be in lower case, and may end with a dot.
 func (r *Relay) DockerHas(name string) bool {
 	_, found := slices.BinarySearch(r.DockerNames, strings.TrimSuffix(name, "."))

@@ -30,6 +30,9 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 			name, full, network = short+".", zone.HostName(short, link.Network), link.Network
 		}
 	}
+	if network == "" && s.zone.LeavesToDocker(r.Client, strings.TrimSuffix(name, "."), r.HasLink) {
+		return zone.Answer{}, false
+	}
 	a, addrs := s.resolveAs(q, full, r.Client)
 	if r.DockerHas(name) && s.lacksDockerAddrs(addrs, r) {
 		return zone.Answer{}, false

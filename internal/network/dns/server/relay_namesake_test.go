@@ -227,6 +227,28 @@ func TestNamesakeInAnotherNetwork(t *testing.T) {
 	}
 }
 
+// TestNameInsideAndOutsideTheCluster gives the client a "db" in apps, and another in a network outside the cluster. Only
+// Docker knows which of the two networks it prefers.
+func TestNameInsideAndOutsideTheCluster(t *testing.T) {
+	t.Parallel()
+	client := testContainer{name: "client", project: "blog"}.in("apps", "private")
+	db, app, replica := composed("blog", "db"), composed("blog", "app"), testContainer{name: "replica", label: "db"}
+	app.aliases = []string{"db"}
+	for name, tt := range map[string]struct {
+		containers []testContainer
+		want       string
+	}{
+		"both in its project":       {[]testContainer{client, db.in("private"), app, composed("shop", "db")}, byDocker},
+		"beside replicas":           {[]testContainer{testContainer{name: "client"}.in("apps", "private"), db.in("private"), replica, replica.there()}, byDocker},
+		"one container in both":     {[]testContainer{client, db.in("apps", "private"), composed("shop", "db")}, "here/blog-db-1"},
+		"its own service elsewhere": {[]testContainer{client, composed("shop", "db").in("private"), db.there()}, "there/blog-db-1"},
+	} {
+		if got := newTwoHosts(Config{}, project.Splits{"blog": {nodeA, nodeB}}, tt.containers...).resolve("db.", dns.TypeA); got != tt.want {
+			t.Errorf("%s: db leads to %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
 func TestNamesakesOutsideConnectedNetworks(t *testing.T) {
 	t.Parallel()
 	const both = "here/db there/db"

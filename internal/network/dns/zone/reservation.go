@@ -152,6 +152,27 @@ func (r *reservation) search(networks []string) string {
 	return ""
 }
 
+// LeavesToDocker reports whether Docker must answer a client's query for an unqualified name, because a running
+// container has that name only in a network outside the cluster. Docker answers from the first of the client's networks
+// that has the name, and Stellar does not know that order. The client's own service on another machine still wins.
+//
+// The callback inCluster reports whether one of the client's Docker networks is a managed or connected network.
+func (z *Zone) LeavesToDocker(client netip.Addr, short string, inCluster func(dockerNetwork string) bool) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	v := z.viewOf(client)
+	r := z.reservationFor(short, &v)
+	if r == nil {
+		return false
+	}
+	isInCluster := func(n LocalNames) bool { return slices.Contains(v.networks, n.Network) || inCluster(n.DockerNetwork) }
+	runsOutside := func(c *LocalContainer) bool { return !c.Stopped && !slices.ContainsFunc(c.Networks, isInCluster) }
+	isOwnElsewhere := func(h Host) bool { return r.inProject && h.Node != z.containers.Node && r.admits(h) }
+	runsElsewhereIn := func(network string) bool { return z.hasHost(HostName(short, network), isOwnElsewhere) }
+	isPlacedElsewhere := r.isProjectOn("") && z.placed.isRemote(r.client.Project, short)
+	return slices.ContainsFunc(r.owners, runsOutside) && !isPlacedElsewhere && !slices.ContainsFunc(v.networks, runsElsewhereIn)
+}
+
 // candidates narrows a name's addresses to the containers that the client may get. It modifies hosts in place.
 func (z *Zone) candidates(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	r := z.reservationOf(full, client)
