@@ -157,8 +157,11 @@ func (b *namesakeBed) during(step string, want wantedReaches, do func()) {
 			if want[r].uninterrupted {
 				timeout = answerTimeout
 			}
-			if got := b.send(r, timeout); !want[r].permits(got) {
+			got := b.send(r, timeout)
+			if !want[r].permits(got) {
 				found.add(r, got)
+			} else if len(want[r].settled) > 0 && got.losesLoginOf(want[r].settled[0]) {
+				b.t.Logf("%s, %s reaches %v for a moment, as under plain Docker", step, b.describe(r), got)
 			}
 			time.Sleep(pollInterval)
 		}

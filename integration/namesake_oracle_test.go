@@ -119,15 +119,22 @@ func (o *namesakeOracle) withinProject(r namesakeRequest) (own reachResult) {
 }
 
 // whileStopped returns what each request must reach while a container is stopped. A request may reach what it reaches
-// under plain Docker in that state. It may also keep its other containers and its logins.
+// under plain Docker in that state, and it may keep its other containers.
+//
+// If the container defines a middleware of the router for /admin, plain Docker serves that path by the router for the whole
+// host name, and thus without its login. Discovery must keep the login, and may refuse the path instead.
 func (o *namesakeOracle) whileStopped(c *namesakeContainer) wantedReaches {
 	all := o.aroundRestart(c)
 	for r, w := range all {
 		if len(w.settled) == 0 {
 			continue
 		}
-		if result, recorded := o.resultIn(o.stopped[c], r); recorded {
+		running, _ := o.resultIn(o.running, r)
+		if result, recorded := o.resultIn(o.stopped[c], r); recorded && !result.losesLoginOf(running) {
 			w.settled = append(w.settled, result)
+		}
+		if r.path == "/admin" && running.needsPassword() && slices.Contains(o.hosts[o.ownerOf(r)].containers, c) {
+			w.settled = append(w.settled, reachResult{})
 		}
 		for i, result := range w.settled {
 			w.settled[i] = result.without(c)
@@ -137,8 +144,9 @@ func (o *namesakeOracle) whileStopped(c *namesakeContainer) wantedReaches {
 	return all
 }
 
-// aroundRestart is allRunning, but a request may pass through what it reaches while the container is stopped. It leaves
-// out the container's own requests.
+// aroundRestart is allRunning, but for a moment a request may reach what plain Docker gives while the container is stopped.
+// That includes a lost login, because Traefik can read one configuration partly before a stop and partly after it.
+// The result leaves out the container's own requests.
 func (o *namesakeOracle) aroundRestart(c *namesakeContainer) wantedReaches {
 	all := o.allRunning().where(func(r namesakeRequest, _ wantedReach) bool { return r.client != c })
 	for r, w := range all {
@@ -232,7 +240,6 @@ func (o *namesakeOracle) checkMeaningful() error {
 		}
 		behindAuth := reachResult{arrivals: []arrival{{h.vault.id, h.password}}}
 		onlyPanel := reachResult{arrivals: []arrival{{container: h.panel.id}}}
-		lent := page(lentLoginHost, "/")
 		for fact, holds := range map[string]bool{
 			"auth protects /admin":            page(h.vaultHostName(), "/admin").equal(behindAuth),
 			"the page beside /admin is open":  slices.Contains(page(h.vaultHostName(), "/").arrivals, arrival{container: h.vault.id}),
@@ -241,7 +248,7 @@ func (o *namesakeOracle) checkMeaningful() error {
 			"the file's router is served":     page(fileRouterHost, "/").reaches(h.app),
 			"the name panel has its owner":    o.running[namesakeRequest{host: i, client: h.vault, name: "panel"}].equal(onlyPanel),
 			"the borrowed login has no route": !page(borrowedLoginHost, "/").works(),
-			"the lent login needs a password": i == o.borrower || lent.works() && lent.arrivals[0].password != "",
+			"the lent login needs a password": i == o.borrower || page(lentLoginHost, "/").needsPassword(),
 			"20 requests to Traefik work":     o.running.countWorking(i, false) >= 20,
 			"40 requests to names work":       o.running.countWorking(i, true) >= 40,
 		} {

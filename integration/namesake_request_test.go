@@ -78,6 +78,18 @@ func (o reachResult) reaches(c *namesakeContainer) bool {
 	return slices.ContainsFunc(o.arrivals, func(a arrival) bool { return a.container == c.id })
 }
 
+func (o reachResult) needsPassword() bool {
+	return o.works() && !slices.ContainsFunc(o.arrivals, func(a arrival) bool { return a.password == "" })
+}
+
+// losesLoginOf reports whether o admits a password, or a visitor without one, that an earlier result has refused.
+func (o reachResult) losesLoginOf(earlier reachResult) bool {
+	wasRefused := func(a arrival) bool {
+		return !slices.ContainsFunc(earlier.arrivals, func(e arrival) bool { return e.password == a.password })
+	}
+	return earlier.needsPassword() && slices.ContainsFunc(o.arrivals, wasRefused)
+}
+
 func (o reachResult) without(c *namesakeContainer) reachResult {
 	return reachResult{arrivals: slices.DeleteFunc(slices.Clone(o.arrivals), func(a arrival) bool { return a.container == c.id })}
 }
