@@ -34,7 +34,7 @@ func TestCNITool(t *testing.T) {
 	pod.Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
 	must("check", "stellar", pod.Path)
 	// Killed between ADD and anything else: the agent knows what it gave.
-	n.stopAgent(syscall.SIGKILL)
+	_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
 	if _, err := b.cnitool("del", "stellar", pod.Path); err == nil || !strings.Contains(err.Error(), "no agent at") {
 		t.Errorf("DEL without an agent, which would leak: %v", err)
 	}
@@ -80,7 +80,7 @@ func TestCNIGC(t *testing.T) {
 	if err := pods["gone"].Close(); err != nil {
 		t.Fatal(err)
 	}
-	n.stopAgent(syscall.SIGKILL)
+	_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
 	n.startAgent()
 	valid := `,"cni.dev/valid-attachments":[{"containerID":"kept","ifname":"eth0"}]`
 	if e := callPlugin(t, plugin, conf(valid), "GC", "", ""); e != nil {

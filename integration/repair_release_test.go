@@ -22,7 +22,9 @@ func TestForwardPolicyDrop(t *testing.T) {
 					return err
 				})
 			}
-			n.stopAgent(syscall.SIGTERM)
+			if err := n.stopAgent(syscall.SIGTERM); err != nil {
+				t.Fatal(err)
+			}
 			n.reaches("a", b.Address)
 		})
 	}

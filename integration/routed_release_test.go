@@ -115,7 +115,9 @@ func TestRoutedCleanup(t *testing.T) {
 	before := n.fingerprint()
 	n.startAgent("--init")
 	a := n.start("a")
-	n.stopAgent(syscall.SIGTERM)
+	if err := n.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
 	n.host.Run(t, "ping", "-c", "1", "-w", pingWait, a.Address)
 	for range 2 {
 		n.host.Run(t, binary, "agent", "cleanup", "--yes", "--data-dir", n.dir+"/data", "--run-dir", n.dir+"/run")
@@ -151,7 +153,9 @@ func TestLargeSubnets(t *testing.T) {
 	a.awaitReady()
 	_, err = b.tryJoin(a, a.token())
 	refused(err)
-	b.stopAgent(syscall.SIGTERM)
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
 	b.mode = ""
 	b.startAgent()
 	b.join(a, a.token())
@@ -169,7 +173,9 @@ func TestLargeSubnets(t *testing.T) {
 	})
 	b.reaches("b1", ea.Address)
 	// Configured otherwise later: it stays what it is, and says so.
-	b.stopAgent(syscall.SIGTERM)
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
 	b.mode, b.mayLog = config.ModeBridge, "level=ERROR"
 	b.startAgent()
 	b.awaitStatus("mode ERR", "routed", "stellar agent config set mode routed")
@@ -184,7 +190,9 @@ func TestModeChange(t *testing.T) {
 	a := n.start("a")
 	restart := func(mode string) {
 		t.Helper()
-		n.stopAgent(syscall.SIGTERM)
+		if err := n.stopAgent(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
 		n.mode = mode
 		n.startAgent()
 	}
