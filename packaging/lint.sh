@@ -95,9 +95,11 @@ new_lines() {
 
 # golangci-lint's own --new-from-rev would also hide the findings of govet and staticcheck in old lines.
 step_golangci() {
-  local findings lines
+  local findings lines limit
   install_golangci && lines=$(new_lines) || return
-  findings=$(GIT_DIR=$PWD/.git GIT_WORK_TREE=$PWD "$golangci" run --issues-exit-code=0 --show-stats=false \
+  # Rarer garbage collection saves about a third of the processor time. The limit is a third of the machine's memory.
+  limit=$(awk '/^MemTotal:/ { print int($2 / 3) "KiB" }' /proc/meminfo)
+  findings=$(GOGC=400 GOMEMLIMIT=$limit "$golangci" run --issues-exit-code=0 --show-stats=false \
     --output.text.path=stdout --output.text.colors=false --output.text.print-issued-lines=false ./...) || return
   awk -F : '
     NR == FNR { is_new[$0] = 1; next }
