@@ -125,7 +125,7 @@ func (l *traefikLabeller) drawMiddlewares() {
 	l.defineLogin(l.anyContainer(), login, drawOne(l.r, passwordPool[1:]...))
 
 	headers := l.middlewares.draw(l.r, "headers", "extra")
-	l.set(l.anyContainer(), "HTTP.Middlewares", headers, "headers.frameDeny", drawOne(l.r, "true", "true", "false"))
+	l.set(l.anyContainer(), "HTTP.Middlewares", headers, "headers.customFrameOptionsValue", drawOne(l.r, "DENY", "DENY", "SAMEORIGIN"))
 	chain := l.middlewares.draw(l.r, "secured", "Guard")
 	members := l.reference(headers) + drawOne(l.r, ",", ", ") + l.reference(drawOne(l.r, "auth", login))
 	l.set(l.anyContainer(), "HTTP.Middlewares", chain, "chain.middlewares", members)
