@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"testing"
@@ -24,7 +25,7 @@ func awaitPing(t *testing.T, from *testx.NetNS, to string, want bool) {
 	t.Helper()
 	wait.Until(t, "ping of "+to, func() error {
 		if _, err := from.Output("ping", "-n", "-c", "1", "-W", "0.5", to); (err == nil) != want {
-			return fmt.Errorf("got the error %v, want an answer: %t", err, want)
+			return errors.Join(fmt.Errorf("got an answer: %t, want %t", err == nil, want), err)
 		}
 		return nil
 	})

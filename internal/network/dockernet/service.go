@@ -31,7 +31,8 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 			return result, nil
 		}
 		defer k.Changed() // Recheck the networks afterwards: the conversion may have fixed reported problems.
-		earlier, after := k.stalled.Load(), host{}
+		earlier := k.stalled.Load()
+		var after host
 		if run.conversion, after, err = k.apply(ctx, run.decisions, run.before, progress); err != nil {
 			return result, err
 		}
