@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/traefik"
@@ -19,8 +20,8 @@ const (
 	maxLeftOutBytes = 256 << 10
 )
 
-// leftOut describes a container that has reverse proxy labels but is omitted from the discovery list. The labels
-// themselves are not sent to other nodes.
+// leftOut describes a container that is omitted from the discovery list, although it has reverse proxy labels or such
+// labels name it. The labels themselves are not sent to other nodes.
 type leftOut struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
@@ -30,6 +31,8 @@ type leftOut struct {
 	Middlewares []traefik.Name `json:"middlewares,omitempty"`
 	// Copied names each of the Middlewares that the listed containers define too, all with the same settings.
 	Copied []traefik.Name `json:"copied,omitempty"`
+	// Hosts lists the container's names that the labels of listed containers use in a URL, such as a login server's.
+	Hosts []string `json:"hosts,omitempty"`
 }
 
 var caddyLabel = regexp.MustCompile(`^caddy(_\d+)?(\.|$)`)
@@ -43,40 +46,41 @@ func hasCaddyLabel(labels map[string]string) bool {
 	return false
 }
 
-// findLeftOut returns the local containers that have Traefik or Caddy labels, but are missing from this node's report.
-// A proxy cannot discover them. The reports argument holds the reports of all nodes for one network, including this
+// findLeftOut returns the local containers that are missing from this node's report, although they have Traefik or Caddy
+// labels, or a listed container's labels name them in a URL. A proxy cannot discover them.
+// The reports argument holds the reports of all nodes for one network, including this
 // node's.
 //
-// The result is truncated to fit the size limits. A container has priority if it defines middlewares that are in use.
+// The result is truncated to fit the size limits. A container has priority if listed containers depend on it.
 func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report) (list []leftOut) {
 	listed := map[string]bool{}
 	for _, e := range reports[self].Containers {
 		listed[e.ID] = true
 	}
-	used, defined := listedMiddlewares(reports)
+	uses := usesOf(reports)
 	for _, c := range slices.Concat(now.Containers, now.Outsiders) {
 		if listed[containerID(self, c.Key)] {
 			continue
 		}
 		config := traefik.Parse(c.Name, c.Labels)
-		if !config.HasLabels && !hasCaddyLabel(c.Labels) {
+		out := leftOut{Name: c.Name, State: dockerState(c.State, false), Hosts: uses.hostsOf(c)}
+		if !config.HasLabels && !hasCaddyLabel(c.Labels) && len(out.Hosts) == 0 {
 			continue
 		}
-		out := leftOut{Name: c.Name, State: dockerState(c.State, false)}
 		middlewares := config.Middlewares()
 		for _, m := range slices.Sorted(maps.Keys(middlewares)) {
-			if !used[m] {
+			if !uses.middlewares[m] {
 				continue
 			}
 			out.Middlewares = append(out.Middlewares, m)
-			if len(defined[m]) == 1 && defined[m][middlewares[m]] {
+			if settings := uses.settings[m]; len(settings) == 1 && settings[middlewares[m]] {
 				out.Copied = append(out.Copied, m)
 			}
 		}
 		list = append(list, out)
 	}
 	slices.SortFunc(list, func(a, b leftOut) int {
-		return cmp.Or(cmp.Compare(len(b.Middlewares), len(a.Middlewares)), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(len(b.Middlewares)+len(b.Hosts), len(a.Middlewares)+len(a.Hosts)), cmp.Compare(a.Name, b.Name))
 	})
 	total := 0
 	for i, c := range list {
@@ -88,23 +92,45 @@ func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.Nod
 	return list
 }
 
-// listedMiddlewares returns the middlewares that the reports' containers use, and the distinct settings with which these
-// containers define each middleware.
-func listedMiddlewares(reports map[ipam.NodeID]*report) (used map[traefik.Name]bool, defined map[traefik.Name]map[string]bool) {
-	used, defined = map[traefik.Name]bool{}, map[traefik.Name]map[string]bool{}
+// labelUses describes what the Traefik labels of a network's listed containers use and define.
+type labelUses struct {
+	middlewares map[traefik.Name]bool
+	settings    map[traefik.Name]map[string]bool // the distinct settings with which each middleware is defined
+	hosts       map[string]bool                  // the host names in URLs
+}
+
+func usesOf(reports map[ipam.NodeID]*report) labelUses {
+	uses := labelUses{middlewares: map[traefik.Name]bool{}, settings: map[traefik.Name]map[string]bool{}, hosts: map[string]bool{}}
 	for _, r := range reports {
 		for _, e := range r.Containers {
 			config := traefik.Parse(e.Name, e.Labels)
 			for _, m := range config.UsedMiddlewares() {
-				used[m] = true
+				uses.middlewares[m] = true
+			}
+			for _, host := range config.RequestedHosts() {
+				uses.hosts[host] = true
 			}
 			for m, settings := range config.Middlewares() {
-				if defined[m] == nil {
-					defined[m] = map[string]bool{}
+				if uses.settings[m] == nil {
+					uses.settings[m] = map[string]bool{}
 				}
-				defined[m][settings] = true
+				uses.settings[m][settings] = true
 			}
 		}
 	}
-	return used, defined
+	return uses
+}
+
+// hostsOf returns the names of a container that the labels use in URLs. A stray copy has no names, and neither has a
+// container that is only in Docker's built-in networks.
+func (u labelUses) hostsOf(c inventory.Container) (hosts []string) {
+	if isInNetwork := c.PlainEngine || len(c.Networks) > 0; c.Stray || !isInNetwork {
+		return nil
+	}
+	for _, name := range append([]string{c.Name, c.Service}, c.Aliases...) {
+		if name = strings.ToLower(name); u.hosts[name] && !slices.Contains(hosts, name) {
+			hosts = append(hosts, name)
+		}
+	}
+	return hosts
 }

@@ -86,6 +86,11 @@ func newEntry(self ipam.NodeID, c inventory.Container, address netip.Addr) entry
 	if c.Service != "" {
 		e.Service = c.Project + "/" + c.Service
 	}
+	for _, alias := range slices.Compact(slices.Sorted(slices.Values(c.Aliases))) {
+		if alias != "" && alias != c.Name && alias != c.Service {
+			e.Aliases = append(e.Aliases, alias)
+		}
+	}
 	e.Labels = publicLabels(c.Labels)
 	for _, text := range c.ExposedPorts {
 		port := dockerapi.Port{Protocol: "tcp"}

@@ -106,3 +106,26 @@ func TestLeftOutLoginIsNotReplaced(t *testing.T) {
 		}
 	}
 }
+
+// TestLeftOutLoginServerIsNotReplaced checks that a login server in a private network of node b does not turn into the
+// login server of node a, which has the same name.
+func TestLeftOutLoginServerIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	const address = "http.middlewares.sso.forwardauth.address"
+	reports := map[ipam.NodeID]*report{
+		"a": reportOf(running("authelia", "10.1.0.2")),
+		"b": reportOf(labelled(running("films", "10.1.1.2"), "http.routers.films.middlewares=sso "+address+"=http://authelia:9091")),
+	}
+	private := running("authelia", "10.1.1.3")
+	private.Networks, private.PlainEngine = nil, true
+	reports["b"].LeftOut = findLeftOut("b", &inventory.Snapshot{Outsiders: []inventory.Container{private}}, reports)
+	in := inputOf(reports, "")
+	in.isConnected = true
+	out := in.merge()
+	if got := out.containers[1].Labels["traefik."+address]; strings.Contains(got, "authelia") {
+		t.Errorf("the socket serves the address %s", got)
+	}
+	if got := fmt.Sprint(out.findings); !strings.Contains(got, "add authelia on node b to the network") {
+		t.Errorf("the findings are %s", got)
+	}
+}

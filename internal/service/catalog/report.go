@@ -36,6 +36,8 @@ type entry struct {
 	dockerapi.Container
 	Service string `json:"service,omitempty"` // PROJECT/SERVICE, which all replicas share
 	Docker  bool   `json:"docker,omitempty"`  // Docker manages the container
+	// Aliases holds the container's DNS names besides its name and its service, sorted. The socket does not list them.
+	Aliases []string `json:"aliases,omitempty"`
 	// Stale marks a container that is probably unreachable, for one of two reasons:
 	//   - The container's node is unreachable.
 	//   - The entry was copied from an older report because Docker or containerd is not answering, but the agent knows

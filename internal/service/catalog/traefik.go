@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
@@ -23,15 +24,15 @@ func (in listInput) separate(all []nodeEntry) []traefik.Finding {
 		for i, e := range all {
 			if e.node.ID == m.ID {
 				positions[i] = len(n.Containers)
-				n.Containers = append(n.Containers, m.traefikContainer(e.entry, e.traefikState(in.unreachable(m.ID))))
+				n.Containers = append(n.Containers, in.traefikContainer(m, e.entry, e.traefikState(in.unreachable(m.ID))))
 			}
 		}
 		for _, removed := range in.removed {
 			if removed.Node == m.ID {
-				n.Containers = append(n.Containers, m.traefikContainer(removed.Entry, traefik.Removed))
+				n.Containers = append(n.Containers, in.traefikContainer(m, removed.Entry, traefik.Removed))
 			}
 		}
-		n.LeftOut = append(n.LeftOut, m.leftOutMiddlewares(in.reports)...)
+		n.LeftOut = append(n.LeftOut, m.leftOutDependencies(in.reports)...)
 	}
 	result := traefik.Separate(n)
 	for i, position := range positions {
@@ -51,8 +52,9 @@ func (e entry) traefikState(isNodeUnreachable bool) traefik.State {
 	return traefik.Running
 }
 
-func (m member) traefikContainer(e entry, state traefik.State) traefik.Container {
-	c := traefik.Container{Identity: e.identity(m.ID), NodeName: m.Name, Name: e.Name, Labels: e.Labels, State: state}
+func (in listInput) traefikContainer(m member, e entry, state traefik.State) traefik.Container {
+	c := traefik.Container{Identity: e.identity(m.ID), NodeName: m.Name, Name: e.Name, Aliases: e.Aliases, Labels: e.Labels, State: state}
+	c.Domains = []string{e.DockerNetwork, in.network.Name, strings.TrimSuffix(in.network.Name+"."+zone.Domain, ".")}
 	c.IsUnready = e.State == dockerapi.Paused || !e.isHealthy()
 	if e.Docker && len(e.ID) >= shortIDLength {
 		c.UniqueName = e.ID[:shortIDLength]
@@ -60,9 +62,12 @@ func (m member) traefikContainer(e entry, state traefik.State) traefik.Container
 	return c
 }
 
-// leftOutMiddlewares returns the middlewares that containers of node m define outside the network.
-func (m member) leftOutMiddlewares(reports map[ipam.NodeID]*report) (list []traefik.LeftOut) {
+// leftOutDependencies returns the middlewares and host names of the containers that node m has outside the network.
+func (m member) leftOutDependencies(reports map[ipam.NodeID]*report) (list []traefik.LeftOut) {
 	for _, c := range cmp.Or(reports[m.ID], &report{}).LeftOut {
+		for _, host := range c.Hosts {
+			list = append(list, traefik.LeftOut{Node: m.ID, NodeName: m.Name, ContainerName: c.Name, Host: host})
+		}
 		for _, name := range c.Middlewares {
 			list = append(list, traefik.LeftOut{
 				Node: m.ID, NodeName: m.Name, ContainerName: c.Name, Middleware: name, IsCopied: slices.Contains(c.Copied, name),

@@ -7,7 +7,7 @@
 // Separate therefore rewrites the labels that the socket serves, in these steps:
 //   - label.go reads each container's definitions, including the routers and services that Traefik derives by itself.
 //   - group.go decides which machines mean the same thing by a name, and gives the other definitions a suffix.
-//   - reference.go resolves each reference as the referring machine would.
+//   - reference.go resolves each reference as the referring machine would, and url.go does so for host names.
 //   - conflict.go finds the routers of different machines that have the same rule.
 //   - separate.go writes the labels.
 //

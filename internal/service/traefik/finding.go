@@ -84,14 +84,18 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 	copyFrom := func(definer string) string {
 		return fmt.Sprintf("copy the labels %.256s.* from %s to %s, and recreate %.128s", t.name, definer, user, user.Name)
 	}
-	switch {
+	switch outside := ns.unreachableHostOf(t.group); {
+	case outside != nil:
+		server := onNode(outside.ContainerName, outside.NodeName)
+		problem := subject + ", whose address names " + server + ". That container is outside the network, so the router refuses every request that this node's Traefik gets"
+		return Finding{Problem: problem, Fix: "if this node's Traefik is to serve the router, add " + server + " to the network", Severity: Note}, true
 	case t.leftOut != nil:
 		definer := onNode(t.leftOut.ContainerName, t.leftOut.NodeName)
 		problem := subject + " of " + definer + ", which the discovery socket leaves out, so the router refuses every request"
 		return Finding{Problem: problem, Fix: copyFrom(definer), Severity: Refusal}, true
 	case t.isAmbiguous:
 		problem := subject + ", which " + ns.definersOf(t.name) + " define differently, so the router refuses every request"
-		fix := fmt.Sprintf("give the %.128s that the router is to use a name of its own, in its labels and in the labels of %s", t.name.Short(), user)
+		fix := fmt.Sprintf("rename the intended %.128s to a unique name, and use that name in the labels of %s", t.name.Short(), user)
 		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
 	case t.isDownFor(ns.groupOf(router.name, user.Node)):
 		problem := fmt.Sprintf("%s of %s, which is not running or not healthy, so the router refuses every request", subject, t.group.definitions[0].container)
@@ -110,6 +114,21 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 	problem := subject + " of " + definer + ", which lacks traefik.enable=true and is ignored with exposedbydefault=false, " +
 		"so another router may serve its requests without that middleware"
 	return Finding{Problem: problem, Fix: copyFrom(definer)}, true
+}
+
+// unreachableHostOf returns the container outside the network that one of a group's URLs names, or nil. g may be nil.
+func (ns *namespace) unreachableHostOf(g *group) *LeftOut {
+	if g == nil {
+		return nil
+	}
+	for _, d := range g.definitions {
+		for _, host := range d.requestedHosts() {
+			if _, outside := ns.resolveHost(g, host); outside != nil {
+				return outside
+			}
+		}
+	}
+	return nil
 }
 
 // conflictFindings reports the routers of running containers that are not served. It leaves out the containers without
@@ -154,7 +173,7 @@ func (ns *namespace) ownerlessNotes() (notes []Finding) {
 		}
 		notes = append(notes, Finding{
 			Problem:  fmt.Sprintf("%s define the middleware %.128s differently, so %.128[2]s@docker refuses every request on this node's discovery socket", ns.definersOf(name), name.Short()),
-			Fix:      "if Traefik's own files on this node use that name, give the middleware that they mean a name of its own",
+			Fix:      "if Traefik's configuration files on this node use that name, rename the intended middleware and update those files",
 			Severity: Note,
 		})
 	}

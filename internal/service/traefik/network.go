@@ -2,7 +2,6 @@ package traefik
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"stellar.io/stellar/internal/project"
@@ -28,6 +27,8 @@ type Container struct {
 	project.Identity
 	NodeName string
 	Name     string
+	Aliases  []string // its DNS names besides Name and Service
+	Domains  []string // the domains that may follow one of its names, such as the name of its Docker network
 	// UniqueName is a DNS name that leads only to this container. It is empty if the container has none.
 	UniqueName string
 	Labels     map[string]string
@@ -51,11 +52,12 @@ const (
 // asks for that. An update removes a container before it creates the next one, and no name may change its owner meanwhile.
 const RemovalGrace = 5 * time.Minute
 
-// LeftOut is a middleware that is defined by a container outside the network. Traefik cannot see the definition.
+// LeftOut describes how the network's labels depend on a container outside the network. Either Middleware or Host is set.
 type LeftOut struct {
 	Node                    ipam.NodeID
 	NodeName, ContainerName string
-	Middleware              Name
+	Host                    string // a name of the container that is one of Config.RequestedHosts
+	Middleware              Name   // a middleware that the container defines
 	// IsCopied is true if the network's containers define the middleware with the same settings.
 	IsCopied bool
 }
@@ -73,11 +75,6 @@ func (c *container) isConfigured() bool {
 	}
 	isUp := c.State == Running || c.State == Unreachable
 	return isUp && !c.IsUnready
-}
-
-// hasName reports whether DNS resolves host to the container.
-func (c *container) hasName(host string) bool {
-	return strings.EqualFold(host, c.Name) || strings.EqualFold(host, c.Service)
 }
 
 // shareNames reports whether any container of the first list and any container of the second list share their names as

@@ -1,11 +1,8 @@
 package traefik
 
 import (
-	"net/url"
 	"slices"
 	"strings"
-
-	"stellar.io/stellar/internal/project"
 )
 
 // dockerProvider is the suffix with which a reference may name Traefik's Docker provider.
@@ -20,11 +17,6 @@ func referredKind(option string) string {
 		return serviceKind
 	}
 	return ""
-}
-
-// holdsURL reports whether an option holds a URL that Traefik itself requests.
-func holdsURL(option string) bool {
-	return option == "forwardauth.address" || option == "loadbalancer.server.url"
 }
 
 // referredName returns the name to which one item of a reference leads. It returns false for the name of another
@@ -106,7 +98,7 @@ func (ns *namespace) resolve(name Name, from *group) target {
 // translate returns the value of one of a group's options with its references replaced. The function rename returns the
 // new short name of a router's, a chain's or a service's reference. A value that needs no change keeps its spelling.
 func (ns *namespace) translate(from *group, option, value string, rename func(Name) string) string {
-	if holdsURL(option) {
+	if slices.Contains(urlOptions, option) {
 		return ns.translateURL(from, value)
 	}
 	kind := referredKind(option)
@@ -127,34 +119,4 @@ func (ns *namespace) translate(from *group, option, value string, rename func(Na
 		return value
 	}
 	return strings.Join(items, ",")
-}
-
-// translateURL keeps a URL such as http://authelia:9091 leading to the container on the group's own machine. Traefik
-// resolves the host name on the socket's machine, where a namesake with other users may answer. So the host name is
-// replaced by the container's unique name if the container has a namesake.
-func (ns *namespace) translateURL(from *group, value string) string {
-	u, err := url.Parse(value)
-	if err != nil || u.Hostname() == "" || !ns.Connected || from.has(ns.Self) {
-		return value
-	}
-	var meant *container
-	var others []project.Identity
-	for _, c := range ns.containers {
-		switch {
-		case !c.hasName(u.Hostname()):
-		case c.Node != from.nodes[0]:
-			others = append(others, c.Identity)
-		case meant == nil || c.State == Running && meant.State != Running:
-			meant = c
-		}
-	}
-	if meant == nil || meant.UniqueName == "" {
-		return value
-	}
-	isNamesake := func(other project.Identity) bool { return !ns.Splits.AreReplicas(meant.Identity, other) }
-	if !slices.ContainsFunc(others, isNamesake) {
-		return value
-	}
-	u.Host = meant.UniqueName + strings.TrimPrefix(u.Host, u.Hostname())
-	return u.String()
 }

@@ -34,6 +34,11 @@ func inState(state State, c Container) Container {
 	return c
 }
 
+func aliased(c Container) Container {
+	c.Aliases, c.Domains = []string{"login"}, []string{"proxy"}
+	return c
+}
+
 func unready(c Container) Container {
 	c.IsUnready = true
 	return c
@@ -185,6 +190,23 @@ func TestSeparate(t *testing.T) {
 			app("b/q/authelia", "http.middlewares.sso.forwardauth.address=http://authelia:9091/api?rd=x"),
 		},
 		want: []string{"authelia@b http.middlewares.sso-b.forwardauth.address=http://id-b:9091/api?rd=x"},
+	}, {
+		name: "and names it by an alias with its network",
+		containers: []Container{
+			aliased(app("a/p/one", "http.middlewares.sso.forwardauth.address=http://Login.proxy./api")),
+			aliased(app("b/q/two", "http.middlewares.sso.forwardauth.address=http://Login.proxy./api")),
+		},
+		want: []string{"two@b http.middlewares.sso-b.forwardauth.address=http://id-b/api"},
+	}, {
+		name:       "the other machine's login server is outside the network",
+		containers: []Container{app("a/p/authelia"), app("b/q/web", "http.middlewares.sso.forwardauth.address=http://authelia:9091")},
+		leftOut:    []LeftOut{{Node: "b", Host: "authelia"}},
+		want:       []string{"web@b http.middlewares.sso.forwardauth.address=http://" + unresolvableHost + ":9091"},
+	}, {
+		name:       "the own machine's login server is outside the network",
+		containers: []Container{app("b/q/authelia", "http.middlewares.sso.forwardauth.address=http://authelia:9091")},
+		leftOut:    []LeftOut{{Node: "a", Host: "authelia"}},
+		want:       []string{"authelia@b http.middlewares.sso.forwardauth.address=http://id-b:9091"},
 	}, {
 		name: "both machines use one login server",
 		containers: []Container{
