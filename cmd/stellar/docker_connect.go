@@ -32,7 +32,7 @@ func (a *app) dockerConnectCommand() *cobra.Command {
 			"  stellar docker connect shop_default --join",
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show which containers would be connected, and change nothing")
-	cmd.Flags().BoolVar(&join, "join", false, "make the compose project one with its namesake on other machines")
+	cmd.Flags().BoolVar(&join, "join", false, "merge the compose project with the project of that name on other machines")
 	return a.call(cmd, noTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		r, err := a.dockerConnector(cl, dryRun).Connect(ctx, args, join)
 		if err != nil {

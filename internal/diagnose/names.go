@@ -77,7 +77,7 @@ func (d directory) withoutNamesakes(typed string, reserved zone.Reserved) (direc
 		state = "is stopped"
 	}
 	return d, api.Errorf(api.CodeConflict, "for this source, %q means the container %s on node %s, which %s", typed, owner.Name, d.nodeName(d.asker.node), state).
-		WithHint("for a container of that name on another machine, give the address that `stellar dns ls` shows")
+		WithHint("to reach a container of that name on another machine, use its IP address from `stellar dns ls` as the destination")
 }
 
 // mayBeConnected reports whether the place is a Docker container with an interface that Stellar has added, as in a

@@ -20,7 +20,7 @@ func NamesakeNotes(node string, all []zone.Ambiguity) (notes []string) {
 				subject, listNamesakes(a.Elsewhere)))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%s has no address, because it belongs to %s; start that container, or remove it, and %.0f minutes later the name leads to %s",
+		notes = append(notes, fmt.Sprintf("%s has no address, because it belongs to %s; start that container; if you remove it instead, the name leads after %.0f minutes to %s",
 			subject, listNamesakes(a.Stopped), zone.RemovalGrace.Minutes(), listNamesakes(a.Elsewhere)))
 	}
 	if more := len(all) - maxNamesakeNotes; more > 0 {

@@ -136,8 +136,7 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 		}
 		j.unconnectable, j.connection.Networks = append(j.unconnectable, n), withoutSpec(j.connection.Networks, n.Source)
 		if slices.ContainsFunc(services, func(service string) bool { return c.isLabelledFor(service, n.Name) }) {
-			c.env.Warn("network %s cannot be connected, because %s; only its services with the label stellar.io/network reach other machines, "+
-				"and they keep that label", n.Source, cause)
+			c.env.Warn("network %s cannot be connected, because %s; only its services with the label stellar.io/network reach other machines", n.Source, cause)
 			continue
 		}
 		c.env.Warn("network %s does not reach other machines, because %s", n.Source, cause)

@@ -174,7 +174,7 @@ func TestJoinNetworks(t *testing.T) {
 		"labels":                    {network: subnet, hasOldLabels: true, changes: "connect", question: "recreate shop-app-1", message: "will recreate shop-app-1 once"},
 		"labels, run":               {args: "run --use-aliases app", network: subnet, hasOldLabels: true, changes: "connect", keepsLabels: true},
 		"labels, up db":             {args: "up db", network: subnet, hasOldLabels: true, keepsLabels: true},
-		"labels, no ICC":            {network: noICC, hasOldLabels: true, message: "they keep that label", keepsLabels: true},
+		"labels, no ICC":            {network: noICC, hasOldLabels: true, message: "only its services with the label stellar.io/network reach", keepsLabels: true},
 		"labels, refusal":           {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
 		"user's labels": {
 			network: subnet, service: "labels: {stellar.io/network: shop-default, stellar.io/aliases.shop-default: api}", hasOldLabels: true, changes: "connect",

@@ -38,7 +38,7 @@ func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan con
 			maps.DeleteFunc(shared, func(_ string, isShared bool) bool { return !isShared })
 			if len(shared) > 0 {
 				notices = append(notices, fmt.Sprintf("%s has other containers with these names in the network %s: %s; "+
-					"on each machine that has connected the network, the containers keep reaching their own",
+					"on each machine that has connected the network, these names still resolve to that machine's containers",
 					node.Name, candidate.Name, strings.Join(slices.Sorted(maps.Keys(shared)), ", ")))
 			}
 		}

@@ -77,16 +77,16 @@ func (r connectRequest) keepApartHint(name string) string {
 func (r connectRequest) refuseStray(name string, s project.Stray, firstJoin bool) error {
 	homes := cmp.Or(strings.Join(s.Homes, " and "), "another machine")
 	if s.Node != "" {
-		return api.Errorf(api.CodeConflict, "nothing was connected, because the service %s of project %s would lose its names on %s, as a copy of the service on %s", s.Service, name, s.Node, homes).
-			WithHint(fmt.Sprintf("in the project's folder on %s, type `stellar compose down %s` to remove that copy, or `stellar compose up -d --join %[2]s` to keep it; then repeat the command", s.Node, s.Service))
+		return api.Errorf(api.CodeConflict, "nothing was connected, because the service %s of project %s belongs to %s, so its container on %s would be removed from DNS", s.Service, name, homes, s.Node).
+			WithHint(fmt.Sprintf("in the project's folder on %s, type `stellar compose down %s` to remove that copy, or `stellar compose up -d --join %[2]s` to run both copies with separate data; then repeat the command", s.Node, s.Service))
 	}
-	hint := fmt.Sprintf("if the right data is on %s, type `docker stop %s`, and repeat the command; if it is here, first type `stellar compose down %s` in the project's folder on %[1]s",
+	hint := fmt.Sprintf("to use the data on %s, type `docker stop %s` here; to use this machine's data, type `stellar compose down %s` in the project's folder on %[1]s; then repeat the command",
 		homes, runline.Quote(s.Container), s.Service)
 	if firstJoin {
-		hint = r.keepApartHint(name) + "; otherwise, " + hint
+		hint = r.keepApartHint(name) + ". If they are one project: " + hint
 	}
-	return api.Errorf(api.CodeConflict, "nothing was connected, because the running container %s keeps data and would lose its names: the service %s of project %s belongs to %s",
-		s.Container, s.Service, name, homes).WithHint(hint)
+	return api.Errorf(api.CodeConflict, "nothing was connected, because the service %s of project %s belongs to %s, so the running container %s, which has its own data here, would be removed from DNS",
+		s.Service, name, homes, s.Container).WithHint(hint)
 }
 
 // serviceNotices tells the user where the names of a project's services will lead.
@@ -98,10 +98,10 @@ func serviceNotices(p project.Project, c project.Connection) (notices []string) 
 	}
 	for _, service := range c.Elsewhere {
 		notices = append(notices, fmt.Sprintf("the service %s of project %s belongs to %s, where this machine's clients will reach it; "+
-			"if its stopped container here starts and keeps data, that container gets no names", service, name, strings.Join(c.Homes[service], " and ")))
+			"if you start its stopped container here and that container has a writable mount, DNS will not return it", service, name, strings.Join(c.Homes[service], " and ")))
 	}
 	for _, service := range c.Unclaimed {
-		notices = append(notices, fmt.Sprintf("the service %s of project %s is stopped and keeps data; it will belong to the first machine that runs it", service, name))
+		notices = append(notices, fmt.Sprintf("the service %s of project %s is stopped, so it is not assigned to a machine; to use this machine's data, start it here before you start it elsewhere", service, name))
 	}
 	return notices
 }

@@ -217,7 +217,7 @@ func TestConnectListsNamesakes(t *testing.T) {
 	b.serverRuns("proxy", "shop-web-1", "web", ipam.LeaseNames{Project: "shop"})
 	b.serverRuns("proxy", "tools-ui-1", "ui", ipam.LeaseNames{Project: "tools", Aliases: "panel,other"})
 	for line, want := range map[string]string{
-		"proxy --dry-run":                     "in the network proxy: panel, shop-web-1, web; on each machine that has connected the network, the containers keep reaching their own",
+		"proxy --dry-run":                     "in the network proxy: panel, shop-web-1, web; on each machine that has connected the network, these names still resolve to that machine's containers",
 		"proxy shop_default --join --dry-run": "in the network proxy: panel; on each", // The two containers of web become replicas.
 	} {
 		result, err := b.connect(t.Context(), line)
