@@ -289,6 +289,25 @@ func TestRecreatedNamesake(t *testing.T) {
 	})
 }
 
+// TestNamesakesAreRecreatedTogether updates both machines' containers at once, as two updaters with one schedule do. The
+// other machine's container is removed first and returns first.
+func TestNamesakesAreRecreatedTogether(t *testing.T) {
+	t.Parallel()
+	db := testContainer{name: "db"}
+	b := newTwoHosts(Config{}, nil, testContainer{name: "client"}, db.down())
+	removed := &zone.Local{Node: nodeA, Connected: b.local.Connected, Containers: b.local.Containers[:1]}
+	b.client.DockerNames = nil
+	remote := b.add(9, db.there().in("apps"))
+	b.Apply(zone.Update{Hosts: remote})
+	b.Apply(zone.Update{Hosts: []zone.Host{{Addr: remote[0].Addr}}})
+	b.Apply(zone.Update{Local: removed})
+	b.Apply(zone.Update{Local: removed})
+	b.Apply(zone.Update{Hosts: remote})
+	if got := b.resolve("db.", dns.TypeA); got != byDocker {
+		t.Errorf("while db is recreated, it leads to %q", got)
+	}
+}
+
 // TestReservationsAreSaved restarts the server without an agent, and then connects an agent that does not know its
 // containers yet.
 func TestReservationsAreSaved(t *testing.T) {

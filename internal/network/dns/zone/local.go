@@ -139,9 +139,10 @@ func (x *localIndex) identity(c *LocalContainer) project.Identity {
 }
 
 // setLocal replaces the list of local containers. A name that the new list lacks stays reserved for RemovalGrace, if
-// another machine has that name now. So a container that is removed here and then started elsewhere resolves at once.
+// another machine has that name now, or had it within RemovalGrace. So a container that is removed here and then started elsewhere resolves at once.
 // The caller has locked z.
 func (z *Zone) setLocal(next Local) {
+	maps.DeleteFunc(z.departedNames, func(_ string, at time.Time) bool { return time.Since(at) > RemovalGrace })
 	current := newLocalIndex(next)
 	next.Containers = slices.Clone(next.Containers)
 	for _, old := range z.containers.Containers {
@@ -160,7 +161,7 @@ func (z *Zone) setLocal(next Local) {
 	z.containers = newLocalIndex(next)
 }
 
-// namesToKeep returns those names of a former container that have no successor in the current list, and that would now
+// namesToKeep returns those names of a former container that have no successor in the current list, and that could
 // lead to another machine.
 func (z *Zone) namesToKeep(old *LocalContainer, current *localIndex) (kept []LocalNames) {
 	isRemote := func(h Host) bool { return h.Node != current.Node }
@@ -168,13 +169,32 @@ func (z *Zone) namesToKeep(old *LocalContainer, current *localIndex) (kept []Loc
 	for _, n := range old.Networks {
 		n.Names = slices.DeleteFunc(slices.Clone(n.Names), func(short string) bool {
 			hasSuccessor := slices.ContainsFunc(current.named(short, n.sameNetwork), inSameProject)
-			return hasSuccessor || !slices.ContainsFunc(current.Connected, func(network string) bool {
-				return z.hasHost(HostName(short, network), isRemote)
+			isContested := slices.ContainsFunc(current.Connected, func(network string) bool {
+				full := HostName(short, network)
+				return z.hasHost(full, isRemote) || !z.departedNames[full].IsZero()
 			})
+			return hasSuccessor || !isContested
 		})
 		if len(n.Names) > 0 {
 			kept = append(kept, n)
 		}
 	}
 	return kept
+}
+
+// noteDeparture remembers the names that another machine's container shared with local containers, when that container
+// leaves the zone. Two updaters with one schedule remove both machines' containers at the same time. The caller has locked z.
+func (z *Zone) noteDeparture(old Host) {
+	if old.Node == z.containers.Node || !z.containers.connects(old.Network) {
+		return
+	}
+	for _, short := range slices.Concat(old.ownNames(), old.sharedNames()) {
+		if len(z.containers.byName[short]) == 0 {
+			continue
+		}
+		if z.departedNames == nil {
+			z.departedNames = map[string]time.Time{}
+		}
+		z.departedNames[HostName(short, old.Network)] = time.Now()
+	}
 }

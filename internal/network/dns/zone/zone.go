@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
@@ -37,8 +38,9 @@ type Zone struct {
 	current  bool // what is new is heard of
 	liveness
 
-	containers localIndex
-	splits     project.Splits
+	containers    localIndex
+	splits        project.Splits
+	departedNames map[string]time.Time // by fully qualified name; see noteDeparture
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
@@ -236,6 +238,7 @@ func (z *Zone) setHost(h Host) {
 		}
 		delete(z.hosts, h.Addr.As4())
 		z.leaveProject(old)
+		z.noteDeparture(old)
 		defer z.forgetRemoved(old) // The new host, which is added below, may have the same services.
 	}
 	if h.Name == "" {
