@@ -47,12 +47,20 @@ type listing struct {
 func (in listInput) merge() (out listing) {
 	all := in.entries()
 	out.findings = in.separate(all)
+	dropsAny := false
+	for i, e := range all {
+		all[i].isDropped = e.Stale && in.hasWorkingReplica(e, all)
+		dropsAny = dropsAny || all[i].isDropped
+	}
+	if dropsAny { // Traefik loses the middlewares of the dropped containers, so the routers that use them must refuse.
+		out.findings = in.separate(all)
+	}
 	kept := map[ipam.NodeID][]entry{}
 	for _, e := range all {
 		if e.keepAfterRemoval {
 			out.reservations = append(out.reservations, reservation{Node: e.node.ID, Entry: e.entry})
 		}
-		if !e.Stale || !in.hasWorkingReplica(e, all) {
+		if !e.isDropped {
 			e.Labels = e.servedLabels
 			kept[e.node.ID] = append(kept[e.node.ID], e.entry)
 		}
@@ -64,13 +72,14 @@ func (in listInput) merge() (out listing) {
 	return out
 }
 
-// nodeEntry is an entry with its node, and with the results of listInput.separate.
+// nodeEntry is an entry with its node, and with the intermediate results of listInput.merge.
 type nodeEntry struct {
 	entry
 	node             member
 	servedLabels     map[string]string
 	hasNamesake      bool
 	keepAfterRemoval bool
+	isDropped        bool // The entry is stale, and a replica takes its place.
 }
 
 // entries returns the accepted entries of all nodes, beginning with this node's entries.

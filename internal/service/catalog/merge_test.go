@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/project"
+	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
@@ -190,5 +191,19 @@ func TestUnreachableNamesakeStaysListed(t *testing.T) {
 		if got := len(in.merge().containers); got != c.want {
 			t.Errorf("%s: the socket lists %d containers, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+// TestDroppedReplicaTakesNoLoginAlong loses the machine of the only replica that defines a login.
+func TestDroppedReplicaTakesNoLoginAlong(t *testing.T) {
+	t.Parallel()
+	in := inputOf(map[ipam.NodeID]*report{
+		"a": reportOf(running("web", "10.1.0.2"), labelled(running("vault", "10.1.0.3"), "http.routers.admin.middlewares=auth")),
+		"b": reportOf(labelled(running("web", "10.1.1.2"), "http.middlewares.auth.basicauth.users=ann")),
+	}, "b")
+	list := in.merge().containers
+	i := slices.IndexFunc(list, func(c *dockerapi.Container) bool { return c.Name == "vault" })
+	if got := list[i].Labels["traefik.http.routers.admin.middlewares"]; len(list) != 2 || got != "stellar-refuse" {
+		t.Errorf("the socket lists %d containers, and the router uses the middleware %q", len(list), got)
 	}
 }

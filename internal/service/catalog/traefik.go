@@ -42,9 +42,9 @@ func (in listInput) separate(all []nodeEntry) []traefik.Finding {
 	return result.Findings
 }
 
-func (e entry) traefikState(isNodeUnreachable bool) traefik.State {
+func (e nodeEntry) traefikState(isNodeUnreachable bool) traefik.State {
 	switch {
-	case !e.HasProcess():
+	case !e.HasProcess() || e.isDropped:
 		return traefik.Stopped
 	case isNodeUnreachable:
 		return traefik.Unreachable

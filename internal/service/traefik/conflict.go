@@ -81,7 +81,7 @@ func (ns *namespace) routesByRule() map[string][]route {
 	return byRule
 }
 
-// areRivals reports whether two routes with the same rule cannot both be served.
+// areRivals reports whether route b keeps route a, which has the same rule, from being served.
 func (ns *namespace) areRivals(a, b route) bool {
 	if a.group == b.group || slices.ContainsFunc(a.group.nodes, b.group.has) {
 		return false // One machine has both routers, as it had under plain Docker.
@@ -89,11 +89,18 @@ func (ns *namespace) areRivals(a, b route) bool {
 	if !a.sharesEntryPointWith(b.owned) || ns.shareNames(a.group.identities, b.group.identities) {
 		return false
 	}
-	if ns.Connected || a.name == b.name {
+	if ns.Connected {
 		return true
 	}
-	// Outside connected networks, two routers with different names can be meant to work together: as a fallback with a
-	// lower priority, or as replicas. Traefik chooses among them, unless its choice could displace a local container.
+	// Outside connected networks, a stopped container on another machine is usually the remainder of a moved app.
+	if !b.group.has(ns.Self) && !b.container.isConfigured() {
+		return false
+	}
+	if a.name == b.name {
+		return true
+	}
+	// Two routers with different names can be meant to work together there: as a fallback with a lower
+	// priority, or as replicas. Traefik chooses among them, unless its choice could displace a local container.
 	hasOwnPriority := a.option("priority") != b.option("priority")
 	return b.group.has(ns.Self) && !hasOwnPriority && !ns.haveOneService(a, b)
 }

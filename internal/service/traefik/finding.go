@@ -89,6 +89,13 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 		server := onNode(outside.ContainerName, outside.NodeName)
 		problem := subject + ", whose address names " + server + ". That container is outside the network, so the router refuses every request that this node's Traefik gets"
 		return Finding{Problem: problem, Fix: "if this node's Traefik is to serve the router, add " + server + " to the network", Severity: Note}, true
+	case ns.usesOtherHost(t.group):
+		effect := "this node's Traefik asks its own host instead"
+		if t.name.kind() == serviceKind {
+			effect = "this node's Traefik cannot serve the router"
+		}
+		problem := fmt.Sprintf("%s, whose address means the host of node %s, so %s", subject, t.group.definitions[0].container.NodeName, effect)
+		return Finding{Problem: problem, Fix: "if this node's Traefik is to reach that host, use the host's own IP address in the label", Severity: Note}, true
 	case t.leftOut != nil:
 		definer := onNode(t.leftOut.ContainerName, t.leftOut.NodeName)
 		problem := subject + " of " + definer + ", which the discovery socket leaves out, so the router refuses every request"
@@ -129,6 +136,13 @@ func (ns *namespace) unreachableHostOf(g *group) *LeftOut {
 		}
 	}
 	return nil
+}
+
+// usesOtherHost reports whether one of a group's URLs names the host of another machine. g may be nil.
+func (ns *namespace) usesOtherHost(g *group) bool {
+	return g != nil && slices.ContainsFunc(g.definitions, func(d owned) bool {
+		return slices.ContainsFunc(d.requestedHosts(), func(host string) bool { return ns.namesOtherHost(g, host) })
+	})
 }
 
 // conflictFindings reports the routers of running containers that are not served. It leaves out the containers without

@@ -206,10 +206,14 @@ func (c Config) UsedMiddlewares() (used []Name) {
 	return used
 }
 
-// settings returns the definition's options as one string, with each value passed through translate.
+// settings returns the definition's options as one string, with each value passed through translate. It leaves out the
+// options of a service's server, because Traefik merges services that differ only in their servers.
 func (d *definition) settings(translate func(option, value string) string) string {
 	var b strings.Builder
 	for _, option := range slices.Sorted(maps.Keys(d.options)) {
+		if strings.HasPrefix(option, "loadbalancer.server.") {
+			continue
+		}
 		b.WriteString(strconv.Quote(option) + strconv.Quote(translate(option, d.option(option))))
 	}
 	return b.String()

@@ -99,7 +99,7 @@ func (ns *namespace) resolve(name Name, from *group) target {
 // new short name of a router's, a chain's or a service's reference. A value that needs no change keeps its spelling.
 func (ns *namespace) translate(from *group, option, value string, rename func(Name) string) string {
 	if slices.Contains(urlOptions, option) {
-		return ns.translateURL(from, value)
+		return ns.translateURL(from, option, value)
 	}
 	kind := referredKind(option)
 	if kind == "" {

@@ -61,7 +61,7 @@ func Separate(n Network) (r Result) {
 			switch {
 			case !c.HasLabels || !strings.HasPrefix(strings.ToLower(key), tlsStorePrefix):
 			case c.Node == n.Self:
-				ownsTLSStore = true
+				ownsTLSStore = ownsTLSStore || c.isConfigured()
 			case ownsTLSStore:
 				edit.remove(key)
 			}

@@ -208,6 +208,31 @@ func TestSeparate(t *testing.T) {
 		leftOut:    []LeftOut{{Node: "a", Host: "authelia"}},
 		want:       []string{"authelia@b http.middlewares.sso.forwardauth.address=http://id-b:9091"},
 	}, {
+		name: "a split project's login server is on a third machine",
+		containers: []Container{
+			app("a/p/authelia"), app("b/split/web", "http.middlewares.sso.forwardauth.address=http://authelia"), app("c/split/authelia"),
+		},
+		want: []string{"web@b http.middlewares.sso.forwardauth.address=http://id-c"},
+	}, {
+		name: "a service on the other machine's host",
+		containers: []Container{
+			app("a/p/one", "http.services.one.loadbalancer.server.url=http://127.0.0.1:80"), app("b/q/two", "http.services.two.loadbalancer.server.url=http://host.docker.internal:8123"),
+		},
+		want: []string{"two@b http.services.two.loadbalancer.server.url=http://" + unresolvableHost + ":8123"},
+	}, {
+		name:       "an app that has moved between two other machines outside connected networks",
+		managed:    true,
+		containers: []Container{inState(Stopped, app("b/p/web", appPort, host("web", "w"))), app("c/p/web", appPort, host("web", "w"), "http.routers.web.tls=true")},
+		want: []string{
+			"web@b http.routers.web-b.rule=" + ruleMatchingNothing, "web@c http.routers.web-c.rule=Host(`w`)", "web@c http.routers.web-c.tls=true",
+		},
+	}, {
+		name:    "copies with different ports stay merged outside connected networks",
+		managed: true,
+		containers: []Container{
+			app("b/p/web", appPort, host("web", "w")), app("c/p/web", "http.services.app.loadbalancer.server.port=8080", host("web", "w")),
+		},
+	}, {
 		name: "both machines use one login server",
 		containers: []Container{
 			app("a/p/web", "http.middlewares.sso.forwardauth.address=http://authelia:9091"),
@@ -311,8 +336,8 @@ func TestOwnMachineKeepsTLSStore(t *testing.T) {
 	if labels[0]["traefik."+key] != "a.test" || labels[1]["traefik."+key] != "" {
 		t.Errorf("with two stores, the labels are %v", labels)
 	}
-	if labels = Separate(Network{Self: "a", Containers: []Container{other}}).Labels; labels[0]["traefik."+key] != "b.test" {
-		t.Errorf("with one store, the labels are %v", labels)
+	if labels = Separate(Network{Self: "a", Containers: []Container{inState(Stopped, own), other}}).Labels; labels[1]["traefik."+key] != "b.test" {
+		t.Errorf("while the own container is stopped, the labels are %v", labels)
 	}
 }
 
@@ -332,6 +357,7 @@ func TestFindings(t *testing.T) {
 		{"a stopped loser", []Container{blog, inState(Stopped, diary)}, nil, ""},
 		{"a lost machine", []Container{diary, inState(Unreachable, app("c/r/old", host("old", "secret")))}, []Severity{Warning}, "stellar node rm c --force --dead"},
 		{"namesakes without labels", []Container{app("a/p/db"), app("b/p/db")}, nil, ""},
+		{"a login server on the host", []Container{app("b/q/web", uses("web", "sso"), "http.middlewares.sso.forwardauth.address=http://172.17.0.1/secret")}, []Severity{Note}, "this node's Traefik asks its own host"},
 		{"two logins", []Container{app("a/p/one", annsLogin), app("b/q/two", bensLogin)}, nil, ""},
 		{"two logins on other machines", []Container{app("b/q/one", annsLogin), app("c/r/two", bensLogin)}, []Severity{Note}, "auth@docker refuses every request"},
 		{
