@@ -178,7 +178,11 @@ func (ns *namespace) meaning(machine *group) string {
 	variants := map[string]bool{}
 	for _, d := range machine.definitions {
 		describe := func(option, value string) string {
-			return ns.translate(machine, option, value, func(name Name) string { return ns.resolve(name, machine).id() })
+			if referredKind(option) != "" || option == "entrypoints" {
+				value = strings.Join(splitList(value), ",")
+			}
+			// The spelling counts too, because Traefik takes "auth" and "auth@docker" for different settings.
+			return value + " " + ns.translate(machine, option, value, func(name Name) string { return ns.resolve(name, machine).id() })
 		}
 		text := d.settings(describe)
 		if d.name.kind() == routerKind {

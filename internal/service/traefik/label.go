@@ -207,11 +207,12 @@ func (c Config) UsedMiddlewares() (used []Name) {
 }
 
 // settings returns the definition's options as one string, with each value passed through translate. It leaves out the
-// options of a service's server, because Traefik merges services that differ only in their servers.
+// options of a service's server, because Traefik merges services that differ only in their servers. It
+// also leaves out a router's service, which may be implied; see Config.serviceOf.
 func (d *definition) settings(translate func(option, value string) string) string {
 	var b strings.Builder
 	for _, option := range slices.Sorted(maps.Keys(d.options)) {
-		if strings.HasPrefix(option, "loadbalancer.server.") {
+		if strings.HasPrefix(option, "loadbalancer.server.") || option == "service" {
 			continue
 		}
 		b.WriteString(strconv.Quote(option) + strconv.Quote(translate(option, d.option(option))))

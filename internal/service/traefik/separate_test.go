@@ -233,6 +233,17 @@ func TestSeparate(t *testing.T) {
 			app("b/p/web", appPort, host("web", "w")), app("c/p/web", "http.services.app.loadbalancer.server.port=8080", host("web", "w")),
 		},
 	}, {
+		name: "chains that Traefik takes for different, and chains that it takes for equal",
+		containers: []Container{
+			app("a/p/one", annsLogin, "http.middlewares.all.chain.middlewares=auth@docker", "http.middlewares.two.chain.middlewares=x, y"),
+			app("b/q/two", annsLogin, "http.middlewares.all.chain.middlewares=auth", "http.middlewares.two.chain.middlewares=x,y"),
+		},
+		want: []string{"two@b http.middlewares.all-b.chain.middlewares=auth"},
+	}, {
+		name:       "a router's service is named on one machine and implied on the other",
+		managed:    true,
+		containers: []Container{app("b/p/web", appPort, host("web", "w")), app("c/p/web", appPort, host("web", "w"), "http.routers.web.service=app")},
+	}, {
 		name: "both machines use one login server",
 		containers: []Container{
 			app("a/p/web", "http.middlewares.sso.forwardauth.address=http://authelia:9091"),

@@ -238,10 +238,11 @@ func TestNameInsideAndOutsideTheCluster(t *testing.T) {
 		containers []testContainer
 		want       string
 	}{
-		"both in its project":       {[]testContainer{client, db.in("private"), app, composed("shop", "db")}, byDocker},
-		"beside replicas":           {[]testContainer{testContainer{name: "client"}.in("apps", "private"), db.in("private"), replica, replica.there()}, byDocker},
-		"one container in both":     {[]testContainer{client, db.in("apps", "private"), composed("shop", "db")}, "here/blog-db-1"},
-		"its own service elsewhere": {[]testContainer{client, composed("shop", "db").in("private"), db.there()}, "there/blog-db-1"},
+		"both in its project":        {[]testContainer{client, db.in("private"), app, composed("shop", "db")}, byDocker},
+		"beside replicas":            {[]testContainer{testContainer{name: "client"}.in("apps", "private"), db.in("private"), replica, replica.there()}, byDocker},
+		"one container in both":      {[]testContainer{client, db.in("apps", "private"), composed("shop", "db")}, "here/blog-db-1"},
+		"and another in the cluster": {[]testContainer{client, db.in("apps", "private"), app, composed("shop", "db")}, byDocker},
+		"its own service elsewhere":  {[]testContainer{client, composed("shop", "db").in("private"), db.there()}, "there/blog-db-1"},
 	} {
 		if got := newTwoHosts(Config{}, project.Splits{"blog": {nodeA, nodeB}}, tt.containers...).resolve("db.", dns.TypeA); got != tt.want {
 			t.Errorf("%s: db leads to %q, want %q", name, got, tt.want)

@@ -152,8 +152,8 @@ func (r *reservation) search(networks []string) string {
 	return ""
 }
 
-// LeavesToDocker reports whether Docker must answer a client's query for an unqualified name, because a running
-// container has that name only in a network outside the cluster. Docker answers from the first of the client's networks
+// LeavesToDocker reports whether Docker must answer a client's query for an unqualified name, because that name
+// leads to other running containers in a network outside the cluster. Docker answers from the first of the client's networks
 // that has the name, and Stellar does not know that order. The client's own service on another machine still wins.
 //
 // The callback inCluster reports whether one of the client's Docker networks is a managed or connected network.
@@ -170,7 +170,29 @@ func (z *Zone) LeavesToDocker(client netip.Addr, short string, inCluster func(do
 	isOwnElsewhere := func(h Host) bool { return r.inProject && h.Node != z.containers.Node && r.admits(h) }
 	runsElsewhereIn := func(network string) bool { return z.hasHost(HostName(short, network), isOwnElsewhere) }
 	isPlacedElsewhere := r.isProjectOn("") && z.placed.isRemote(r.client.Project, short)
-	return slices.ContainsFunc(r.owners, runsOutside) && !isPlacedElsewhere && !slices.ContainsFunc(v.networks, runsElsewhereIn)
+	orderMatters := slices.ContainsFunc(r.owners, runsOutside) || r.differsOutside(isInCluster)
+	return orderMatters && !isPlacedElsewhere && !slices.ContainsFunc(v.networks, runsElsewhereIn)
+}
+
+// differsOutside reports whether the client's Docker networks outside the cluster have the name too, but lack one of the
+// running containers to which the name leads in the cluster.
+func (r *reservation) differsOutside(isInCluster func(LocalNames) bool) bool {
+	client := r.zone.containers.dockerContainer(&r.client)
+	if client == nil {
+		return false
+	}
+	isOutside := func(n LocalNames) bool { return client.isIn(n.DockerNetwork) && !isInCluster(n) }
+	var someOutside, someOnlyInside bool
+	for _, c := range r.owners {
+		switch {
+		case c.Stopped:
+		case c.hasName(r.short, isOutside):
+			someOutside = true
+		case !r.inProject || c.Project == r.client.Project:
+			someOnlyInside = true
+		}
+	}
+	return someOutside && someOnlyInside
 }
 
 // candidates narrows a name's addresses to the containers that the client may get. It modifies hosts in place.
