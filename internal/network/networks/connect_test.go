@@ -95,7 +95,7 @@ func TestConnectRefusesToMakeAStrayCopy(t *testing.T) {
 	_, err := b.connect(t.Context(), "shop_default")
 	wantRefusal(t, err, "also on server", "apart", "`docker network create shop-a && stellar docker connect shop-a`", "--join")
 	_, err = b.connect(t.Context(), "shop_default --join")
-	wantRefusal(t, err, "shop-db-1", "belongs to server", "apart", "`docker stop shop-db-1`", "`stellar compose down db`")
+	wantRefusal(t, err, "belongs to server", "shop-db-1", "apart", "`docker stop shop-db-1`", "`stellar compose down db`")
 	if diff := cmp.Diff(before, b.snapshot()); diff != "" {
 		t.Errorf("the refusals have left a trace:\n%s", diff)
 	}
