@@ -25,7 +25,8 @@ func hasDockerName(bridge string) bool {
 // seven hexadecimal digits. CNI's plugins and LXD use eight digits, and LXC uses six characters.
 func isDockerPort(l nlx.Link) bool {
 	digits, isVeth := strings.CutPrefix(l.Name, "veth")
-	return isVeth && l.MasterIndex != 0 && len(digits) == 7 && strings.Trim(digits, "0123456789abcdef") == ""
+	hasDockersSuffix := len(digits) == 7 && strings.Trim(digits, "0123456789abcdef") == ""
+	return isVeth && l.MasterIndex != 0 && hasDockersSuffix
 }
 
 // findDockerBridges returns the bridges that have a name like Docker's, or a port that Docker has created. It also

@@ -45,7 +45,8 @@ func markedNetworks(s *ipam.State) map[string]bool {
 
 // needsMarker reports whether this node has a Docker network in n that the other nodes cannot infer from n's settings.
 func (m *Manager) needsMarker(n Network) bool {
-	if m.cfg.Docker == nil || n.Name == "" || n.Project.Name != "" || n.Docker {
+	createdForDocker := n.Project.Name != "" || n.Docker
+	if m.cfg.Docker == nil || n.Name == "" || createdForDocker {
 		return false
 	}
 	return m.cfg.Docker.Connects(n.Name) || m.sharesWithDocker(n)

@@ -27,7 +27,7 @@ type Local struct {
 type LocalContainer struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Project, Service and ServiceLabel are those of project.Identity.
+	// Project, Service and ServiceLabel have the same meaning as the fields of project.Identity.
 	Project      string       `json:"project,omitempty"`
 	Service      string       `json:"service,omitempty"`
 	ServiceLabel string       `json:"serviceLabel,omitempty"`
