@@ -92,7 +92,10 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return true, err
 	}
-	kept := []string{lockName, formatFile, recovery.ResetFile, dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile}
+	kept := []string{
+		lockName, formatFile, recovery.ResetFile,
+		dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile, dockernet.DisconnectionFile,
+	}
 	entries, err := os.ReadDir(cfg.DataDir)
 	for _, e := range entries {
 		if name := e.Name(); !slices.Contains(kept, name) {

@@ -17,6 +17,8 @@ type connection struct {
 	// Cluster is the ID of the cluster in which the user made the connection. In any other cluster the connection is
 	// suspended, because a Stellar network with the same name may have other members there.
 	Cluster string `json:"cluster"`
+	// Restored is true if the connection comes from the cluster's copy, and no command has connected the network on this machine.
+	Restored bool `json:"restored,omitempty"`
 	// Seen caches the Docker network's settings from the last observation. It is zero if the network did not exist then.
 	// A starting dockerd runs containers before its API answers, so the agent needs this copy after a reboot.
 	Seen isolation `json:"seen,omitzero"`
@@ -33,6 +35,8 @@ type isolation struct {
 	Internal bool   `json:"internal,omitempty"`
 	// Restriction is the result of dockerstate.NetworkSettings.Restriction.
 	Restriction string `json:"restriction,omitempty"`
+	// UnknownOption is the result of dockerstate.NetworkSettings.UnknownOption.
+	UnknownOption string `json:"unknownOption,omitempty"`
 	// ICCDisabled is set only in the files of earlier releases, which lack Restriction.
 	ICCDisabled bool `json:"iccDisabled,omitempty"`
 }
@@ -42,13 +46,13 @@ func (n network) settings() dockerstate.NetworkSettings {
 }
 
 func (n network) isolation() isolation {
-	return isolation{ID: n.ID, Internal: n.Internal, Restriction: n.settings().Restriction()}
+	return isolation{ID: n.ID, Internal: n.Internal, Restriction: n.settings().Restriction(), UnknownOption: n.settings().UnknownOption()}
 }
 
 // refuseUnknownOption returns an error if one of the given definitions of a Docker network has an unknown option, unless
-// the network is connected already. So an unknown option never ends a connection that an earlier release has made.
+// a command has connected the network. So an unknown option never ends a connection that an earlier release has made.
 func (all connections) refuseUnknownOption(name string, definitions ...network) error {
-	if _, isConnected := all[name]; isConnected {
+	if c, isConnected := all[name]; isConnected && !c.Restored {
 		return nil
 	}
 	for _, n := range definitions {
@@ -97,6 +101,8 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 		return mismatch{"this machine has no subnet in the Stellar network " + c.Network, reconnect}
 	case c.Seen.ID == "":
 		return mismatch{}
+	case c.Restored && c.Seen.UnknownOption != "":
+		return mismatch{c.Seen.UnknownOption, withoutOptionFix}
 	}
 	return c.Seen.mismatchWith(s)
 }

@@ -25,6 +25,16 @@ func (k *Keeper) Disconnect(ctx context.Context, call api.DockerDisconnection) (
 	if err != nil || call.DryRun {
 		return outcomes, err
 	}
+	var unconnected []string
+	for _, o := range outcomes {
+		if !o.Changed {
+			unconnected = append(unconnected, o.Name)
+		}
+	}
+	// A starting agent may have yet to restore the connection of such a network.
+	if err := k.connections.markDisconnected(unconnected); err != nil {
+		return outcomes, err
+	}
 	return outcomes, k.changeConnections(func(all connections) {
 		for _, o := range outcomes {
 			delete(all, o.Name)

@@ -45,6 +45,7 @@ func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnec
 	if call.DryRun {
 		return result, nil
 	}
+	p.Manager.publishRecord(ctx)
 	if err := p.awaitDetached(ctx, outcomes); err != nil {
 		return result, err
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
@@ -14,12 +13,7 @@ import (
 //
 // Only the guest's own node can do that, because Docker masquerades the guest as that node. So every node must know
 // which networks carry a Docker network. For a project's network and for --docker, the network's settings say so. For
-// any other network, the node with the Docker network publishes a marker: a placement without services. Unlike a new
-// replicated field, a placement needs no upgrade of the other members.
-
-// markerPrefix and a network's name form the project name of the marker. Compose allows no leading underscore, and
-// a network's name has no underscore, so the name is neither a real project's nor a standalone project's.
-const markerPrefix = "_docker_"
+// any other network, the node with the Docker network publishes a marker; see marker.go.
 
 // closedToGuests reports whether n refuses guests although its --allow-from admits their private addresses. To admit
 // guests, the operator names their prefix in place of "private".
@@ -32,19 +26,21 @@ func listsPrivate(a ipam.AllowFrom) bool {
 	return slices.Contains(strings.Split(string(a), ","), string(ipam.AllowPrivate))
 }
 
-// markedNetworks returns the names of the networks for which some node has published a marker.
+// markedNetworks returns the names of the networks for which some node has published an undeclaredEntry.
 func markedNetworks(s *ipam.State) map[string]bool {
 	marked := map[string]bool{}
 	for p := range s.Placements() {
-		if name, isMarker := strings.CutPrefix(p.Project, markerPrefix); isMarker {
+		name, isMarker := strings.CutPrefix(p.Project, markerPrefix)
+		if isMarker && slices.Contains(ipam.SplitNames(p.Uses), undeclaredEntry(name)) {
 			marked[name] = true
 		}
 	}
 	return marked
 }
 
-// needsMarker reports whether this node has a Docker network in n that the other nodes cannot infer from n's settings.
-func (m *Manager) needsMarker(n Network) bool {
+// hasUndeclaredDockerNetwork reports whether this node has a Docker network in n that the other nodes cannot infer from
+// n's settings.
+func (m *Manager) hasUndeclaredDockerNetwork(n Network) bool {
 	createdForDocker := n.Project.Name != "" || n.Docker
 	if m.cfg.Docker == nil || n.Name == "" || createdForDocker {
 		return false
@@ -57,31 +53,9 @@ func (m *Manager) needsMarker(n Network) bool {
 func (m *Manager) withOwnDockerNetworks(p Plan) Plan {
 	p.Networks = slices.Clone(p.Networks)
 	for i, n := range p.Networks {
-		p.Networks[i].UsedByDocker = n.UsedByDocker || m.needsMarker(n)
+		p.Networks[i].UsedByDocker = n.UsedByDocker || m.hasUndeclaredDockerNetwork(n)
 	}
 	return p
-}
-
-// recordMarkers adds and removes the markers in this node's record of projects, which the caller then publishes.
-func (m *Manager) recordMarkers(p Plan) {
-	record := m.Projects()
-	var changes []api.PlacementChange
-	for _, own := range record.Projects {
-		if name, isMarker := strings.CutPrefix(own.Project, markerPrefix); isMarker && !m.needsMarker(p.network(name)) {
-			changes = append(changes, api.PlacementChange{Project: own.Project, Forget: true})
-		}
-	}
-	for _, n := range p.Networks {
-		if marker := markerPrefix + n.Name; m.needsMarker(n) && !record.Project(marker).Recorded {
-			// The cluster stores no empty placement, so the marker repeats the network's name in Uses.
-			changes = append(changes, api.PlacementChange{Project: marker, Uses: []string{"_" + n.Name}})
-		}
-	}
-	for _, c := range changes {
-		if err := m.projects.Change(c); err != nil {
-			m.cfg.Logger.Warn("cannot tell the other nodes which networks Docker uses, will retry", "err", err)
-		}
-	}
 }
 
 // DockerUseChanged schedules an update of the rules and markers that depend on this node's Docker networks. It never blocks.

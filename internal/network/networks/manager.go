@@ -130,6 +130,10 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 		}
 	}
 	m.round(ctx)
+	// Restore the connections before the agent attaches a container, and before it creates a managed Docker network.
+	if err := m.restoreConnections(m.Projects()); err != nil {
+		m.cfg.Logger.Warn("cannot restore the connections of Docker's networks, will retry", "err", err)
+	}
 	return nil
 }
 

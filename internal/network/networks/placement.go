@@ -38,8 +38,17 @@ func (m *Manager) changePlacements(ctx context.Context, changes ...api.Placement
 		return err
 	}
 	m.notifyAgent() // A container that now belongs on this node must get its DNS names, even without a leader.
-	m.projects.Publish(ctx)
+	m.publishRecord(ctx)
 	return nil
+}
+
+// publishRecord updates this node's markers, and tries to publish its record. A command calls it before it returns, so
+// that a backup made right afterwards includes the command's changes. keepClaiming retries after a failure.
+func (m *Manager) publishRecord(ctx context.Context) {
+	if plan, caughtUp := m.read(); caughtUp {
+		m.recordMarkers(plan)
+	}
+	m.projects.Publish(ctx)
 }
 
 func (m *Manager) newProjectKeeper() *projects.Keeper {

@@ -1,0 +1,102 @@
+package dockernet
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"stellar.io/stellar/api"
+)
+
+// newFreshBed returns a connectionBed whose machine has no connections.
+func newFreshBed(t *testing.T) *connectionBed {
+	b := newConnectionBed(t)
+	b.must(os.Remove(filepath.Join(b.dir, ConnectionFile)))
+	return b
+}
+
+// TestRestoredConnectionIsChecked creates Docker's network after the connection was restored.
+func TestRestoredConnectionIsChecked(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		network networkFields
+		problem string
+	}{
+		{},
+		{networkFields{Internal: true}, "it is internal"},
+		{networkFields{Options: map[string]string{iccOption: "false"}}, "enable_icc=false"},
+		{networkFields{Options: map[string]string{"com.docker.network.bridge.sealed": "true"}}, "unknown option"},
+	} {
+		b := newFreshBed(t)
+		b.network.Store(nil)
+		k := b.newKeeper()
+		b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+		b.wantProblem(k, "")
+
+		tt.network.Name, tt.network.ID = "proxy", "bbbb"
+		b.network.Store(&tt.network)
+		want := "proxy"
+		if tt.problem != "" {
+			want = ""
+		}
+		b.wantNetwork(k, "proxy", "", want) // A container starts before the next round.
+		b.wantProblem(k, tt.problem)
+		b.wantNetwork(b.newKeeper(), "proxy", "bbbb", want)
+	}
+}
+
+func TestConnectRefusesUnknownOptionAfterRestore(t *testing.T) {
+	t.Parallel()
+	later := defaultNetwork("proxy")
+	later.Options = map[string]string{"com.docker.network.bridge.sealed": "true"}
+	if err := (connections{"proxy": {Restored: true}}).refuseUnknownOption("proxy", later); err == nil {
+		t.Error("the network was accepted")
+	}
+}
+
+func TestOwnStateOverrulesRestore(t *testing.T) {
+	t.Parallel()
+	connect := func(k *Keeper, name string, c connection) error {
+		return k.connections.update(func(all connections) { all[name] = c })
+	}
+	manage := func(k *Keeper, spec api.DockerNetworkSpec) error {
+		return k.store.update(func(all records) { all[spec.Name] = record{DockerNetworkSpec: spec} })
+	}
+	for _, tt := range []struct {
+		name     string
+		prepare  func(*Keeper) error
+		restored bool
+	}{
+		{"fresh", func(*Keeper) error { return nil }, true},
+		{"connected in a former cluster", func(k *Keeper) error { return connect(k, "proxy", connection{Network: "proxy", Cluster: "former"}) }, true},
+		{"connected elsewhere", func(k *Keeper) error { return connect(k, "proxy", connection{Network: "other", Cluster: "one"}) }, false},
+		{"connected rival", func(k *Keeper) error { return connect(k, "other", connection{Network: "proxy", Cluster: "one"}) }, false},
+		{"managed", func(k *Keeper) error { return manage(k, api.DockerNetworkSpec{Name: "proxy", Network: "other"}) }, false},
+		{"managed rival", func(k *Keeper) error { return manage(k, api.DockerNetworkSpec{Name: "other", Network: "proxy"}) }, false},
+		{"damaged disconnections", func(k *Keeper) error { return os.WriteFile(k.connections.disconnectionPath(), []byte("["), 0o600) }, false},
+	} {
+		b := newFreshBed(t)
+		b.must(tt.prepare(b.newKeeper()))
+		k := b.newKeeper()
+		b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy", "built-in": "bridge"}))
+		if all := k.connections.all(); all["proxy"].Restored != tt.restored || all["bridge"].Restored {
+			t.Errorf("%s: the connections are %+v", tt.name, all)
+		}
+	}
+}
+
+func TestDisconnectionLastsUntilConnect(t *testing.T) {
+	t.Parallel()
+	b := newConnectionBed(t)
+	_, err := b.newKeeper().Disconnect(t.Context(), api.DockerDisconnection{})
+	b.must(err)
+	k := b.newKeeper()
+	b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+	b.wantNetwork(k, "proxy", "aaaa", "")
+
+	b.must(k.connections.update(func(all connections) { all["proxy"] = connection{Network: "proxy", Cluster: "one"} }))
+	b.must(os.WriteFile(filepath.Join(b.dir, ConnectionFile), []byte("{"), 0o600))
+	k = b.newKeeper()
+	b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+	b.wantNetwork(k, "proxy", "aaaa", "proxy")
+}
