@@ -10,12 +10,14 @@ import (
 
 // Cleanup removes everything of ours from the host namespace: endpoints of
 // whatever node identity, the bridge, the fast path, the exception in iptables, the forwarding
-// that we switched on, the nftables tables. It goes on past failures and may be
+// that we switched on, the nftables tables. It also removes Stellar's tables, routing rules and
+// routes from the running containers. It goes on past failures and may be
 // repeated. Containers lose their network. It needs no subnet; Run must not run.
 func (n *Network) Cleanup(ctx context.Context) error {
 	n.filters.rules.Stop() // The rules stay as they are until cleanForwarding deletes them.
 	n.fast.block(&n.fast.blocked.from, nil)
-	err := errors.Join(n.fast.cleanup(), n.docker.cleanup(), n.links.cleanup(ctx), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
+	containersErr := n.cleanContainers(ctx)
+	err := errors.Join(containersErr, n.fast.cleanup(), n.docker.cleanup(), n.links.cleanup(ctx), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
 		n.shared(ctx, n.cleanForwarding), n.iptables.apply(ctx, true))
 	n.modeChecked.Store(false)
 	n.loaded.Store(false)
@@ -45,9 +47,6 @@ func (ls *endpointLinks) cleanup(ctx context.Context) error {
 		switch {
 		case l.Kind == "veth" && (marked || incomplete(l)):
 			veths = append(veths, l.Index)
-			if ep, ok := endpointOf(l); ok {
-				ls.cleanGuest(ep)
-			}
 		case l.Kind == "bridge" && l.Name == ls.cfg.Bridge && l.Group == linkGroup:
 			bridges = append(bridges, l.Index)
 		}

@@ -87,7 +87,7 @@ func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPC
 func WriteRules(namespace *os.File, f Failover) error {
 	keeper := rules.New(int(namespace.Fd()))
 	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
-	section := keeper.Section(tableName, func() {}, rules.IPv4)
+	section := keeper.Section(Table, func() {}, rules.IPv4)
 	var table []rules.Table
 	if f.To.IsValid() {
 		table = f.table()
@@ -99,7 +99,7 @@ func WriteRules(namespace *os.File, f Failover) error {
 		err = section.Sync(table, rules.Elements{aliveSet: elements[aliveSet]})
 	}
 	if err != nil {
-		return fmt.Errorf("nftables table %s: %w", tableName, err)
+		return fmt.Errorf("nftables table %s: %w", Table, err)
 	}
 	return nil
 }
@@ -111,11 +111,11 @@ func WriteRules(namespace *os.File, f Failover) error {
 func RemoveRules(namespace *os.File, drain func()) error {
 	keeper := rules.New(int(namespace.Fd()))
 	defer keeper.Close()
-	section := keeper.Section(tableName, func() {}, rules.IPv4)
+	section := keeper.Section(Table, func() {}, rules.IPv4)
 	err := section.Sync(diversionFor(keeper).answersOnly(), nil)
 	drain()
 	if err := errors.Join(err, section.Remove()); err != nil {
-		return fmt.Errorf("nftables table %s: %w", tableName, err)
+		return fmt.Errorf("nftables table %s: %w", Table, err)
 	}
 	return nil
 }

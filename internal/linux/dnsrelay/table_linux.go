@@ -10,8 +10,10 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
+// Table is the name of the nftables table in a container's network namespace.
+const Table = "stellar-dns"
+
 const (
-	tableName             = "stellar-dns"
 	aliveSet, aliveTCPSet = "alive", "alive-tcp"
 
 	// relayZone is the conntrack zone of the UDP queries that NAT sends to the relay.
