@@ -32,7 +32,8 @@ type DockerNetwork struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// DockerConnection is a request to connect Docker networks on the agent's node to Stellar networks.
+// DockerConnection is a request to connect Docker networks on the agent's node to Stellar networks. The agent creates
+// a Docker network that is missing, if the cluster has its Stellar network.
 type DockerConnection struct {
 	// Networks lists the networks. Only the fields Name and Network are used.
 	Networks []DockerNetworkSpec
@@ -79,6 +80,8 @@ type DockerConnectionOutcome struct {
 	DockerNetwork
 	// Changed means that the call has connected or disconnected the network.
 	Changed bool `json:"changed"`
+	// Created means that the call has created the Docker network, because the cluster had the network and Docker did not.
+	Created bool `json:"created,omitempty"`
 	// OtherNodes lists the other nodes that have a subnet in the Stellar network.
 	OtherNodes []string `json:"otherNodes,omitempty"`
 	// Discovery means that the Stellar network lists its containers and their labels for proxies.

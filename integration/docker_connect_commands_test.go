@@ -70,6 +70,7 @@ func TestDockerConnectCommands(t *testing.T) {
 	home.refusesToConnect(server)
 	home.connectsBeforeManaged(server)
 	home.joinsProject(server)
+	home.createsMissingNetworks(server)
 	home.keepsNamesakesApart(server)
 	home.recreatesNetwork(server)
 	home.disconnectsWithoutLeader(server)
@@ -137,6 +138,30 @@ func (c dockerConsole) joinsProject(server dockerConsole) {
 	c.types("stellar docker disconnect shop-"+c.name+" && docker network rm shop-"+c.name, 0)
 	c.followsHint(refusal, "stellar docker connect shop_default")
 	server.gets("shop-web-1", map[string]string{"db": "db"})
+}
+
+// createsMissingNetworks connects networks that only the server's Docker has, one of which belongs to a compose project.
+func (c dockerConsole) createsMissingNetworks(server dockerConsole) {
+	server.types("docker network create --internal back; serve store back; stellar docker connect back", 0)
+	c.types("stellar docker connect back bakc", 4, "did you mean back?")
+	c.types("stellar docker connect back --dry-run; docker network inspect back", 1, "would be created")
+	c.types("stellar docker connect back -o json; docker network inspect back; serve reader back", 0, `"created": true`, `"Internal": true`)
+	c.gets("reader", map[string]string{"store": "store"})
+	c.types("docker rm -f reader; stellar docker disconnect back", 0)
+	server.types("docker rm -f store; stellar docker disconnect back", 0)
+
+	const file = composeServer + "services: {web: {<<: *server, environment: {WHO: web}}, db: {<<: *server, environment: {WHO: db}}}"
+	here, there := dockerConsole{c.dockerBed, c.project("wiki", file)}, dockerConsole{server.dockerBed, server.project("wiki", file)}
+	there.types("docker compose up -d db; stellar docker connect wiki_default", 0)
+	here.followsHint(here.types("stellar docker connect wiki_default", 7, "--join"), "stellar docker connect")
+	if out := here.types("docker network inspect wiki_default >/dev/null && docker compose up -d web", 0); strings.Contains(out, "not created") {
+		c.t.Error("compose warns of the network")
+	}
+	here.gets("wiki-web-1", map[string]string{"db": "db"})
+	here.types("docker compose down; stellar docker connect wiki_default", 0, "is created in Docker")
+	for _, machine := range []dockerConsole{here, there} {
+		machine.types("docker compose down; stellar docker disconnect wiki_default; stellar service forget wiki; true", 0)
+	}
 }
 
 // keepsNamesakesApart starts a project panel on each machine, in a plain external network, and then moves both into the

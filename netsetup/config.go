@@ -93,7 +93,8 @@ type Config struct {
 	// audit for an endpoint that needs an Attach to follow the prefix. They must not block. Nil: not called.
 	OnIPv6Status   func()
 	OnIPv6Endpoint func(ipam.Owner)
-	// OnDockerBridges is called when the result of Network.DockerBridges has changed. It must not block. Nil: not called.
+	// OnDockerBridges is called when the result of Network.DockerBridges has changed, and when any bridge of Docker is
+	// deleted. It must not block. Nil: not called.
 	OnDockerBridges func()
 
 	AuditEvery time.Duration // 0: 10 s

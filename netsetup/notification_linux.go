@@ -98,6 +98,10 @@ func (w *watcher) link(typ uint16, body []byte) {
 	if w.n.docker.concerns(l) {
 		w.record(func(s *changes) { s.docker = true })
 	}
+	if typ == unix.RTM_DELLINK && isBridge(l) && hasDockerName(l.Name) { // The agent may have to create its network again.
+		w.n.docker.changed.Store(true)
+		w.record(func(s *changes) { s.docker = true })
+	}
 	ep, ok := w.n.table.at(l.Index)
 	switch {
 	case nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE:

@@ -22,6 +22,7 @@ func (dockerFake) ListDocker(context.Context, string) ([]api.DockerNetwork, erro
 
 func (dockerFake) ConnectDocker(_ context.Context, call api.DockerConnection) (api.DockerConnectionResult, error) {
 	result := fakeConnectionResult(call.Networks, api.DockerConnected, call.DryRun)
+	result.Networks[0].Created = call.Networks[0].Name == "edge"
 	if call.Join {
 		result.Networks[0].OtherNodes, result.Networks[0].Discovery = []string{"server"}, true
 	}

@@ -2613,7 +2613,9 @@ type DockerConnectionOutcome struct {
 	// The other nodes that have a subnet in the Stellar network.
 	OtherNodes []string `protobuf:"bytes,3,rep,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
 	// The Stellar network has discovery.
-	Discovery     bool `protobuf:"varint,4,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	Discovery bool `protobuf:"varint,4,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	// The call has created the Docker network.
+	Created       bool `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2672,6 +2674,13 @@ func (x *DockerConnectionOutcome) GetOtherNodes() []string {
 func (x *DockerConnectionOutcome) GetDiscovery() bool {
 	if x != nil {
 		return x.Discovery
+	}
+	return false
+}
+
+func (x *DockerConnectionOutcome) GetCreated() bool {
+	if x != nil {
+		return x.Created
 	}
 	return false
 }
@@ -3231,13 +3240,14 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"r\n" +
 	"\x15DockerConnectResponse\x12?\n" +
 	"\bnetworks\x18\x01 \x03(\v2#.stellar.v1.DockerConnectionOutcomeR\bnetworks\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xa7\x01\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xc1\x01\n" +
 	"\x17DockerConnectionOutcome\x123\n" +
 	"\anetwork\x18\x01 \x01(\v2\x19.stellar.v1.DockerNetworkR\anetwork\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x1f\n" +
 	"\vother_nodes\x18\x03 \x03(\tR\n" +
 	"otherNodes\x12\x1c\n" +
-	"\tdiscovery\x18\x04 \x01(\bR\tdiscovery\";\n" +
+	"\tdiscovery\x18\x04 \x01(\bR\tdiscovery\x12\x18\n" +
+	"\acreated\x18\x05 \x01(\bR\acreated\";\n" +
 	"\x11DockerListRequest\x12&\n" +
 	"\x0fhost_network_id\x18\x01 \x01(\tR\rhostNetworkId\"K\n" +
 	"\x12DockerListResponse\x125\n" +

@@ -153,6 +153,8 @@ func (r ConnectionReport) Describe(say func(format string, args ...any)) {
 	for _, n := range r.Networks {
 		containers := runningSuffix(n.DockerNetwork)
 		switch connected := n.State == api.DockerConnected; {
+		case n.Created:
+			say("Network %s %s created in Docker, and connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
 		case connected && n.Changed:
 			say("Network %s %s connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
 		case connected:

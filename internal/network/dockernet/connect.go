@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
 )
@@ -19,6 +17,7 @@ import (
 type Candidate struct {
 	api.DockerNetwork
 	Changed  bool // the network is not connected yet, or its connection is suspended
+	Create   bool // Docker lacks the network, and Connect creates it
 	Internal bool
 	Project  string // the compose project that has created the network, if any
 	// Members maps the IDs of the running containers that need an address to their names.
@@ -31,18 +30,27 @@ func (k *Keeper) PlanConnections(ctx context.Context, call api.DockerConnection)
 	if err != nil {
 		return nil, err
 	}
-	return candidatesOf(call, k.connections.all(), cluster, h)
+	missing, err := missingNetworks(call, k.store.records(), cluster, h)
+	if err != nil {
+		return nil, err
+	}
+	candidates, err := candidatesOf(call, k.connections.all(), cluster, h.with(missing))
+	for i, c := range candidates {
+		candidates[i].Create = slices.ContainsFunc(missing, func(n network) bool { return n.Name == c.Name })
+	}
+	return candidates, err
 }
 
-// Connect validates the requested connections again, saves them, and notifies the agent. If a conversion is running,
-// Connect first waits for it to finish.
+// Connect creates the missing Docker networks, validates the requested connections again, saves them, and notifies the
+// agent. If a conversion is running, Connect first waits for it to finish.
 //
-// On failure, no connection has changed. On success, the caller can call undo to restore the earlier connections.
+// On failure, nothing has changed. On success, the caller can call undo to restore the earlier connections, and to
+// remove the created networks.
 //
 // Connect also cancels any earlier requests for Stellar to manage these networks, and undo restores them.
 func (k *Keeper) Connect(ctx context.Context, call api.DockerConnection) (undo func(context.Context) error, err error) {
 	err = k.runJob(ctx, func() (err error) {
-		undo, err = k.recordConnections(ctx, call)
+		undo, err = k.createAndRecord(ctx, call)
 		return err
 	})
 	return undo, err
@@ -60,11 +68,32 @@ func (k *Keeper) runJob(ctx context.Context, job func() error) error {
 	}
 }
 
-func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnection) (undo func(context.Context) error, err error) {
+func (k *Keeper) createAndRecord(ctx context.Context, call api.DockerConnection) (undo func(context.Context) error, err error) {
 	cluster, h, err := k.observeForConnect(ctx, call)
 	if err != nil {
 		return nil, err
 	}
+	missing, err := missingNetworks(call, k.store.records(), cluster, h)
+	if err != nil {
+		return nil, err
+	}
+	// Ignore cancellation, because dockerd could create a network after the request was abandoned.
+	ctx = context.WithoutCancel(ctx)
+	created, err := k.createNetworks(ctx, missing)
+	if err != nil {
+		return nil, k.removeAfterFailure(ctx, created, err)
+	}
+	// The created networks are validated as Docker describes them, because daemon.json can add options.
+	restore, err := k.recordConnections(call, cluster, h.with(created))
+	if err != nil {
+		return nil, k.removeAfterFailure(ctx, created, err)
+	}
+	return func(ctx context.Context) error {
+		return errors.Join(restore(ctx), k.removeNetworks(ctx, created))
+	}, nil
+}
+
+func (k *Keeper) recordConnections(call api.DockerConnection, cluster Cluster, h host) (undo func(context.Context) error, err error) {
 	before := k.connections.all()
 	if _, err := candidatesOf(call, before, cluster, h); err != nil {
 		return nil, err
@@ -82,7 +111,8 @@ func (k *Keeper) recordConnections(ctx context.Context, call api.DockerConnectio
 	restoreRequests := func() error { return k.setObstacle(requested, "") }
 	err = k.changeConnections(func(all connections) {
 		for _, s := range call.Networks {
-			all[s.Name] = connection{Network: s.Network, Cluster: cluster.ID, Seen: h.networks[s.Name].isolation()}
+			current := h.networks[s.Name]
+			all[s.Name] = connection{Network: s.Network, Cluster: cluster.ID, Seen: current.isolation(), Automatic: before.staysAutomatic(s, current)}
 		}
 	})
 	if err != nil {
@@ -210,7 +240,7 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 	current := h.networks[name]
 	becomesPlain := call.ForCompose && call.DryRun
 	switch {
-	case slices.Contains([]string{"bridge", "host", "none"}, name):
+	case isBuiltIn(name):
 		hint := "put the containers into a network that you create with docker network create, and connect that network"
 		if name == "host" {
 			hint = "other machines can reach a container in host mode through a relay container: see /usr/share/doc/stellar/forwarded-ports.md"
@@ -218,9 +248,6 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 		return api.Errorf(api.CodeInvalid, "Docker's built-in network %s cannot be connected", name).WithHint(hint)
 	case name == "" || len(name) > maxNameLength:
 		return api.Errorf(api.CodeInvalid, "the name %.40q of a Docker network is empty or longer than %d bytes", name, maxNameLength)
-	case !current.exists() && !call.ForCompose:
-		return api.Errorf(api.CodeNotFound, "Docker has no network named %.80q", name).
-			WithHint(input.Suggest(name, slices.Collect(maps.Keys(h.networks)), listHint))
 	case current.ConfigOnly:
 		return api.Errorf(api.CodeInvalid, "network %s only holds a configuration, and can have no containers", name).WithHint(listHint)
 	case current.isManaged() && !becomesPlain:
@@ -228,6 +255,8 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 	}
 	return nil
 }
+
+func isBuiltIn(name string) bool { return slices.Contains([]string{"bridge", "host", "none"}, name) }
 
 const listHint = "`stellar docker ls` lists Docker's networks"
 

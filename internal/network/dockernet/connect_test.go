@@ -41,7 +41,6 @@ func TestCandidatesOf(t *testing.T) {
 		{"icc on", func(in *input) { in.current.Options = map[string]string{iccOption: "true"} }, ""},
 		{"unknown option", func(in *input) { in.current.Options = map[string]string{"com.docker.network.bridge.sealed": "1"} }, "unknown option"},
 		{"built in", func(in *input) { in.call.Networks[0].Name, in.call.ForCompose = "host", true }, "built-in"},
-		{"missing", func(in *input) { in.current = network{} }, "no network named"},
 		{"missing before compose", func(in *input) { in.current, in.stellar.Internal, in.call.ForCompose = network{}, true, true }, ""},
 		{"declared internal", func(in *input) { in.call.Declared["shop_front"] = declaredInternal }, "it is internal"},
 		{"about to become internal", func(in *input) {

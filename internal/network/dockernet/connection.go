@@ -22,6 +22,8 @@ type connection struct {
 	// Seen caches the Docker network's settings from the last observation. It is zero if the network did not exist then.
 	// A starting dockerd runs containers before its API answers, so the agent needs this copy after a reboot.
 	Seen isolation `json:"seen,omitzero"`
+	// Automatic means that the agent maintains the Docker network, in place of a managed network; see automatic.go.
+	Automatic bool `json:"automatic,omitempty"`
 }
 
 // connections are indexed by the name of the Docker network.

@@ -5,9 +5,10 @@
 //   - A plain network is an ordinary Docker network, as the user or compose creates it.
 //   - A managed network is a Docker network that the agent has created with Stellar addresses.
 //   - A conversion turns a plain network into a managed network, or the reverse.
-//   - A connected network is an ordinary Docker network whose containers also get a Stellar interface. The agent only
-//     records its name, and never creates or removes it. The connection is suspended, and attaches nothing, while the
-//     Docker network and the Stellar network do not match.
+//   - A connected network is an ordinary Docker network whose containers also get a Stellar interface. The agent
+//     records its name, and never changes its settings. The connection is suspended, and attaches nothing, while the
+//     Docker network and the Stellar network do not match. The agent creates such a network only if Docker lacks it: see
+//     connect_missing.go and automatic.go.
 //
 // Docker cannot change a network's subnet. So a conversion stops the containers, replaces the network, and then
 // reconnects and starts the containers.

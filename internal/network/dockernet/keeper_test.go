@@ -30,6 +30,9 @@ type keeperBed struct {
 	state    string // of db
 	refused  string // the network that dockerd cannot create
 	failing  bool   // dockerd fails every request
+	firewall string // the firewall backend
+	// defaultOptions are added to each new network, like default-network-opts in daemon.json.
+	defaultOptions map[string]string
 }
 
 func newKeeperBed(t *testing.T) *keeperBed {
@@ -62,7 +65,7 @@ func (b *keeperBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case b.failing:
 		http.Error(w, `{"message":"broken"}`, http.StatusInternalServerError)
 	case path == "/info":
-		fmt.Fprintf(w, `{"ServerVersion":"28.0.0","DockerRootDir":%q}`, b.dir)
+		fmt.Fprintf(w, `{"ServerVersion":"28.0.0","DockerRootDir":%q,"FirewallBackend":{"Driver":%q}}`, b.dir, b.firewall)
 	case path == "/containers/json":
 		fmt.Fprint(w, "["+db+"]")
 	case path == "/containers/db/json":
@@ -78,7 +81,10 @@ func (b *keeperBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		n.ID = fmt.Sprint("new", b.calls.Add(1))
+		n.Options = merged(b.defaultOptions, n.Options)
 		b.networks[n.Name] = n
+	case r.Method == http.MethodGet && strings.HasPrefix(path, "/networks/"):
+		_ = json.NewEncoder(w).Encode(b.networks[strings.TrimPrefix(path, "/networks/")]) // A failed write shows up as an error in the keeper.
 	default:
 		var list []network
 		for name, n := range b.networks {

@@ -1,8 +1,10 @@
 package dockernet
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -83,6 +85,11 @@ func (n network) exists() bool { return n.ID != "" }
 // isManaged reports whether the agent created this Docker network for a Stellar network.
 func (n network) isManaged() bool {
 	return n.Labels[managedLabel] != "" && n.Options[bridgeNameOption] == dockerstate.BridgeName(n.Name)
+}
+
+// bridgeName returns the name of a bridge network's interface on the host.
+func (n network) bridgeName() string {
+	return cmp.Or(n.Options[bridgeNameOption], fmt.Sprintf("br-%.12s", n.ID))
 }
 
 func (n network) isPlaceholder() bool { return n.ConfigOnly && n.Labels[placeholderLabel] != "" }

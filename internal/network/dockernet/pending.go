@@ -22,7 +22,8 @@ const pendingTimeout = time.Second
 // It queries dockerd directly, because the result of the last maintenance round may be stale. Since that round, the
 // node may have joined a cluster, dockerd may have started, or the user may have pruned networks.
 func (k *Keeper) Pending(ctx context.Context, names []string) error {
-	names = slices.DeleteFunc(slices.Clone(names), k.Connects) // The agent does not create connected networks.
+	isLeftToUser := func(name string) bool { return k.Connects(name) && !k.connections.all()[name].Automatic }
+	names = slices.DeleteFunc(slices.Clone(names), isLeftToUser)
 	names = slices.DeleteFunc(names, k.confirmed.has)
 	ignoresDocker := slices.Contains(k.cfg.IgnoredNamespaces, dockerstate.Namespace)
 	if len(names) == 0 || ignoresDocker || !k.daemon.processExists() {
@@ -35,8 +36,8 @@ func (k *Keeper) Pending(ctx context.Context, names []string) error {
 		return fmt.Errorf("dockerd runs, but does not list its networks: %w", err)
 	}
 	for _, name := range names {
-		if slices.ContainsFunc(existing, func(n network) bool { return n.Name == name }) {
-			k.confirmed.add(name)
+		if i := slices.IndexFunc(existing, func(n network) bool { return n.Name == name }); i >= 0 {
+			k.confirmed.add(existing[i])
 			continue
 		}
 		if problem := (*k.problems.Load())[name]; problem != "" {
@@ -54,28 +55,32 @@ func (k *Keeper) Pending(ctx context.Context, names []string) error {
 // The cache avoids connecting to dockerd for every status call and metrics scrape. If dockerd is being stopped, such a
 // connection would restart it through socket activation.
 type confirmedNetworks struct {
-	mu          sync.Mutex
-	bridgeIndex map[string]int // by the Stellar network's name
+	mu      sync.Mutex
+	bridges map[string]net.Interface // by the network's name
 }
 
-func (c *confirmedNetworks) add(name string) {
-	bridge, err := net.InterfaceByName(dockerstate.BridgeName(name))
+func (c *confirmedNetworks) add(n network) {
+	bridge, err := net.InterfaceByName(n.bridgeName())
 	if err != nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bridgeIndex == nil {
-		c.bridgeIndex = map[string]int{}
+	if c.bridges == nil {
+		c.bridges = map[string]net.Interface{}
 	}
-	c.bridgeIndex[name] = bridge.Index
+	c.bridges[n.Name] = *bridge
 }
 
 func (c *confirmedNetworks) has(name string) bool {
-	bridge, err := net.InterfaceByName(dockerstate.BridgeName(name))
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	return err == nil && c.bridgeIndex[name] == bridge.Index
+	confirmed, known := c.bridges[name]
+	c.mu.Unlock()
+	if !known {
+		return false
+	}
+	bridge, err := net.InterfaceByName(confirmed.Name)
+	return err == nil && bridge.Index == confirmed.Index
 }
 
 // processExists reports whether dockerd runs. A dockerd that was killed leaves its pid file behind.

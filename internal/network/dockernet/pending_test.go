@@ -44,18 +44,24 @@ func TestPending(t *testing.T) {
 // TestPendingAsksOncePerBridge checks that Pending does not connect to a stopping dockerd, but notices a pruned network.
 func TestPendingAsksOncePerBridge(t *testing.T) {
 	t.Parallel()
-	ns, bridge := testx.NewNetNS(t), dockerstate.BridgeName("public")
-	ns.Run(t, "ip", "link", "add", bridge, "type", "bridge")
-	k, dockerd := keeperWithDockerd(t, strconv.Itoa(os.Getpid()), `[{"Name": "public"}]`, "")
-	pending := func() error { return ns.Do(func() error { return k.Pending(t.Context(), []string{"public"}) }) }
-	wait.Until(t, "dockerd lists the network", pending)
-	dockerd.Close()
-	if err := pending(); err != nil {
-		t.Errorf("Pending has asked dockerd again: %v", err)
-	}
-	ns.Run(t, "ip", "link", "delete", bridge)
-	if pending() == nil {
-		t.Error("a network without a bridge still counts as present")
+	managed := dockerstate.BridgeName("public")
+	for bridge, listed := range map[string]string{
+		managed:           fmt.Sprintf(`[{"Name": "public", "Options": {%q: %q}}]`, bridgeNameOption, managed),
+		"br-0123456789ab": `[{"Name": "public", "Id": "0123456789abcdef"}]`,
+	} {
+		ns := testx.NewNetNS(t)
+		ns.Run(t, "ip", "link", "add", bridge, "type", "bridge")
+		k, dockerd := keeperWithDockerd(t, strconv.Itoa(os.Getpid()), listed, "")
+		pending := func() error { return ns.Do(func() error { return k.Pending(t.Context(), []string{"public"}) }) }
+		wait.Until(t, "dockerd lists the network", pending)
+		dockerd.Close()
+		if err := pending(); err != nil {
+			t.Errorf("%s: Pending has asked dockerd again: %v", bridge, err)
+		}
+		ns.Run(t, "ip", "link", "delete", bridge)
+		if pending() == nil {
+			t.Errorf("%s: a network without a bridge still counts as present", bridge)
+		}
 	}
 }
 

@@ -40,11 +40,15 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 		return false
 	}
 	h, err := k.daemon.observe(ctx)
+	if err == nil && len(wanted) > 0 {
+		err = k.daemon.readInfo(ctx, &h)
+	}
 	if err != nil {
 		problems = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v); %s", err, restartHint))
 		return false // dockerd is starting or stopping.
 	}
 	seenErr := k.saveSeen(h)
+	problems = k.maintainAutomatic(ctx, cluster, h)
 	for _, q := range dueRequests(wanted, cluster, h) {
 		if k.stalled.Load().includes(q.spec.Name) {
 			continue
@@ -103,7 +107,8 @@ func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (du
 		}
 	}
 	for name, spec := range wanted {
-		if !h.networks[name].satisfies(defaultNetwork(name).withSpec(spec).managedFor(c.Networks[spec.Network])) {
+		isCurrent := h.networks[name].satisfies(defaultNetwork(name).withSpec(spec).managedFor(c.Networks[spec.Network]))
+		if !isCurrent || daemonObstacle(h) != "" {
 			due = append(due, request{action: api.DockerManage, spec: spec})
 		}
 	}
@@ -113,6 +118,9 @@ func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (du
 // maintain carries out one request of a maintenance round, and describes the problem that remains, if any.
 func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (problem string, err error) {
 	h, err := k.daemon.observe(ctx)
+	if err == nil {
+		err = k.daemon.readInfo(ctx, &h)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -120,15 +128,21 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	isPlainOrInUse := !current.isManaged() || len(h.members(current)) > 0
 	needsCommand := current.exists() && isPlainOrInUse
 	canConnect := !current.isManaged() && !current.isolation().mismatchWith(cluster.Networks[q.spec.Network]).found()
+	cannotBeManaged := q.action == api.DockerManage && daemonObstacle(h) != ""
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
 		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
 			"type `stellar compose up -d` in their project", name, q.spec.Network), nil
 	case needsCommand && canConnect:
 		return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s", name, q.spec.Network) + connectHint(name), nil
+	case needsCommand && cannotBeManaged && current.isManaged():
+		return fmt.Sprintf("other machines do not reach Docker's managed network %s, because %s; "+
+			"type `stellar compose up -d` in a project that uses it", name, daemonObstacle(h)), nil
 	case needsCommand:
 		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
 			"type `stellar compose up -d` in a project that uses it", name, q.spec.Network), nil
+	case cannotBeManaged && cluster.Networks[q.spec.Network].Everywhere:
+		return "", k.connectAutomatically(ctx, q.spec, cluster, h)
 	}
 	decisions, err := k.decideAll(ctx, []request{q}, cluster, &h)
 	if err != nil {

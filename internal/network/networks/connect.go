@@ -77,7 +77,14 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 		if notice := p.Manager.latest().network(candidate.Network).exposureNotice(); notice != "" && candidate.Changed {
 			result.Notices = append(result.Notices, notice)
 		}
-		result.Networks = append(result.Networks, b.withCluster(p, api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed}))
+		if notice := composeSettingsNotice(candidate, p.Manager.latest().network(candidate.Network)); notice != "" {
+			result.Notices = append(result.Notices, notice)
+		}
+		outcome := api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed, Created: candidate.Create}
+		if candidate.Create {
+			outcome.Missing = call.DryRun
+		}
+		result.Networks = append(result.Networks, b.withCluster(p, outcome))
 	}
 	return result, nil
 }

@@ -72,6 +72,7 @@ type connectBed struct {
 	// whileAttaching runs when the fake agent has seen a connected network. Its result is the reason for rejecting the
 	// containers, or "".
 	whileAttaching func() string
+	created        sync.Map // the networks that the agent has created in Docker, by name, which is also their ID
 }
 
 func newConnectBed(t *testing.T, containers ...dockerContainer) *connectBed {
@@ -112,14 +113,19 @@ func (b *connectBed) must(err error) {
 }
 
 func (b *connectBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if b.serveCreated(w, r) {
+		return
+	}
 	ofShop := map[string]string{"com.docker.compose.project": "shop"}
 	var all []map[string]any
-	answers := map[string]any{
-		"/info": map[string]any{"DockerRootDir": b.dir},
-		"/networks": []map[string]any{
-			{"Name": "shop_default", "Id": "aaaa", "Labels": ofShop}, {"Name": "shop_back", "Id": "bbbb", "Labels": ofShop}, {"Name": "proxy", "Id": "cccc"},
-		},
+	networks := []map[string]any{
+		{"Name": "shop_default", "Id": "aaaa", "Labels": ofShop}, {"Name": "shop_back", "Id": "bbbb", "Labels": ofShop}, {"Name": "proxy", "Id": "cccc"},
 	}
+	answers := map[string]any{"/info": map[string]any{"DockerRootDir": b.dir}}
+	for name, n := range b.created.Range {
+		networks, answers["/networks/"+name.(string)] = append(networks, n.(map[string]any)), n
+	}
+	answers["/networks"] = networks
 	for _, c := range b.containers {
 		all, answers["/containers/"+c.name()+"/json"] = append(all, c.describe()), c.describe()
 	}
@@ -127,6 +133,25 @@ func (b *connectBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := json.NewEncoder(w).Encode(answers[r.URL.Path]); err != nil || r.Method != http.MethodGet {
 		b.t.Errorf("dockerd got %s %s: %v", r.Method, r.URL, err)
 	}
+}
+
+// serveCreated creates or removes a network, and reports whether the request has asked for that.
+func (b *connectBed) serveCreated(w http.ResponseWriter, r *http.Request) bool {
+	if r.URL.Path == "/networks/create" {
+		var n map[string]any
+		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return true
+		}
+		n["Id"] = n["Name"]
+		b.created.Store(n["Name"], n)
+		return true
+	}
+	if r.Method != http.MethodDelete {
+		return false
+	}
+	_, existed := b.created.LoadAndDelete(strings.TrimPrefix(r.URL.Path, "/networks/"))
+	return existed
 }
 
 // attach does what the agent does for the running containers of connected networks, and returns their endpoints.

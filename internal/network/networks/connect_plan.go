@@ -71,7 +71,7 @@ func (p *connectPlan) planNetwork(r connectRequest, c dockernet.Candidate) error
 	shared := project.ForCommand(project.Local(owner, r.placements), r.placements, command)
 	if node := shared.NeedsJoin(); node != "" {
 		hint := r.keepApartHint(owner) + "; " + joinHint
-		if owner != c.Project {
+		if owner != c.Project || c.Create {
 			hint = "to share the network between the machines: " + api.HintRepeat("--join")
 		}
 		return api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, owner, node).WithHint(hint)

@@ -62,6 +62,17 @@ func (p *connectPlan) planProject(r connectRequest, name string) error {
 	return nil
 }
 
+// composeSettingsNotice returns a notice if the agent creates a Docker network that a compose file declares. The cluster
+// does not know the file's settings, and compose does not apply them to an existing network.
+func composeSettingsNotice(c dockernet.Candidate, n Network) string {
+	ofCompose := n.Project.Name != "" && n.Project.Name != standaloneProject(n.Name)
+	if !c.Create || !ofCompose {
+		return ""
+	}
+	return fmt.Sprintf("network %s gets Docker's default settings; if a compose file on this machine declares it with a subnet, IPv6 or driver options, "+
+		"or if compose objects to its labels, type `docker network rm %s` before `docker compose up`; the connection stays", c.Name, runline.Quote(c.Name))
+}
+
 var joinHint = "to make them one project, in which each service's name leads to its containers on all machines: " + api.HintRepeat("--join")
 
 // keepApartHint says how to keep a local project apart from another machine's project of the same name. It does not

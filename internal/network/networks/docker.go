@@ -36,7 +36,7 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 //
 // Normally, `network create` makes a network available on every node. But `docker connect` creates the kind of network
 // that compose projects use, which each node joins separately, and the kind cannot be changed. So only this node joins
-// n and gets a managed Docker network.
+// n and gets the Docker network.
 func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api.NetworkSpec) (api.NetworkDetail, error) {
 	var hasDiscovery bool
 	p.View(func(state *ipam.State) { hasDiscovery = state.Discovery(n.Name) })
@@ -51,6 +51,9 @@ func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if err := b.Docker.ConnectIfUnmanageable(ctx, n.Name); err != nil {
+		return api.NetworkDetail{}, err
+	}
 	status, err := b.Docker.Set(ctx, api.DockerNetworkSpec{Name: n.Name, Network: n.Name, External: true})
 	if err != nil {
 		return api.NetworkDetail{}, err
@@ -59,7 +62,7 @@ func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api
 	d.Notice = cmp.Or(p.Manager.dockerProblem(ctx, n.Name),
 		"`stellar docker connect` has already created "+n.Name+", so only this machine joins it; repeat the command on each other machine that needs the network")
 	if status.Obstacle != "" && !b.Docker.Connects(n.Name) {
-		d.Notice = "Docker's network " + n.Name + " does not reach other machines: " + status.Obstacle
+		d.Notice = "Docker's network " + n.Name + " does not reach other machines: " + status.Obstacle + "; type `stellar docker connect " + n.Name + "`"
 	}
 	return d, err
 }
