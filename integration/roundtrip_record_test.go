@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // hostRecord is a snapshot of a Docker host for before-and-after comparisons. It maps a path such as "container
@@ -90,13 +91,20 @@ func (b *dockerBed) recordSettings() hostRecord {
 	return r
 }
 
+// probeTimeout is the time in seconds after which recordBehavior takes a target for unreachable. A recording starts
+// hundreds of probes at once, and on a busy machine a successful probe takes several seconds.
+const probeTimeout = "10"
+
+// recordingTime is the longest that a recording may take on a busy machine.
+const recordingTime = time.Minute
+
 // insideScript describes a container from the inside. It prints "KEY VALUE" lines for:
 //   - the contents of two files that the test wrote earlier;
 //   - the response of each HTTP server, given as a LABEL=HOST argument;
 //   - internet access and each of Docker's network interfaces. wantStellarInterfaces checks the other interfaces.
 const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
-for arg; do echo "reaches:${arg%=*} $(timeout 2 wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
-timeout 2 ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes
+for arg; do echo "reaches:${arg%=*} $(timeout ` + probeTimeout + ` wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
+timeout ` + probeTimeout + ` ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes &
 default=$(ip route | awk '$1 == "default" {print $5}')
 ip -o -4 address | grep -v ': stellar' | while read -r _ dev _ address _; do
   cd /sys/class/net/$dev
@@ -120,7 +128,7 @@ func (b *dockerBed) recordBehavior() hostRecord {
 		}
 		for _, binding := range c.HostConfig.PortBindings["80/tcp"] {
 			// A failed request is not a test failure. Its output is recorded like any other.
-			out, _ := b.outside.Output("timeout", "5", "busybox", "wget", "-qO-", "http://192.0.2.1:"+binding.HostPort)
+			out, _ := b.outside.Output("timeout", probeTimeout, "busybox", "wget", "-qO-", "http://192.0.2.1:"+binding.HostPort)
 			r["container "+c.Name+" port:"+binding.HostPort] = strings.TrimSpace(out)
 		}
 	}

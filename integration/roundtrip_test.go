@@ -86,7 +86,7 @@ func (h *homelabTrip) populate() {
 	}
 	h.docker("pause", "frozen")
 	h.projects[2].dir.plain("stop")
-	h.eventually("two recordings of plain Docker agree", func() error {
+	h.eventuallyAfter(2*recordingTime, "two recordings of plain Docker agree", func() error {
 		earlier := h.behaviorBefore
 		h.behaviorBefore = h.recordBehavior()
 		return unlisted(h.t, earlier, h.behaviorBefore)
@@ -259,5 +259,7 @@ func (h *homelabTrip) compare(when string, allowances ...allowance) {
 	if err := unlisted(h.t, h.settingsBefore, h.recordSettings(), allowances...); err != nil {
 		h.t.Errorf("%s: %v", when, err)
 	}
-	h.eventually(when, func() error { return unlisted(h.t, h.behaviorBefore, h.recordBehavior(), allowances...) })
+	h.eventuallyAfter(recordingTime, when, func() error {
+		return unlisted(h.t, h.behaviorBefore, h.recordBehavior(), allowances...)
+	})
 }
