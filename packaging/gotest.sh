@@ -10,7 +10,14 @@ shift
 # internal/testx/testplan names the file for the events, to learn which packages have passed.
 events=${STELLAR_TEST_EVENTS:-$(mktemp)}
 [ -n "${STELLAR_TEST_EVENTS:-}" ] || trap 'rm -f "$events"' EXIT
-unset STELLAR_TEST_EVENTS
+# .ci/run names the file of its summary, which repeats the failures at the end of its long output.
+report=${STELLAR_TEST_FAILURES:-}
+unset STELLAR_TEST_EVENTS STELLAR_TEST_FAILURES
+
+# describe_failures prints the name and the first lines of each test that failed or was skipped.
+describe_failures() {
+  gotestsum --format pkgname --raw-command -- cat "$events" | grep -aE -A4 '^(=== (FAIL|SKIP)|WARNING: DATA RACE)' | cut -c1-300 | head -n 60 || true
+}
 
 progress() {
   local what=packages ended='"Package":"[^"]*","Elapsed"'
@@ -34,6 +41,7 @@ gotestsum --format "$format" --jsonfile "$events" -- -vet=off -timeout 45m "$@" 
 echo "slowest tests:"
 sed -nE 's|.*"Package":"[^"]*/([^"/]+)","Test":"([^"/]+)","Elapsed":([0-9]+)[0-9.]*}$|\3 \1.\2|p' "$events" |
   sort -rn | awk 'NR <= 10 {printf "%6d s  %s\n", $1, $2}'
+[ -z "$report" ] || describe_failures >>"$report"
 [ "$status" = 0 ] || exit "$status"
 
 if [ -n "${CI:-}" ] && grep -q '"Action":"skip".*"Test":' "$events"; then
