@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
@@ -137,7 +135,10 @@ func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endp
 	defer done()
 
 	a := attachment{links: ls, spec: spec, alias: alias, host: host, t: t}
-	a.routing = routing{network: network, defaultRoute: spec.DefaultRoute, multihomed: spec.Multihomed, ownTable: spec.OwnTable, position: spec.Position}
+	a.routing = routing{
+		network: network, defaultRoute: spec.DefaultRoute, multihomed: spec.Multihomed, ownTable: spec.OwnTable, position: spec.Position,
+		noDNSRoute: len(spec.Nameservers) > 0 && !slices.Contains(spec.Nameservers, ls.cfg.Gateway),
+	}
 	mark := time.Now()
 	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
@@ -175,7 +176,7 @@ type attachment struct {
 	hostLink   nlx.Link // as it was made or found
 	downs      uint32   // see endpoint.downs
 
-	connectedAddr netip.Addr // see Endpoint.ConnectedAddr
+	dockerAddr netip.Prefix // Endpoint.ConnectedAddr, with the length of its subnet
 }
 
 // finish adds IPv6 and enters the endpoint into the table.
@@ -216,7 +217,8 @@ func (a *attachment) endpoint() endpoint {
 		Endpoint: Endpoint{
 			Owner: a.spec.Owner, Node: a.links.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
-			Apart: a.routing.network.named, Routed: a.routing.network.routed, Connected: a.spec.Connected, ConnectedAddr: a.connectedAddr,
+			Apart: a.routing.network.named, Routed: a.routing.network.routed, Connected: a.spec.Connected, ConnectedAddr: a.dockerAddr.Addr(),
+			NoDNSRoute: a.routing.noDNSRoute,
 		},
 		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, routing: a.routing,
 		guest: guestLink{a.hostLink.NetNsID, a.peer}, nsPath: a.spec.NS.file.Name(),
@@ -288,12 +290,7 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 func (a *attachment) createVeth() error {
 	want := a.links.want(a.endpoint()).link
 	a.master = want.master
-	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.HardwareAddr, attrs.MTU, attrs.Group = a.name, want.mac, want.mtu, linkGroup
-	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // the default is one per CPU; without XDP a veth uses one
-	veth := netlink.NewVeth(attrs)
-	veth.PeerName, veth.PeerHardwareAddr, veth.PeerNamespace = a.spec.Ifname, a.spec.MAC, netlink.NsFd(a.spec.NS.file.Fd())
-	if err := a.host.LinkAdd(veth); err != nil {
+	if err := a.addVeth(want); err != nil {
 		return feature.Veth.LinkError(err)
 	}
 	l, err := a.host.LinkByName(a.name)
@@ -313,14 +310,6 @@ func (a *attachment) createVeth() error {
 	}
 	a.hostLink.MasterIndex = a.master
 	return nil
-}
-
-// loadVeth has the kernel load the veth module, which takes a slow machine seconds. The driver
-// refuses the request for its MAC address, so nothing is created; that error is returned.
-func loadVeth(c *nlx.Conn) error {
-	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.HardwareAddr = hostPrefix+"%d", make(net.HardwareAddr, 6)
-	return c.LinkAdd(netlink.NewVeth(attrs))
 }
 
 // taken finds out what is in the way of the pair: a link of the host with our

@@ -216,10 +216,13 @@ type Spec struct {
 	// DockerResolver makes Stellar's DNS server answer at 127.0.0.11, through this endpoint.
 	DockerResolver bool
 	// Connected marks an interface that extends one of the container's Docker networks to other machines.
-	// ConnectedAddr is the container's address in that Docker network, if it is known. Requests to Addr then also reach
-	// the servers that listen only on ConnectedAddr.
+	// ConnectedAddr is the container's address in that Docker network, if it is known. A server that listens on only
+	// one of Addr and ConnectedAddr then answers at both.
 	Connected     bool
 	ConnectedAddr netip.Addr
+	// Nameservers lists all DNS servers that the container queries. It is empty if they are unknown. If the list lacks the
+	// node's DNS server, the container gets no host route to it, so a VPN inside the container can use that address.
+	Nameservers []netip.Addr
 }
 
 // complete fills in the defaults and checks all but the address.

@@ -3,11 +3,14 @@ package netsetup
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
@@ -29,8 +32,8 @@ func (a *attachment) observeConnected() error {
 		return err
 	}
 	// After a crash, Docker's files may name an address that now belongs to another container.
-	if slices.ContainsFunc(guestAddrs, func(have nlx.Addr) bool { return have.Prefix.Addr() == a.spec.ConnectedAddr }) {
-		a.connectedAddr = a.spec.ConnectedAddr
+	if found, ok := findAddr(guestAddrs, a.spec.ConnectedAddr); ok {
+		a.dockerAddr = found.Prefix
 	}
 	// Omit the on-link routes if the Stellar network overlaps one of the host's subnets, such as a Docker network.
 	// Docker refuses to assign an address if the container's main table already has a route that covers it.
@@ -43,10 +46,10 @@ func (a *attachment) observeConnected() error {
 // syncTranslation writes the NAT and routing rules of a connected network into the container. It removes those rules
 // if the network was disconnected but the interface stays, for example because a label also requests the interface.
 func (a *attachment) syncTranslation() error {
-	t := translation{ifname: a.spec.Ifname, index: a.peer, lease: a.spec.Addr, docker: a.connectedAddr}
+	t := translation{ifname: a.spec.Ifname, index: a.peer, lease: a.spec.Addr, docker: a.dockerAddr}
 	if !a.spec.Connected {
 		if a.t.Adopted && a.spec.OwnTable {
-			return errors.Join(removeTranslationTable(a.spec.NS, t.ifname), t.syncPolicyRules(a.guest))
+			return errors.Join(removeTranslationTable(a.spec.NS, t.ifname), t.syncRouting(a.guest))
 		}
 		return nil
 	}
@@ -55,39 +58,106 @@ func (a *attachment) syncTranslation() error {
 			t.routed = append(t.routed, r.dst)
 		}
 	}
-	if err := errors.Join(nlx.Sequence(setSysctls(a.guest, a.peer, looseReversePath)), t.syncPolicyRules(a.guest)); err != nil {
+	if err := errors.Join(nlx.Sequence(setSysctls(a.guest, a.peer, looseReversePath)), t.syncRouting(a.guest)); err != nil {
 		return err
 	}
 	return withTranslationTable(a.spec.NS, t.ifname, func(section *rules.Section) error {
-		missing, _, err := section.Missing(t.table())
-		if err != nil || len(missing) == 0 {
-			return err
-		}
-		return section.Sync(t.table(), nil)
+		return syncTranslationTable(section, t.link())
 	})
 }
 
-// syncPolicyRules adds the interface's missing routing rules, and deletes its outdated rules.
-func (t translation) syncPolicyRules(guest *nlx.Conn) error {
-	have, err := policyRules(guest, unix.AF_INET)
-	if err != nil {
+// syncTranslationTable writes the link's table unless the container has it already. If the kernel lacks conntrack zones
+// or the socket expression, it writes the rules that work without them. The latter is still an error.
+func syncTranslationTable(section *rules.Section, link noderules.ConnectedLink) error {
+	absent, _, err := section.Missing(link.Table())
+	if err != nil || len(absent) == 0 {
+		return err
+	}
+	err = section.Sync(link.Table(), nil)
+	missing, _ := errors.AsType[feature.Missing](err)
+	switch {
+	case missing.Feature == feature.Zones && !link.NoZones:
+		link.NoZones = true
+		return syncTranslationTable(section, link)
+	case missing.Feature == feature.Socket && !link.NoSockets:
+		link.NoSockets = true
+		return errors.Join(err, syncTranslationTable(section, link))
+	}
+	return err
+}
+
+// syncRouting adds the translation's missing routing rules, and deletes its outdated rules. Without a Docker address,
+// it only deletes. It also switches the sysctls that the translation needs on and off.
+func (t translation) syncRouting(guest *nlx.Conn) error {
+	have, rulesErr := policyRules(guest, unix.AF_INET)
+	addrs, addrsErr := guest.Addrs()
+	if err := errors.Join(rulesErr, addrsErr); err != nil {
 		return err
 	}
 	var errs []error
 	want := t.policyRules()
+	inUse := slices.Clone(want)
 	for _, r := range want {
 		if !slices.Contains(have, r) {
 			errs = append(errs, guest.PolicyRuleAdd(r))
 		}
 	}
+	var outdated []nlx.PolicyRule
 	for _, r := range have {
-		ofInterface := r.Protocol == protocol && r.Table == sourceTable(t.index)
-		ofTranslation := r.Priority == replyMarkPriority || r.Priority == lastResortPriority
-		if ofInterface && ofTranslation && !slices.Contains(want, r) {
-			errs = append(errs, ignoreErrno(guest.PolicyRuleDel(r), unix.ENOENT))
+		if t.owns(r) && !slices.Contains(want, r) {
+			outdated = append(outdated, r)
+		} else {
+			inUse = append(inUse, r)
 		}
 	}
+	needed := translationSysctls(inUse, addrs)
+	for _, s := range translationSysctls(outdated, addrs) {
+		if !slices.Contains(needed, s) {
+			errs = append(errs, s.set(guest, 0))
+		}
+	}
+	for _, s := range translationSysctls(want, addrs) {
+		errs = append(errs, s.set(guest, 1))
+	}
+	for _, r := range outdated {
+		errs = append(errs, ignoreErrno(guest.PolicyRuleDel(r), unix.ENOENT))
+	}
 	return errors.Join(errs...)
+}
+
+// linkSysctl names an IPv4 sysctl of one interface.
+type linkSysctl struct {
+	index  int
+	number uint16
+}
+
+// translationSysctls returns the sysctls that must be on for the translations to which the routing rules belong:
+//   - accept_local on lo, because the kernel routes the container's request to itself again after NAT.
+//   - src_valid_mark on Docker's interface, so that a strict rp_filter follows the packet's mark.
+func translationSysctls(list []nlx.PolicyRule, addrs []nlx.Addr) (sysctls []linkSysctl) {
+	for _, r := range list {
+		if r.Protocol != protocol || r.Priority != lastResortPriority {
+			continue
+		}
+		sysctls = append(sysctls, linkSysctl{loIndex, nlx.ConfAcceptLocal})
+		if docker, ok := findAddr(addrs, r.Src.Addr()); ok {
+			sysctls = append(sysctls, linkSysctl{docker.Index, nlx.ConfSrcValidMark})
+		}
+	}
+	return sysctls
+}
+
+func (s linkSysctl) set(guest *nlx.Conn, value int32) error {
+	err := nlx.Sequence(setSysctls(guest, s.index, nlx.Setting{Number: s.number, Value: value}))
+	return ignoreErrno(err, unix.ENODEV) // Docker may remove its interface at any time.
+}
+
+func findAddr(addrs []nlx.Addr, addr netip.Addr) (nlx.Addr, bool) {
+	i := slices.IndexFunc(addrs, func(have nlx.Addr) bool { return have.Prefix.Addr() == addr })
+	if i < 0 {
+		return nlx.Addr{}, false
+	}
+	return addrs[i], true
 }
 
 func removeTranslationTable(ns *Namespace, ifname string) error {

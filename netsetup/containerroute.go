@@ -44,6 +44,7 @@ type routing struct {
 	defaultRoute, multihomed, ownTable bool
 	position                           int
 	onLink                             bool // the main table has routes to the network; see connectedRoutes
+	noDNSRoute                         bool
 }
 
 // needsSourceRule reports whether the container has other interfaces that replies could leave by.
@@ -100,9 +101,11 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 			metric += 1 + r.position
 		}
 		routes = append(routes, containerRoute{dst: single(w.gateway), metric: uint32(metric), table: table})
-		add(metric, single(n.dns))
+		if !r.noDNSRoute {
+			add(metric, single(n.dns))
+		}
 	case w.routed:
-		if n.dns != w.gateway { // The DNS server is on the bridge. It needs a route in case another network takes the default route.
+		if n.dns != w.gateway && !r.noDNSRoute { // The DNS server is on the bridge. It needs a route in case another network takes the default route.
 			routes = append(routes, containerRoute{dst: single(n.dns), via: w.gateway, table: unix.RT_TABLE_MAIN})
 		}
 		// Add a direct route to the gateway. Replies to the host use it. Programs such as VPN clients also need it in

@@ -61,6 +61,10 @@ func (r routing) shouldDelete(have containerRoute, index int) bool {
 	if have.table == unix.RT_TABLE_MAIN && have.metric >= connectedRouteMetric {
 		return true
 	}
+	isDNSRoute := have.dst.IsSingleIP() && have.via.IsValid()
+	if r.noDNSRoute && isDNSRoute {
+		return true
+	}
 	isGatewayOrGrant := have.metric >= gatewayMetric || r.multihomed && have.dst.IsSingleIP()
 	if have.table == r.table() && isGatewayOrGrant {
 		return true

@@ -35,6 +35,8 @@ type Endpoint struct {
 	// that address.
 	Connected     bool
 	ConnectedAddr netip.Addr
+	// NoDNSRoute is true if the container has no host route to the node's DNS server; see Spec.Nameservers.
+	NoDNSRoute bool
 }
 
 // Timing says where the time of one Attach went.

@@ -73,6 +73,9 @@ func removeGuestRules(ns *Namespace, index int) error {
 		return err
 	}
 	defer guest.Close()
+	if err := (translation{index: index}).syncRouting(guest); err != nil {
+		return err
+	}
 	rules4, err4 := policyRules(guest, unix.AF_INET)
 	rules6, err6 := policyRules(guest, unix.AF_INET6)
 	routes, err := guest.AllRoutes()

@@ -13,6 +13,7 @@ const (
 	ConfSendRedirects     = 6
 	ConfRPFilter          = 8
 	ConfAcceptSourceRoute = 9
+	ConfAcceptLocal       = 23
 	ConfSrcValidMark      = 24
 	ConfRouteLocalnet     = 26
 

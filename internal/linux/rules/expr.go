@@ -99,7 +99,8 @@ var (
 const (
 	StateNew         = expr.CtStateBitNEW
 	StateRelated     = expr.CtStateBitRELATED // an ICMP error about a connection, mostly
-	StatusTranslated = 1 << 5                 // IPS_DST_NAT: the connection has destination NAT
+	StateUntracked   = expr.CtStateBitUNTRACKED
+	StatusTranslated = 1 << 5 // IPS_DST_NAT: the connection has destination NAT
 )
 
 // These values are header fields.

@@ -34,6 +34,8 @@ func featureOf(family Family, instruction expr.Any) (f feature.Feature, known bo
 		return f, known
 	case *expr.Ct:
 		return conntrackFeature(e.Key), family != Bridge
+	case *expr.Notrack:
+		return feature.Conntrack, family != Bridge
 	case *expr.Meta:
 		if family == Bridge {
 			return feature.BridgeMeta, true
@@ -107,7 +109,7 @@ func trials() []trial {
 		{feature.Counter, trialTable(IPv4, Count())},
 		{feature.Conntrack, trialTable(IPv4, ConnState.Has(StateNew), ConnStatus.Has(StatusTranslated), ConnDirection.Is(0), connection(expr.CtKeyPROTOCOL, 1).Is(unix.IPPROTO_TCP))},
 		{feature.Labels, trialTable(IPv4, HasLabel(0), SetLabel(0))},
-		{feature.Zones, trialTable(IPv4, InZone(1), SetZone(1))},
+		{feature.Zones, trialTable(IPv4, InZone(1), SetZone(1), Untrack())},
 		{feature.NATChain, base(INet, NAT, Postrouting)},
 		{feature.NAT, trialTable(IPv4, SendToAddr(address), SendAs(address))},
 		{feature.Masquerade, trialTable(IPv4, Masquerade())},

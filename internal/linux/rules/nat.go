@@ -13,12 +13,17 @@ import (
 // Protocols is the set key type for IP protocol numbers, such as unix.IPPROTO_TCP.
 var Protocols = nftables.TypeInetProto
 
+// ToHost matches packets to a unicast address of this host.
+func ToHost() Expr { return destinationIsLocal(expr.CmpOpEq) }
+
 // NotToHost matches packets to an address that this host does not have.
-func NotToHost() Expr {
+func NotToHost() Expr { return destinationIsLocal(expr.CmpOpNeq) }
+
+func destinationIsLocal(op expr.CmpOp) Expr {
 	local := binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)
 	return fixed(
 		&expr.Fib{Register: unix.NFT_REG_1, ResultADDRTYPE: true, FlagDADDR: true},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: unix.NFT_REG_1, Data: local})
+		&expr.Cmp{Op: op, Register: unix.NFT_REG_1, Data: local})
 }
 
 // FromHost matches packets from an address of this host.

@@ -14,6 +14,10 @@ func SetZone(zone uint16) Expr {
 		&expr.Ct{Key: expr.CtKeyZONE, SourceRegister: true, Register: unix.NFT_REG_1})
 }
 
+// Untrack exempts a packet from connection tracking, and thus from NAT. It must be used in a chain that runs before
+// connection tracking. A later SetZone cancels it.
+func Untrack() Expr { return fixed(&expr.Notrack{}) }
+
 // InZone matches packets whose connection is in a conntrack zone.
 func InZone(zone uint16) Expr {
 	return connection(expr.CtKeyZONE, 2).Is(binary.NativeEndian.AppendUint16(nil, zone)...)
