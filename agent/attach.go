@@ -38,7 +38,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 		Owner: rec.owner, Addr: lease.Addr, MAC: rec.config.MAC, MTU: rec.config.MTU,
 		Ifname: rec.owner.Interface, DefaultRoute: rec.role.primary && !p.c.secondary,
 		Multihomed: rec.role.multihomed, Position: rec.role.position, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
-		DockerResolver: p.c.hasDockerResolver(rec),
+		DockerResolver: p.c.hasDockerResolver(rec), Nameservers: p.c.nameservers(),
 	}
 	connection := p.c.connection(rec.shared.network)
 	spec.Connected, spec.ConnectedAddr = connection.Connected, connection.Addr

@@ -44,7 +44,7 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 				}
 			}
 			in.Targets = t.targets(e, all, samples)
-			if dns.IsValid() && e.Ifname == all[0].Ifname {
+			if dns.IsValid() && e.Ifname == all[0].Ifname && !e.NoDNSRoute {
 				in.Targets = append(in.Targets, check.Target{What: "the DNS server", Addr: dns, By: append([]string{e.Ifname}, in.Siblings...)})
 			}
 		}

@@ -173,7 +173,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
 	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
-	f.Bound, f.ConnectedAddress = f.Answering, e.ConnectedAddress
+	f.Bound, f.ConnectedAddress, f.NoDNSRoute = f.Answering, e.ConnectedAddress, e.NoDNSRoute
 	if all := p.siblingsOf(e); len(all) > 1 {
 		for _, o := range all {
 			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)

@@ -17,7 +17,9 @@ func (f *Facts) AsksDNS() bool {
 }
 
 // UsesDNSRelay reports whether Local sends its queries to Docker's DNS address, where Stellar's server intercepts them.
-func (f *Facts) UsesDNSRelay() bool { return f.Lease.IsValid() || f.ConnectedAddress.IsValid() }
+func (f *Facts) UsesDNSRelay() bool {
+	return f.Lease.IsValid() || f.ConnectedAddress.IsValid() || f.NoDNSRoute
+}
 
 // Names builds the name resolution part of a trace. This is a single hop, which shows whether the local container can
 // query this node's DNS server. The result is nil if f.AsksDNS is false. Names has no side effects.

@@ -42,6 +42,8 @@ type Facts struct {
 	Lease netip.Addr
 	// ConnectedAddress is set if Local is in a connected Docker network. It is the container's address in that network.
 	ConnectedAddress netip.Addr
+	// NoDNSRoute is true if Local uses only Docker's resolver, and therefore has no route to the node's DNS address.
+	NoDNSRoute bool
 	// InDocker: a bridge of Docker is this node's part of Local's network.
 	InDocker bool
 	Wall     Wall
