@@ -59,8 +59,7 @@ func (k *Keeper) connectAutomatically(ctx context.Context, spec api.DockerNetwor
 	return k.createAutomatic(ctx, spec.Name, cluster.Networks[spec.Network])
 }
 
-// createAutomatic creates the Docker network of an automatic connection. It ends the connection if daemon.json has given
-// the network an unknown option.
+// createAutomatic creates the Docker network of an automatic connection.
 func (k *Keeper) createAutomatic(ctx context.Context, name string, s StellarNetwork) error {
 	definition := plainFor(name, s)
 	definition.Labels = merged(definition.Labels, map[string]string{automaticLabel: s.Name})
@@ -68,20 +67,25 @@ func (k *Keeper) createAutomatic(ctx context.Context, name string, s StellarNetw
 	if err != nil {
 		return err
 	}
-	refusal := connections{}.refuseUnknownOption(name, created[0])
-	err = k.changeConnections(func(all connections) {
-		c, connected := all[name] // The user may have disconnected the network meanwhile.
-		if !connected || refusal != nil {
-			delete(all, name)
-			return
+	return k.changeConnections(func(all connections) {
+		if c, connected := all[name]; connected { // The user may have disconnected the network meanwhile.
+			c.Seen = created[0].isolation()
+			all[name] = c
 		}
-		c.Seen = created[0].isolation()
-		all[name] = c
 	})
-	if err != nil {
-		return err
+}
+
+// markRestoredAsAutomatic decides which restored connections are automatic, because the cluster's copy does not say so.
+func (all connections) markRestoredAsAutomatic(cluster Cluster, h host) {
+	for name, c := range all {
+		current := h.networks[name]
+		mustBeCreated := !current.exists() && name == c.Network && cluster.Networks[name].Everywhere
+		wasCreatedByAgent := current.Labels[automaticLabel] == c.Network
+		if c.Restored && (mustBeCreated || wasCreatedByAgent) {
+			c.Automatic = true
+			all[name] = c
+		}
 	}
-	return refusal
 }
 
 // maintainAutomatic updates the Docker networks of all automatic connections, and returns the problems by network name.

@@ -2,6 +2,7 @@ package dockernet
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 func newNftablesBed(t *testing.T) *keeperBed {
 	b := newKeeperBed(t)
 	b.locked(func() { b.firewall = "nftables" })
+	b.cluster.ID = "one"
 	b.addStellarNetwork(StellarNetwork{Name: "mesh", Everywhere: true})
 	return b
 }
@@ -148,5 +150,25 @@ func TestConnectIfUnmanageable(t *testing.T) {
 		if exists, connected := b.inDocker("blog").exists(), k.Connects("blog"); exists != want || connected != want {
 			t.Errorf("%s: exists: %t, connected: %t", backend, exists, connected)
 		}
+	}
+}
+
+// TestRestoredConnectionBecomesAutomatic loses the agent's files, as before `stellar cluster join --replace`.
+func TestRestoredConnectionBecomesAutomatic(t *testing.T) {
+	t.Parallel()
+	for _, keepsDocker := range []bool{false, true} {
+		b := newNftablesBed(t)
+		b.wantAutomatic(b.newKeeper(), "mesh")
+		published := b.newKeeper().ConnectionsIn(b.cluster.ID)
+		b.must(os.Remove(filepath.Join(b.dir, ConnectionFile)))
+		if !keepsDocker {
+			b.prune("mesh")
+		}
+		k := b.newKeeper()
+		b.must(k.RestoreConnections(b.cluster.ID, published))
+		b.wantAutomatic(k, "mesh")
+		delete(b.cluster.Networks, "mesh")
+		b.wantProblem(k, "")
+		b.wantUntouched(k)
 	}
 }

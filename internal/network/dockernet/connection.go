@@ -26,6 +26,9 @@ type connection struct {
 	Automatic bool `json:"automatic,omitempty"`
 }
 
+// isByCommand reports whether the connection is one that the user has made on this machine.
+func (c connection) isByCommand() bool { return !c.Restored && !c.Automatic }
+
 // connections are indexed by the name of the Docker network.
 type connections map[string]connection
 
@@ -54,7 +57,7 @@ func (n network) isolation() isolation {
 // refuseUnknownOption returns an error if one of the given definitions of a Docker network has an unknown option, unless
 // a command has connected the network. So an unknown option never ends a connection that an earlier release has made.
 func (all connections) refuseUnknownOption(name string, definitions ...network) error {
-	if c, isConnected := all[name]; isConnected && !c.Restored {
+	if c, isConnected := all[name]; isConnected && c.isByCommand() {
 		return nil
 	}
 	for _, n := range definitions {
@@ -103,7 +106,7 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 		return mismatch{"this machine has no subnet in the Stellar network " + c.Network, reconnect}
 	case c.Seen.ID == "":
 		return mismatch{}
-	case c.Restored && c.Seen.UnknownOption != "":
+	case !c.isByCommand() && c.Seen.UnknownOption != "":
 		return mismatch{c.Seen.UnknownOption, withoutOptionFix}
 	}
 	return c.Seen.mismatchWith(s)

@@ -134,9 +134,10 @@ func (k *Keeper) notifyConnections() {
 	}
 }
 
-// saveSeen records the current settings of the connected Docker networks.
-func (k *Keeper) saveSeen(h host) error {
+// saveSeen records the current settings of the connected Docker networks, and which restored connections are automatic.
+func (k *Keeper) saveSeen(cluster Cluster, h host) error {
 	return k.connections.update(func(all connections) {
+		all.markRestoredAsAutomatic(cluster, h)
 		for name, c := range all {
 			c.Seen = h.networks[name].isolation()
 			all[name] = c

@@ -49,8 +49,7 @@ func (k *Keeper) RestoreConnections(clusterID string, dockerNames map[string]str
 
 // mayRestore reports whether c may become the connection of the named Docker network.
 func (k *Keeper) mayRestore(all connections, name string, c connection) bool {
-	isBuiltIn := slices.Contains([]string{"bridge", "host", "none"}, name)
-	if isBuiltIn || all[name].Cluster == c.Cluster || k.connections.mayBeDisconnected(name) {
+	if isBuiltIn(name) || all[name].Cluster == c.Cluster || k.connections.mayBeDisconnected(name) {
 		return false
 	}
 	for otherName, other := range all {

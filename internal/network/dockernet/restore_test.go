@@ -29,6 +29,9 @@ func TestRestoredConnectionIsChecked(t *testing.T) {
 	} {
 		b := newFreshBed(t)
 		b.network.Store(nil)
+		stellar := b.cluster.Networks["proxy"]
+		stellar.Everywhere = false // The agent would create a network with --docker itself.
+		b.cluster.Networks["proxy"] = stellar
 		k := b.newKeeper()
 		b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
 		b.wantProblem(k, "")

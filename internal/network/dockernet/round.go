@@ -47,7 +47,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 		problems = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v); %s", err, restartHint))
 		return false // dockerd is starting or stopping.
 	}
-	seenErr := k.saveSeen(h)
+	seenErr := k.saveSeen(cluster, h)
 	problems = k.maintainAutomatic(ctx, cluster, h)
 	for _, q := range dueRequests(wanted, cluster, h) {
 		if k.stalled.Load().includes(q.spec.Name) {
