@@ -73,7 +73,7 @@ func (n *Node) ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, err
 
 // networkParts returns the parts that the backend of the networks needs.
 func networkParts(p *parts) *networks.Parts {
-	return &networks.Parts{Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints}
+	return &networks.Parts{Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease}
 }
 
 // dockerEndpoints implements networks.Parts.DockerEndpoints.

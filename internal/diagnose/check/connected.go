@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
@@ -34,7 +35,9 @@ func (j *judgement) connected(in Inside) (ownCause bool) {
 	if !c.Address.IsValid() {
 		return false
 	}
-	if c.LacksTranslation {
+	// A missing module has its own finding, and repairing the endpoint would not help.
+	lacksModule := slices.ContainsFunc(j.f.Machine.Missing, func(m feature.Missing) bool { return m.Feature == feature.Socket })
+	if c.LacksTranslation && !lacksModule {
 		j.warn(cause.ContainerFilter, in.Who,
 			fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: its nftables table `ip %s` is missing", c.Name, c.Address, layout.LinkTable(in.Ifname)),
 			cause.FixEndpoint(in.Who))

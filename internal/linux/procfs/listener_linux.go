@@ -3,6 +3,7 @@ package procfs
 import (
 	"iter"
 	"net/netip"
+	"strings"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -44,6 +45,26 @@ func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.
 			}
 		}
 	}
+}
+
+// ListensOn reports whether a TCP or UDP server in a network namespace has bound exactly the address addr.
+func ListensOn(namespace int, addr netip.Addr) (listens bool, err error) {
+	err = nsx.Do(netns.NsHandle(namespace), func() error {
+		for _, table := range []string{"tcp", "tcp6", "udp", "udp6"} {
+			for s, err := range Sockets(table) {
+				if err != nil {
+					return err
+				}
+				isUnconnectedUDP := strings.HasPrefix(table, "udp") && s.State != Established
+				if s.Local.Addr().Unmap() == addr && (s.State == Listening || isUnconnectedUDP) {
+					listens = true
+					return nil
+				}
+			}
+		}
+		return nil
+	})
+	return listens, err
 }
 
 // BoundAddresses returns the local addresses of the sockets that listen on port in a network namespace. protocol is

@@ -35,6 +35,9 @@ type Parts struct {
 	Manager *Manager
 	// DockerEndpoints waits until the agent has handled the queued Docker containers, and returns their endpoints.
 	DockerEndpoints func(context.Context) ([]DockerEndpoint, error)
+	// ListeningOnLease returns the names of the containers that have a server on their Stellar address, and are in a
+	// network only through a connected Docker network. It may be nil.
+	ListeningOnLease func(network string) []string
 }
 
 // Backend implements server.Networks.

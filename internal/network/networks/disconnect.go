@@ -21,11 +21,12 @@ const leaveTimeout = 8 * time.Second
 func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnection) (api.DockerConnectionResult, error) {
 	b.connecting.Lock()
 	defer b.connecting.Unlock()
+	restartNotices := b.restartNotices(call)
 	outcomes, err := b.Docker.Disconnect(ctx, call)
 	if err != nil {
 		return api.DockerConnectionResult{}, err
 	}
-	result := api.DockerConnectionResult{Networks: outcomes}
+	result := api.DockerConnectionResult{Networks: outcomes, Notices: restartNotices}
 	if len(outcomes) == 0 {
 		return result, nil
 	}
