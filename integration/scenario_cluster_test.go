@@ -189,6 +189,7 @@ func (c *scenarioCluster) form() {
 		c.switchIPv6(first, true)
 	}
 	for _, node := range w.Members() {
+		c.connectNetworks(node)
 		c.startContainers(node)
 	}
 	if w.Forward.Open {

@@ -39,7 +39,6 @@ func (c *scenarioCluster) containersOn(node int) (out []int) {
 func (c *scenarioCluster) startContainers(node int) {
 	var installed []string
 	c.startGuest(node)
-	c.connectNetworks(node)
 	for _, i := range c.containersOn(node) {
 		container := c.world.Containers[i]
 		for _, network := range c.world.NetworkNames(container) {

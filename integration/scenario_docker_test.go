@@ -44,23 +44,32 @@ func connectedSubnet(network int) netip.Prefix {
 	return netip.MustParsePrefix(fmt.Sprintf("10.99.%d.0/24", network))
 }
 
-// connectNetworks creates the operator's networks in a node's Docker and connects them, if the scenario asks for that.
-func (c *scenarioCluster) connectNetworks(node int) {
+// createNetworks creates the operator's networks in a node's Docker, if the scenario connects them. It returns their names.
+func (c *scenarioCluster) createNetworks(node int) (names []string) {
 	w, m := c.world, c.nodes[node]
 	if !w.ConnectsBridges || !w.HasBridges(node) {
-		return
+		return nil
 	}
-	bed := &dockerBed{composeBed: newComposeBedFor(m.node, m.docker.client()), daemon: m.docker}
-	bed.env = append(bed.env, m.docker.env()...)
-	existing := strings.Fields(bed.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
+	existing := strings.Fields(m.docker.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
 	for i, n := range w.Networks {
 		if i == 0 || n.Project {
 			continue
 		}
 		if !slices.Contains(existing, n.Name) {
-			bed.docker("network", "create", fmt.Sprint("--internal=", n.Internal), "--subnet", connectedSubnet(i).String(), n.Name)
+			m.docker.docker("network", "create", fmt.Sprint("--internal=", n.Internal), "--subnet", connectedSubnet(i).String(), n.Name)
 		}
-		bed.mustStellarDocker("connect", n.Name, "--yes")
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// connectNetworks calls createNetworks on a new member, and connects those networks.
+func (c *scenarioCluster) connectNetworks(node int) {
+	m := c.nodes[node]
+	for _, name := range c.createNetworks(node) {
+		bed := &dockerBed{composeBed: newComposeBedFor(m.node, m.docker.client()), daemon: m.docker}
+		bed.env = append(bed.env, m.docker.env()...)
+		bed.mustStellarDocker("connect", name, "--yes")
 	}
 }
 

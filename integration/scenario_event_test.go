@@ -3,13 +3,10 @@
 package integration
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -82,6 +79,10 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 		m.startAgent()
 	case scenario.Restore, scenario.RestoreElsewhere:
 		c.restore(e, next)
+	case scenario.Rejoin:
+		c.rejoin(e.Node, next)
+	case scenario.Replace:
+		c.replace(e.Node, next)
 	case scenario.Upgrade:
 		c.upgrade(e.Node)
 	default:
@@ -108,6 +109,7 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 	switch e.Kind {
 	case scenario.Join:
 		c.join(next, e.Node)
+		c.connectNetworks(e.Node)
 		c.startContainers(e.Node)
 	case scenario.Promote:
 		c.promote(server, e.Node)
@@ -304,50 +306,6 @@ func (c *scenarioCluster) announce(w *scenario.World, node int, cannotLearn func
 	}))
 }
 
-// damageStore follows docs/operations/recovery.md, "One node's store is damaged".
-func (c *scenarioCluster) damageStore(node int) {
-	w, m := c.world, c.nodes[node]
-	onlyServer := w.IsServer(node) && len(w.Members(w.IsServer)) == 1
-	file := "raft/raft.db"
-	if onlyServer {
-		c.backupFile = m.backup()
-	}
-	c.must(m.stopAgent(syscall.SIGTERM))
-	if _, err := os.Stat(filepath.Join(m.dir, "data", file)); errors.Is(err, os.ErrNotExist) {
-		file = "raft/state.snapshot" // of a follower
-	}
-	m.mayLog = "level=ERROR"
-	m.spoil(file, "default")
-	m.startAgent()
-	switch {
-	case onlyServer:
-		m.cli("cluster", "restore", c.backupFile, "--wait", "0s", "--yes")
-		m.awaitRestored()
-	case w.IsServer(node):
-		m.cli(append([]string{"cluster", "join", "--replace", m.name}, c.joinFlags(w, node, "--replace", m.name)...)...)
-	}
-	m.awaitReady()
-}
-
-// restore follows docs/operations/recovery.md, "All servers' disks are lost".
-func (c *scenarioCluster) restore(e scenario.Event, next *scenario.World) {
-	c.powerOff(e.Node)
-	hostNumber := c.nodes[e.Node].hostNumber
-	if e.Kind == scenario.RestoreElsewhere {
-		hostNumber = c.nextAddress(e.Node)
-	}
-	c.install(e.Node, hostNumber)
-	m := c.nodes[e.Node]
-	m.cli("cluster", "restore", c.backupFile, "--wait", "0s", "--yes")
-	if e.Kind == scenario.RestoreElsewhere {
-		c.announce(next, e.Node, func(n int) bool {
-			return !next.Dialable(n) || next.Kind(e.Node) == scenario.Cloud || !slices.Contains(c.inBackup, n)
-		})
-	}
-	m.awaitRestored()
-	c.startContainers(e.Node)
-}
-
 // upgrade replaces the agents one by one, beginning with first.
 func (c *scenarioCluster) upgrade(first int) {
 	c.build = ""
@@ -359,28 +317,5 @@ func (c *scenarioCluster) upgrade(first int) {
 		if m.startAgent(); c.world.Nodes[node].Member {
 			m.awaitReady()
 		}
-	}
-}
-
-// spoil flips a bit in every place of a file of the data directory that has the text.
-func (n *node) spoil(name, text string) {
-	n.t.Helper()
-	path := filepath.Join(n.dir, "data", name)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	found := false
-	for at := range data {
-		if bytes.HasPrefix(data[at:], []byte(text)) {
-			data[at] ^= 1
-			found = true
-		}
-	}
-	if !found {
-		n.t.Fatalf("%s has no %q", name, text)
-	}
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		n.t.Fatal(err)
 	}
 }

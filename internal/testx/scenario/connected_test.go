@@ -11,7 +11,8 @@ import (
 var wantedConnectedFeatures = []string{
 	"a peer on the same bridge", "a connected peer on another node", "a peer without Docker", "a grant", "the laptop", "a stranger at a forwarded port",
 	"a guest at a private network", "several networks", "only internal networks", "bridge", "routed", string(Ufw),
-	string(Attach), string(Detach), string(Recreate), string(Reboot), string(KillAgent), string(FlushFirewall), string(Join), string(Restore),
+	string(Attach), string(Detach), string(Recreate), string(Reboot), string(KillAgent), string(FlushFirewall), string(Join),
+	string(Restore), string(RestoreElsewhere), string(Rejoin), string(Replace),
 }
 
 // connectedFeatures returns what a scenario does with containers in connected networks.

@@ -61,6 +61,12 @@ const (
 	Upgrade           Kind = "upgrade all nodes"
 )
 
+// These events happen only in the scenarios of GenerateConnected.
+const (
+	Rejoin  Kind = "remove running node and join again"
+	Replace Kind = "replace lost node"
+)
+
 // Event is one step of a scenario.
 type Event struct {
 	Kind Kind
@@ -130,8 +136,12 @@ func (w *World) apply(e Event) {
 		n.Server = w.CanServe(e.Node)
 	case Leave, Remove:
 		n.Member, n.Server, n.Gone = false, false, e.Kind == Remove
-		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
+		fallthrough
+	case Rejoin:
 		w.Forward.Open = w.Forward.Open && w.Forward.Node != e.Node
+		fallthrough
+	case Replace: // The new machine inherits the forwarded port, but not the laptop (operations/nodes.md).
+		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
 	case ChangeGrant:
 		if i := slices.Index(w.Grants, e.Grant); i >= 0 {
 			w.Grants = slices.Delete(w.Grants, i, i+1)
@@ -308,7 +318,7 @@ func (w *World) disturbed(e Event) []int {
 	switch kind {
 	case LineDown, BlockUDP, NewPublicAddress:
 		return w.Members(func(n int) bool { return w.SameSite(n, e.Node) })
-	case PowerOff, Reboot, FullDisk, ReadOnlyDisk, RebootElsewhere, NewLease, Move, FlushFirewall, Join, Leave, Remove:
+	case PowerOff, Reboot, FullDisk, ReadOnlyDisk, RebootElsewhere, NewLease, Move, FlushFirewall, Join, Leave, Remove, Rejoin, Replace:
 		return []int{e.Node}
 	}
 	return nil
