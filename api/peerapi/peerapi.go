@@ -121,7 +121,8 @@ type JoinRequest struct {
 	Follow      bool           // it wants no part in Raft
 	Router      bool           // it is an infrastructure router: no subnet, no state
 	// Certificate, DER, is the one that it had as a member, expired or not, and Proof the
-	// signature of CSR with its key; empty: it had none.
+	// signature of CSR with its key; empty: it had none. A machine that was reset sends its former node's certificate,
+	// and that node's signed statement that its addresses are no longer in use.
 	Certificate, Proof []byte
 	From               netip.Addr // that it calls from, when a member passes the request on
 	InUse              []InUse    // whom its host speaks with by its default route

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/network/dockernet"
 )
@@ -92,8 +93,10 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return true, err
 	}
+	// A damaged identity or a full disk must not prevent a reset. Without the statement, an operator ends the quarantine.
+	_ = membership.SaveVacated(cfg.DataDir)
 	kept := []string{
-		lockName, formatFile, recovery.ResetFile,
+		lockName, formatFile, recovery.ResetFile, membership.VacatedFile,
 		dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile, dockernet.DisconnectionFile,
 	}
 	entries, err := os.ReadDir(cfg.DataDir)

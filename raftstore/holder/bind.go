@@ -45,7 +45,7 @@ func (h *Holder) Bind(ctx context.Context, r BindRequest) (Lease, error) {
 		h.cfg.Store.View(func(s *ipam.State) {
 			if l, ok := s.LeaseByOwner(r.Owner); ok && l.Node != h.cfg.Node {
 				other, _ := s.Node(l.Node)
-				err = fmt.Errorf("%w, %s: %w", ErrOwnerElsewhere, other.Name, err)
+				err = errOwnerOn(other, err)
 			}
 		})
 	}

@@ -31,5 +31,14 @@ func TestOwnerOnAnotherNode(t *testing.T) {
 				t.Errorf("the owner has %s, want %s", l.Addr, theirs)
 			}
 		})
+
+		store.must(ipam.RemoveNode{Node: other, Force: true})
+		if err := n.bindErr("web", ""); !errors.Is(err, ErrOwnerElsewhere) || !strings.Contains(err.Error(), "node rm "+string(other)+" --force --dead") {
+			t.Errorf("got %v, want the command that ends the quarantine", err)
+		}
+		store.must(ipam.RemoveNode{Node: other, Force: true, Dead: true})
+		if err := n.bindErr("web", ""); err != nil {
+			t.Error(err)
+		}
 	})
 }

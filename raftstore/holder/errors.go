@@ -2,6 +2,7 @@ package holder
 
 import (
 	"errors"
+	"fmt"
 
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
@@ -31,6 +32,15 @@ var (
 	// these addresses is handed out.
 	ErrConflict = errors.New("running interfaces have conflicting addresses")
 )
+
+// errOwnerOn returns ErrOwnerElsewhere for an owner that has its address on the given node.
+func errOwnerOn(node ipam.Node, refusal error) error {
+	if node.Removed {
+		return fmt.Errorf("%w, the removed node %s (if that was this machine, type `stellar node rm %s --force --dead` on a server): %w",
+			ErrOwnerElsewhere, node.Name, node.ID, refusal)
+	}
+	return fmt.Errorf("%w, %s: %w", ErrOwnerElsewhere, node.Name, refusal)
+}
 
 // fencing reports whether a refusal means that the subnet is not ours any more.
 func fencing(err error) bool {

@@ -141,6 +141,9 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 	if err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
+	if err := a.endQuarantine(ctx, r); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
 	if err := failpoint.Err(failpoint.AdmitSigned); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}

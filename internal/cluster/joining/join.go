@@ -171,7 +171,7 @@ func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(p
 	if err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
-	proof, err := tls.Prove(csr)
+	proof, err := j.proofFor(tls, csr)
 	if err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
