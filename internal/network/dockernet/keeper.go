@@ -59,6 +59,7 @@ type Keeper struct {
 	// networkProblems maps network names to problem messages. It comes from the last maintenance round that reached
 	// dockerd.
 	networkProblems map[string]string
+	atStart         map[string]StellarNetwork // the Stellar networks of the first maintenance round
 
 	confirmed confirmedNetworks // has its own lock
 }

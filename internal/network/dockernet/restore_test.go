@@ -103,3 +103,24 @@ func TestDisconnectionLastsUntilConnect(t *testing.T) {
 	b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
 	b.wantNetwork(k, "proxy", "aaaa", "proxy")
 }
+
+// TestInheritedSubnetWithoutConnection starts from a backup that lacks the connections.
+func TestInheritedSubnetWithoutConnection(t *testing.T) {
+	t.Parallel()
+	b := newFreshBed(t)
+	inherited := b.cluster.Networks["proxy"]
+	inherited.Everywhere, inherited.Project = false, "_proxy"
+
+	b.cluster.Networks = map[string]StellarNetwork{}
+	k := b.newKeeper()
+	b.wantProblem(k, "")
+	b.cluster.Networks = map[string]StellarNetwork{"proxy": inherited}
+	b.wantProblem(k, "") // A command has just joined the network.
+
+	k = b.newKeeper()
+	b.wantProblem(k, "type `stellar docker connect proxy`")
+	b.wantNetwork(k, "proxy", "aaaa", "")
+	_, err := k.Disconnect(t.Context(), api.DockerDisconnection{Networks: []api.DockerNetworkSpec{{Name: "proxy"}}})
+	b.must(err)
+	b.wantProblem(k, "")
+}

@@ -25,6 +25,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	defer func() {
 		// The connections are reviewed even if dockerd is down, because their Stellar networks may have changed.
 		maps.Copy(problems, k.reviewConnections(cluster))
+		maps.Copy(problems, k.unconnectedProblems(ctx, cluster))
 		for _, r := range k.store.records() {
 			maps.Copy(problems, r.FailedStarts)
 		}
@@ -134,7 +135,7 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
 			"type `stellar compose up -d` in their project", name, q.spec.Network), nil
 	case needsCommand && canConnect:
-		return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s", name, q.spec.Network) + connectHint(name), nil
+		return unconnectedProblem(name, q.spec.Network), nil
 	case needsCommand && cannotBeManaged && current.isManaged():
 		return fmt.Sprintf("other machines do not reach Docker's managed network %s, because %s; "+
 			"type `stellar compose up -d` in a project that uses it", name, daemonObstacle(h)), nil
