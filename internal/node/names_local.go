@@ -58,11 +58,13 @@ func localDockerContainer(d dockerstate.Names, connections map[string]string) zo
 	byLabel := slices.Concat(inLabel(labels.Hostname), inLabel(labels.Service), inLabel(labels.Aliases))
 	for _, dockerNetwork := range slices.Sorted(maps.Keys(d.Aliases)) {
 		names := slices.Concat(d.Own, d.Aliases[dockerNetwork])
-		network := connections[dockerNetwork]
-		if network != "" {
+		in := zone.LocalNames{DockerNetwork: dockerNetwork, Network: connections[dockerNetwork]}
+		if in.Network != "" {
 			names = append(names, byLabel...)
+			in.DockerNames = dnsNames(d.Resolved(dockerNetwork))
 		}
-		c.Networks = append(c.Networks, zone.LocalNames{DockerNetwork: dockerNetwork, Network: network, Names: dnsNames(names)})
+		in.Names = dnsNames(names)
+		c.Networks = append(c.Networks, in)
 	}
 	for _, network := range inLabel(labels.Network) {
 		if network == "true" {

@@ -23,6 +23,20 @@ type Names struct {
 	Links map[string]string
 }
 
+// Resolved returns the names that Docker's DNS server resolves to the container in one of its networks. Docker does not
+// resolve the host name with its domain.
+func (n Names) Resolved(network string) []string {
+	const nameAndHostname = 2
+	own := n.Own[:min(len(n.Own), nameAndHostname)]
+	return slices.Concat(own, []string{ShortID(n.ID)}, n.Aliases[network])
+}
+
+// ShortID returns the abbreviation of a container's ID that Docker prints, and that Docker's DNS server resolves.
+func ShortID(id string) string {
+	const digits = 12
+	return id[:min(len(id), digits)]
+}
+
 // Names returns the names of all containers, sorted by ID. It covers the same Docker data root as the last Read, and
 // parses only changed files. The boolean is false before the first Read, or if the directory cannot be listed.
 func (r *Reader) Names() (all []Names, ok bool) {

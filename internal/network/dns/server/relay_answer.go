@@ -34,7 +34,12 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		return zone.Answer{}, false
 	}
 	a, addrs := s.resolveAs(q, full, r.Client)
-	if r.DockerHas(name) && s.lacksDockerAddrs(addrs, r) {
+	// r.DockerNames lacks the containers that have started since the agent last inspected the client.
+	resolvesInDocker := func(lease netip.Addr) bool {
+		return s.zone.DockerResolves(strings.TrimSuffix(name, "."), lease, r.HasLink)
+	}
+	dockerHas := r.DockerHas(name) || slices.ContainsFunc(addrs, resolvesInDocker)
+	if dockerHas && s.lacksDockerAddrs(addrs, r, resolvesInDocker) {
 		return zone.Answer{}, false
 	}
 	isDockerNetwork := func(network string) bool { return r.DockerNetwork(network) != "" }
@@ -45,7 +50,6 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	if !a.Ours || a.Code != dns.RcodeSuccess || len(a.RRs)+len(addrs) == 0 {
 		return zone.Answer{}, false
 	}
-	dockerHas := r.DockerHas(name)
 	unknownToDocker := func(addr netip.Addr) bool {
 		// r.DockerNames lists the names that Docker resolves, but it may have been built before the container at addr
 		// started. So also look for the name in that container's own list.
@@ -74,10 +78,11 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 // Docker-assigned address. leases holds the Stellar addresses that the name resolves to.
 //
 // The address is briefly unknown while an existing Docker network joins or leaves the cluster. Answering with the
-// Stellar address would be unsafe, because the client's connections would break when that address is removed.
+// Stellar address would be unsafe, because the client's connections would break when that address is removed. In a
+// network with only IPv6, the server never knows the address.
 //
 // The result is true only if all the containers run on this node and share such a network with the client.
-func (s *Server) lacksDockerAddrs(leases []netip.Addr, r *control.Relay) (lacks bool) {
+func (s *Server) lacksDockerAddrs(leases []netip.Addr, r *control.Relay, resolvesInDocker func(netip.Addr) bool) (lacks bool) {
 	for _, lease := range leases {
 		h := s.zone.Host(lease)
 		if h.Owner == "" { // The container has just left the zone.
@@ -85,7 +90,7 @@ func (s *Server) lacksDockerAddrs(leases []netip.Addr, r *control.Relay) (lacks 
 			continue
 		}
 		inConnectedNetwork := slices.ContainsFunc(r.Links, func(l control.DockerLink) bool { return l.Connected && l.Network == h.Network })
-		knownToDocker := r.DockerHas(h.Name) || slices.ContainsFunc(h.Secondary, r.DockerHas)
+		knownToDocker := r.DockerHas(h.Name) || slices.ContainsFunc(h.Secondary, r.DockerHas) || resolvesInDocker(lease)
 		if !inConnectedNetwork || !knownToDocker || h.Node != s.zone.Host(r.Client).Node {
 			return false
 		}

@@ -81,6 +81,7 @@ func (b *twoHosts) add(number byte, c testContainer) (hosts []zone.Host) {
 		in := zone.LocalNames{DockerNetwork: network, Names: names}
 		if i := slices.Index(b.local.Connected, network); i >= 0 {
 			in.Network, connected = network, append(connected, network)
+			in.DockerNames = append([]string{c.name, c.service}, c.aliases...)
 			lease := netip.AddrFrom4([4]byte{10, 64 + byte(i), 0, number})
 			link := control.DockerLink{Network: network, DockerNetwork: network, Lease: lease, Addr: netip.AddrFrom4([4]byte{172, 18 + byte(i), 0, number}), Connected: true}
 			relay.Links = append(relay.Links, link)

@@ -2,6 +2,7 @@ package zone
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -44,6 +45,8 @@ type LocalNames struct {
 	DockerNetwork string   `json:"dockerNetwork,omitempty"` // empty if only Stellar has attached the container
 	Network       string   `json:"network,omitempty"`       // the Stellar network; empty unless it is a connected one
 	Names         []string `json:"names"`                   // in lower case
+	// DockerNames holds the names that Docker's DNS server resolves. It is set only in a connected network.
+	DockerNames []string `json:"dockerNames,omitempty"`
 }
 
 // Equal reports whether both lists have the same content. Either may be nil.
@@ -59,7 +62,7 @@ func (c LocalContainer) equal(o LocalContainer) bool {
 	sameIdentity := c.Project == o.Project && c.Service == o.Service && c.ServiceLabel == o.ServiceLabel
 	sameState := c.Stopped == o.Stopped && c.Expires.Equal(o.Expires)
 	sameNames := maps.Equal(c.Links, o.Links) && slices.EqualFunc(c.Networks, o.Networks, func(a, b LocalNames) bool {
-		return a.sameNetwork(b) && slices.Equal(a.Names, b.Names)
+		return a.sameNetwork(b) && slices.Equal(a.Names, b.Names) && slices.Equal(a.DockerNames, b.DockerNames)
 	})
 	return sameContainer && sameIdentity && sameState && sameNames
 }
@@ -132,6 +135,21 @@ func (x *localIndex) named(short string, match func(LocalNames) bool) (found []*
 // dockerContainer returns the container behind a host, or nil unless it is in a user-defined Docker network here.
 func (x *localIndex) dockerContainer(h *Host) *LocalContainer {
 	return x.inDocker[h.containerID()]
+}
+
+// DockerResolves reports whether the lease belongs to a local container in a connected network, and Docker's DNS server
+// resolves the name to that container. The callback isShared reports whether the client is in a Docker network.
+func (z *Zone) DockerResolves(short string, lease netip.Addr, isShared func(dockerNetwork string) bool) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	h := z.hosts.get(lease)
+	c := z.containers.dockerContainer(&h)
+	if c == nil || h.Node != z.containers.Node {
+		return false
+	}
+	return slices.ContainsFunc(c.Networks, func(n LocalNames) bool {
+		return n.Network == h.Network && isShared(n.DockerNetwork) && slices.Contains(n.DockerNames, short)
+	})
 }
 
 func (x *localIndex) identity(c *LocalContainer) project.Identity {
