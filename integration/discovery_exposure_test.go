@@ -94,6 +94,7 @@ func TestDiscoveryOpensNothingUnannounced(t *testing.T) {
 			b.keepsLogin()
 			b.switchesToDiscovery()
 			b.announcesPhotos()
+			b.restartsWithoutAgent()
 			b.swapsAddressesWithoutAgent()
 			b.survivesOutages()
 		})
@@ -181,6 +182,23 @@ func (b exposureBed) announcesPhotos() {
 		b.t.Errorf("a second up announces the containers again: %v", r)
 	}
 	b.keepsLogin()
+}
+
+// restartsWithoutAgent restarts the public app twice while the agent does not run. Traefik must reach the app by its old
+// route and by name.
+func (b exposureBed) restartsWithoutAgent() {
+	b.server.says("/", "docker stop vault diary && docker start vault && docker start diary", 0) // The app gets the lowest free address.
+	b.keepsLogin()
+	_ = b.server.stopAgent(syscall.SIGTERM) // The error only reports the signal.
+	for range 2 {
+		b.server.docker("restart", "vault")
+		b.keepsLogin()
+		b.server.says("/", "docker exec traefik wget -q -O - http://vault/", 0, "vault")
+	}
+	b.underLoad(map[string]string{publicURL: "vault"}, func() {
+		b.server.startAgent()
+		b.server.awaitReady()
+	})
 }
 
 // swapsAddressesWithoutAgent gives the public app's Docker address to the private app while the agent does not run.

@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/ipam"
 )
@@ -25,16 +27,36 @@ func (n *Node) newCatalog() *catalog.Keeper {
 // starting, it does nothing, and the previous agent's rules remain active. The catalog calls it again after
 // connectCatalog.
 func (n *Node) applyDiscoveryPins(pins []noderules.DiscoveryPin) error {
-	if network := n.pinnedNetwork.Load(); network != nil {
-		return network.SetDiscoveryPins(pins)
+	p := n.pinned.Load()
+	if p == nil {
+		return nil
 	}
-	return nil
+	p.relays.SetPins(pinsByClient(pins))
+	return p.Net.SetDiscoveryPins(pins)
+}
+
+// pinsByClient groups the pins by the short ID of their client. A client is listed on its own discovery socket, so one
+// of the pins names the container behind its bridge port.
+func pinsByClient(pins []noderules.DiscoveryPin) map[string][]control.Pin {
+	containerAt := map[string]string{}
+	for _, p := range pins {
+		containerAt[p.Port] = p.Container
+	}
+	byClient := map[string][]control.Pin{}
+	for _, p := range pins {
+		client, pin := containerAt[p.Client], control.Pin{Addr: p.Addr, Container: p.Container}
+		areKnown := client != "" && pin.Container != ""
+		if areKnown && !slices.Contains(byClient[client], pin) {
+			byClient[client] = append(byClient[client], pin)
+		}
+	}
+	return byClient
 }
 
 // connectCatalog connects the discovery catalog to the cluster, so that it receives live container reports. Before this
 // call, the discovery sockets answer from the reports saved on disk.
 func (n *Node) connectCatalog(ctx context.Context, p *parts) error {
-	n.pinnedNetwork.Store(p.Net)
+	n.pinned.Store(p)
 	n.catalog.Changed()
 	n.catalog.Connect(ctx, catalog.Sources{
 		Cluster: p.Member, Follow: n.inventoryBackend.Follow,

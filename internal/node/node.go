@@ -82,8 +82,8 @@ type Node struct {
 	refusal atomic.Pointer[kernelRefusal] // nil unless the kernel refuses the host's network
 
 	catalog *catalog.Keeper
-	// pinnedNetwork receives the pins of the catalog. A closed Network ignores them.
-	pinnedNetwork atomic.Pointer[netsetup.Network]
+	// pinned receives the pins of the catalog. Closed parts ignore them.
+	pinned atomic.Pointer[parts]
 	monitored     atomic.Pointer[monitor.Snapshot] // see peers
 	joins         joinClock
 

@@ -58,8 +58,8 @@ func NewClients(namespace int, apply func([]noderules.DiscoveryPin) error) *Clie
 // the clients that have stopped.
 //
 // For a short time after the agent restarts, the previous agent's pins take precedence over the given ones. Set returns
-// true while such an old pin is in effect and differs from the given pins. The caller must then call Set again soon, so
-// that the old pin can expire.
+// true while such an old pin is in effect and names another container than the given pins. The caller must then call Set
+// again soon, so that the old pin can expire.
 func (c *Clients) Set(pins []Pin, now time.Time) (holding bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,7 +122,7 @@ func (c *Clients) load(now time.Time) error {
 		if c.byPort[p.Client] == nil {
 			c.byPort[p.Client] = &client{heldUntil: now.Add(reconnectTimeout)}
 		}
-		c.byPort[p.Client].held = append(c.byPort[p.Client].held, Pin{p.Addr, p.Port})
+		c.byPort[p.Client].held = append(c.byPort[p.Client].held, Pin{Addr: p.Addr, Port: p.Port, Container: p.Container})
 	}
 	return nil
 }
@@ -134,15 +134,24 @@ func (c *Clients) write(now time.Time) (holding bool, err error) {
 		if now.After(client.heldUntil) {
 			client.held = nil
 		}
+		held := slices.DeleteFunc(slices.Clone(client.held), c.hasSameOwner)
+		holding = holding || len(held) > 0
 		isHeld := map[netip.Addr]bool{}
-		for _, p := range client.held {
+		for _, p := range held {
 			isHeld[p.Addr] = true
-			holding = holding || !slices.Contains(c.pins, p)
 		}
 		current := slices.DeleteFunc(slices.Clone(c.pins), func(p Pin) bool { return isHeld[p.Addr] })
-		for _, p := range append(current, client.held...) {
-			all = append(all, noderules.DiscoveryPin{Client: name, Addr: p.Addr, Port: p.Port})
+		for _, p := range append(current, held...) {
+			all = append(all, noderules.DiscoveryPin{Client: name, Addr: p.Addr, Port: p.Port, Container: p.Container})
 		}
 	}
 	return holding, c.apply(all)
+}
+
+// hasSameOwner reports whether the address of an old pin still belongs to the same container, which may have restarted.
+func (c *Clients) hasSameOwner(old Pin) bool {
+	return slices.ContainsFunc(c.pins, func(p Pin) bool {
+		sameContainer := old.Container != "" && p.Container == old.Container
+		return p.Addr == old.Addr && (p.Port == old.Port || sameContainer)
+	})
 }

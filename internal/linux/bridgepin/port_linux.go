@@ -38,7 +38,7 @@ func (c *Clients) Observe() (pins []Pin, err error) {
 				return fmt.Errorf("bridge port %s: %w", port.Name, err)
 			}
 			for _, addr := range addrs {
-				pins = append(pins, Pin{addr, port.Name})
+				pins = append(pins, Pin{Addr: addr, Port: port.Name})
 			}
 		}
 		return nil

@@ -67,6 +67,7 @@ func (w *Writer) Installed(h Host) (Installed, error) {
 		Opened:        Opened{IPv4: interfacesIn(opened[openedSet]), IPv6: interfacesIn(opened[rules.IPv6Set(openedSet)])},
 		DiscoveryPins: parseDiscoveryPins(own[discoveryPinSet]),
 	}}
+	restorePinOwners(installed.DiscoveryPins, own[pinOwnerSet])
 	if closed, exists := docker[noGuestSet]; exists {
 		installed.Docker = &Docker{NoGuests: prefixesIn(closed), CustomBridges: interfacesIn(docker[customBridgeSet])}
 	}
@@ -179,4 +180,16 @@ func parseDiscoveryPins(elements map[string]string) (pins []DiscoveryPin) {
 		pins = append(pins, DiscoveryPin{Client: nameAt(key, 0), Addr: addrAt(key, addrOffset), Port: nameAt(key, portOffset)})
 	}
 	return pins
+}
+
+// restorePinOwners sets each pin's Container from the elements of pinOwnerSet. Earlier releases have no such set.
+func restorePinOwners(pins []DiscoveryPin, elements map[string]string) {
+	const ownerOffset = unix.IFNAMSIZ + net.IPv4len
+	owners := map[string]string{}
+	for _, key := range keysOfSize(elements, ownerOffset+unix.IFNAMSIZ) {
+		owners[string(key[:ownerOffset])] = nameAt(key, ownerOffset)
+	}
+	for i, p := range pins {
+		pins[i].Container = owners[rules.Key(rules.Name(p.Client), p.Addr.AsSlice())]
+	}
 }

@@ -41,6 +41,8 @@ type DiscoveryPin struct {
 	Client string // The bridge port of the container that has read the address.
 	Addr   netip.Addr
 	Port   string // The bridge port of the container that had the address.
+	// Container is the short ID of that container. Without it, the pin also blocks the container after its restart.
+	Container string
 }
 
 // pinnedSet takes the name of a set of pins, and returns the name of its keys-only companion; see table.pinSet.
@@ -122,7 +124,7 @@ func (b *builder) markReassignedSenders() []rules.Rule {
 // checkDiscoveryPins returns rules that enforce Node.DiscoveryPins. Suppose a reverse proxy has read an address from a
 // discovery socket, and Docker then gives the address to a new container. The rules keep the proxy from sending UDP or
 // opening TCP connections to that container. Other TCP segments pass, so that the new container can still connect to
-// the proxy.
+// the proxy. The old container is exempt if it gets the address again; see pinprobe.go.
 func (b *builder) checkDiscoveryPins() []rules.Rule {
 	if len(b.DiscoveryPins) == 0 {
 		return nil
@@ -133,7 +135,7 @@ func (b *builder) checkDiscoveryPins() []rules.Rule {
 	}
 	const ack = 0x10
 	return oneRule("to a reassigned address", rules.CarriesIP(), reassigned(discoveryPinSet, rules.OutName, rules.InName, rules.Destination),
-		b.bridge.jumpIPv4("reassigned-server",
+		b.bridge.jumpIPv4("reassigned-server", append(b.admitRestarted(),
 			rule("new TCP connections", rules.IsTCP(), rules.TCPFlags.And([]byte{ack}, nil).Is(0), deny()),
-			rule("UDP", rules.Protocol.Is(unix.IPPROTO_UDP), deny())))
+			rule("UDP", rules.Protocol.Is(unix.IPPROTO_UDP), deny()))...))
 }

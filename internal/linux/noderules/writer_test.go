@@ -51,7 +51,7 @@ func TestUpdateInPlace(t *testing.T) {
 func TestRestartKeepsSets(t *testing.T) {
 	t.Parallel()
 	for _, first := range []Node{containerdHost(), relay()} {
-		first.DiscoveryPins = []DiscoveryPin{{Client: "veth-proxy", Addr: addr("172.18.0.2"), Port: "veth-app"}}
+		first.DiscoveryPins = []DiscoveryPin{{Client: "veth-proxy", Addr: addr("172.18.0.2"), Port: "veth-app", Container: "0123456789ab"}}
 		ns, untouched := testx.NewNetNS(t), testx.NewNetNS(t)
 		startWriter(t, ns, first)
 		startWriter(t, untouched, first)

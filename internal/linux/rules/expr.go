@@ -286,10 +286,10 @@ func (v Value) compare(op expr.CmpOp, data []byte) Expr {
 // In matches if the concatenation of the values is a key of the set.
 func In(set string, values ...Value) Expr { return lookup(expr.Lookup{SetName: set}, values) }
 
-// Refresh adds v to a set with a Timeout, or restarts the timeout of that element.
-func Refresh(set string, v Value) Expr {
+// Refresh adds the concatenation of the values to a set with a Timeout, or restarts the timeout of that element.
+func Refresh(set string, values ...Value) Expr {
 	return Expr{func(b *builder) {
-		v.load(b, unix.NFT_REG_1)
+		loadKey(b, values)
 		b.emit(&expr.Dynset{SrcRegKey: unix.NFT_REG_1, SetName: b.setName(set), Operation: unix.NFT_DYNSET_OP_UPDATE})
 	}}
 }
@@ -316,14 +316,19 @@ func NotIn(set string, values ...Value) Expr {
 
 func lookup(l expr.Lookup, values []Value) Expr {
 	return Expr{func(b *builder) {
-		words := uint32(0)
-		for _, v := range values {
-			words += (v.load(b, registerAt(words)) + 3) / 4
-		}
+		loadKey(b, values)
 		l := l
 		l.SourceRegister, l.SetName = unix.NFT_REG_1, b.setName(l.SetName)
 		b.emit(&l)
 	}}
+}
+
+// loadKey loads the concatenation of the values, beginning at the first register.
+func loadKey(b *builder, values []Value) {
+	words := uint32(0)
+	for _, v := range values {
+		words += (v.load(b, registerAt(words)) + 3) / 4
+	}
 }
 
 // registerAt returns the register at an offset given in 4-byte words. At multiples of 16 bytes it uses the older 128-bit

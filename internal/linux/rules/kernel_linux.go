@@ -149,6 +149,10 @@ func (st *state) readSets(c *nftables.Conn, t *nftables.Table) error {
 	}
 	for _, set := range sets {
 		st.sets[setID{t.Family, set.Name}] = definitionOf(set)
+		if set.HasTimeout { // Rules add these elements, so they are no damage, and an update must keep them.
+			st.elements[set.Name] = map[string]string{}
+			continue
+		}
 		list, err := c.GetSetElements(set)
 		if err != nil {
 			return fmt.Errorf("list set: %w", err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/ipam"
 )
@@ -26,9 +27,9 @@ func (k *Keeper) pinAddresses() (finished bool) {
 	if k.cfg.Pinner == nil {
 		return true
 	}
-	listed := map[netip.Addr]bool{}
+	listed := map[netip.Addr]string{} // the short ID of each address's container
 	for _, e := range k.state.withDockerAddress(k.cfg.Node) {
-		listed[e.DockerAddress.Addr()] = true
+		listed[e.DockerAddress.Addr()] = dockerstate.ShortID(e.ID)
 	}
 	var pins []bridgepin.Pin
 	if len(listed) > 0 {
@@ -36,7 +37,10 @@ func (k *Keeper) pinAddresses() (finished bool) {
 			return false
 		}
 	}
-	k.state.Pins = slices.DeleteFunc(pins, func(p bridgepin.Pin) bool { return !listed[p.Addr] })
+	k.state.Pins = slices.DeleteFunc(pins, func(p bridgepin.Pin) bool { return listed[p.Addr] == "" })
+	for i, p := range k.state.Pins {
+		k.state.Pins[i].Container = listed[p.Addr]
+	}
 	holding, err := k.cfg.Pinner.Set(k.state.Pins, time.Now())
 	if k.pinErr = nil; len(listed) > 0 { // Errors matter only if some Docker address is listed.
 		k.pinErr = err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/linux/bridgepin"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -44,8 +45,12 @@ func TestSavedAddressOfRestartedContainer(t *testing.T) {
 	}
 	a.start()
 	a.connect(db, web)
-	expectPinned(pinner.onHost[:2])
+	pins := slices.Clone(pinner.onHost[:2])
+	for i, c := range []inventory.Container{db, web} {
+		pins[i].Container = containerID(a.cfg.Node, c.Key)[:12]
+	}
+	expectPinned(pins)
 	pinner.onHost[1].Port = "new"
 	a.start()
-	expectPinned(pinner.onHost[:1])
+	expectPinned(pins[:1])
 }

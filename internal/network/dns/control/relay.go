@@ -11,12 +11,14 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 )
 
@@ -35,7 +37,19 @@ type Relay struct {
 	// container on the wrong machine: the data of its compose service is elsewhere. Other containers must not connect
 	// to such a container.
 	StrayAddrs []netip.Addr `json:"strayAddrs,omitempty"`
+	// Pins is set if the container has read Docker addresses from a discovery socket.
+	Pins []Pin `json:"pins,omitempty"`
 }
+
+// Pin is a Docker address at which the firewall lets a discovery client reach only one container. If that container
+// restarts, the DNS server must confirm its new bridge port; see bridgepin.Probe.
+type Pin struct {
+	Addr      netip.Addr `json:"addr"`
+	Container string     `json:"container"` // the short ID
+}
+
+// ShortID returns the short ID of the relay's container.
+func (r *Relay) ShortID() string { return dockerstate.ShortID(path.Base(r.Owner)) }
 
 // DockerLink pairs one of a container's Docker networks with the corresponding Stellar network. Lease is the
 // container's address in the Stellar network, and Addr is its address in the Docker network.

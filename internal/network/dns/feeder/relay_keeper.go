@@ -35,6 +35,8 @@ type RelayKeeper struct {
 	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
 	unsent  map[string]bool // the containers (by Relay.Owner) that Run still has to register with the DNS server
+	// pins holds the values for Relay.Pins, by Relay.ShortID.
+	pins map[string][]control.Pin
 }
 
 // keptRelay holds what is needed to register a Docker container with the DNS server: the container's DNS configuration,
@@ -95,6 +97,23 @@ func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited 
 	})
 }
 
+// SetPins replaces the discovery pins of all containers. The keys are the containers' short IDs. SetPins never blocks,
+// and retains the map. Run passes the changes to the DNS server.
+func (k *RelayKeeper) SetPins(pins map[string][]control.Pin) {
+	var changed []string
+	k.mu.Lock()
+	for owner, r := range k.byOwner {
+		if id := r.config.ShortID(); !slices.Equal(k.pins[id], pins[id]) {
+			changed = append(changed, owner)
+		}
+	}
+	k.pins = pins
+	k.mu.Unlock()
+	if len(changed) > 0 {
+		k.sendLater(changed...)
+	}
+}
+
 func (k *RelayKeeper) sendLater(owners ...string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -110,7 +129,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	k.sending.Lock()
 	defer k.sending.Unlock()
 	k.mu.Lock()
-	r := k.byOwner[owner]
+	r, pins := k.byOwner[owner], k.pins
 	k.mu.Unlock()
 	if r == nil {
 		return nil
@@ -123,7 +142,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	}
 	if err == nil && !r.exited() {
 		config := r.config
-		config.Namespace = stat.Ino
+		config.Namespace, config.Pins = stat.Ino, pins[config.ShortID()]
 		err = k.handOver(ctx, config, namespace)
 	}
 	if errors.Is(err, control.ErrNoServer) || r.exited() {

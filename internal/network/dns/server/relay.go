@@ -41,8 +41,9 @@ type relay struct {
 	tcp     atomic.Pointer[relayTCP] // nil while TCP queries go directly to Docker
 	missing time.Time                // when the container was first missing from the zone; used only by relays.run
 
-	mu      sync.Mutex // guards pending
-	pending map[uint16]pendingQuery
+	mu        sync.Mutex // guards the fields below
+	pending   map[uint16]pendingQuery
+	pinChecks map[control.Pin]pinCheck // the pins whose containers have stopped
 }
 
 // pendingQuery is a query that was forwarded to Docker's DNS server under a new ID, and awaits a reply.
@@ -50,6 +51,8 @@ type pendingQuery struct {
 	raw   []byte
 	from  netip.AddrPort
 	asked time.Time
+	// onAnswer is set for the relay's own queries. It gets Docker's answer in place of a client.
+	onAnswer func(reply []byte)
 }
 
 // serve reads the container's queries and Docker's answers until the socket is closed.
@@ -109,13 +112,18 @@ func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	}
 }
 
-// askDocker forwards a query to Docker's DNS server. It gives the query a new random ID, because replies are matched by
-// ID, and two programs in the container may have picked the same one.
+// askDocker forwards a client's query to Docker's DNS server.
+func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
+	r.sendQuery(raw, pendingQuery{raw: slices.Clone(raw), from: from})
+}
+
+// sendQuery sends a query to Docker's DNS server, and records it as p. It gives the query a new random ID, because
+// replies are matched by ID, and two programs in the container may have picked the same one.
 //
 // Docker's server gets a new port when the daemon restarts, but an existing conntrack entry keeps sending queries to
-// the old port. To avoid such entries, askDocker sends from a different loopback address every second.
-func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
-	now := time.Now()
+// the old port. To avoid such entries, sendQuery sends from a different loopback address every second.
+func (r *relay) sendQuery(raw []byte, p pendingQuery) {
+	p.asked = time.Now()
 	r.mu.Lock()
 	id := uint16(rand.Uint32())
 	for r.pending[id].raw != nil {
@@ -124,10 +132,10 @@ func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
 	if len(r.pending) >= maxAwaited {
 		r.forgetOldest()
 	}
-	r.pending[id] = pendingQuery{slices.Clone(raw), from, now}
+	r.pending[id] = p
 	r.mu.Unlock()
 	binary.BigEndian.PutUint16(raw, id)
-	r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(now.Unix())}), dnsrelay.Resolver)
+	r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(p.asked.Unix())}), dnsrelay.Resolver)
 }
 
 // forgetOldest drops the oldest pending query to make room for a new query. The oldest query is probably waiting for a dead
@@ -152,6 +160,10 @@ func (r *relay) takeAnswer(raw []byte) {
 	delete(r.pending, id)
 	r.mu.Unlock()
 	if !ok {
+		return
+	}
+	if p.onAnswer != nil {
+		p.onAnswer(raw)
 		return
 	}
 	config := r.config.Load()

@@ -95,7 +95,7 @@ func (rs *relays) update(config *control.Relay) bool {
 // Once add returns, the container's queries reach the new relay.
 func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
 	raw, _ := socket.SyscallConn() // SyscallConn fails only for a nil socket.
-	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}}
+	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}, pinChecks: map[control.Pin]pinCheck{}}
 	rs.mu.Lock()
 	if old := rs.byOwner[config.Owner]; old != nil {
 		rs.close(old)
@@ -196,7 +196,7 @@ func (rs *relays) drain(ctx context.Context, owner string) {
 
 // run sends the periodic heartbeats that keep each container's DNS queries redirected to this server. When ctx ends, it
 // closes all relays.
-func (rs *relays) run(ctx context.Context, z *zone.Zone) {
+func (rs *relays) run(ctx context.Context, s *Server) {
 	var swept time.Time
 	beat := func() (none bool) {
 		list := rs.all()
@@ -205,7 +205,8 @@ func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 		}
 		if now := time.Now(); now.Sub(swept) >= relaySweepInterval {
 			swept = now
-			rs.sweep(list, z, now)
+			rs.sweep(list, s.zone, now)
+			rs.checkPins(list, s.feeds.Load() > 0, now)
 		}
 		return len(list) == 0
 	}

@@ -114,7 +114,7 @@ func (s *Server) Run(ctx context.Context) error {
 			s.relays.add(ctx, s, r.config, r.socket)
 		}
 	}
-	tasks.Go(func() { s.relays.run(ctx, s.zone) })
+	tasks.Go(func() { s.relays.run(ctx, s) })
 	tasks.Go(func() { s.keep(ctx) })
 	tasks.Go(func() { s.host.watch(ctx) })
 	err := s.listen(ctx)
