@@ -84,7 +84,7 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 	case !ours:
 		r.askDocker(raw, from)
 	case a.Follow == "":
-		r.reply(q, a, from)
+		r.completeAndReply(q, a, from)
 	case r.server.limits.take(&r.server.limits.pending, q.client): // The answer is a CNAME with an external target.
 		q.raw, q.local = slices.Clone(raw), true
 		go func() {
@@ -94,6 +94,17 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 	default:
 		r.send(q.failed(), dnsrelay.Resolver.Addr(), from)
 	}
+}
+
+// completeAndReply is like reply, but first asks Docker for a neighbour's IPv6 address if the answer lacks it.
+func (r *relay) completeAndReply(q *query, a zone.Answer, to netip.AddrPort) {
+	question := q.msg.Question[0]
+	raw := r.server.neighbourQuery(question, a, r.config.Load())
+	if raw == nil {
+		r.reply(q, a, to)
+		return
+	}
+	r.sendQuery(raw, pendingQuery{raw: raw, onAnswer: func(reply []byte) { r.reply(q, withNeighbourAddrs(a, question, reply), to) }})
 }
 
 // reply sends an answer from the zone to the container.

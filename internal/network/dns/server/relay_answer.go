@@ -17,19 +17,13 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
 	}
-	name := strings.ToLower(q.Name)
-	if zone.InZone(name) {
+	if zone.InZone(strings.ToLower(q.Name)) {
 		return s.withDockerAddrs(s.zone.Resolve(q, r.Client), r), true
 	}
 	if a, ok := s.pointerInDocker(q, r); ok {
 		return a, true
 	}
-	full, network := q.Name, ""
-	for _, link := range r.Links { // like Docker, accept names of the form CONTAINER.NETWORK
-		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
-			name, full, network = short+".", zone.HostName(short, link.Network), link.Network
-		}
-	}
+	name, full, network := splitDockerName(q.Name, r)
 	if network == "" && s.zone.LeavesToDocker(r.Client, strings.TrimSuffix(name, "."), r.HasLink) {
 		return zone.Answer{}, false
 	}
@@ -72,6 +66,18 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		return zone.Answer{}, false
 	}
 	return s.withDockerAddrs(a, r), true
+}
+
+// splitDockerName accepts, like Docker, a name of the form CONTAINER.NETWORK. It returns the container's name in lower
+// case, the name to look up in the zone, and the Stellar network. For any other name, the network is empty.
+func splitDockerName(asked string, r *control.Relay) (name, full, network string) {
+	name, full = strings.ToLower(asked), asked
+	for _, link := range r.Links {
+		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
+			name, full, network = short+".", zone.HostName(short, link.Network), link.Network
+		}
+	}
+	return name, full, network
 }
 
 // lacksDockerAddrs reports whether Docker must answer a query because this server does not know a container's

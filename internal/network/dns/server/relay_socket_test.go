@@ -26,16 +26,28 @@ import (
 // relayBed simulates a Docker container whose DNS queries are redirected to Stellar's server.
 //
 // The fixture also mocks Docker's DNS server. The mock answers with the CNAME "udp." or "tcp.", depending on the
-// query's transport. Queries for dead.test get no answer.
+// query's transport. Queries for dead.test get no answer, and those for neighbourID get neighbourIPv6.
 type relayBed struct {
 	t       *testing.T
 	ns      *testx.NetNS
+	server  *Server
 	stalled chan struct{} // signaled when a query for dead.test arrives
 }
 
 const relayReplicas = 127
 
+const neighbourID, neighbourIPv6 = "0123456789ab", "fd77::3"
+
 func newRelayBed(t *testing.T) *relayBed {
+	hosts := []zone.Host{leaseHost("172.16.0.2", "app", ipam.Service{}, ipam.LeaseNames{})}
+	for i := range relayReplicas {
+		hosts = append(hosts, leaseHost(fmt.Sprint("172.16.4.", 2+i), fmt.Sprint("web-", i), ipam.Service{Name: "web", Ready: true}, ipam.LeaseNames{}))
+	}
+	return newRelayBedFor(t, zoneOfHosts(hosts...), control.Relay{Owner: hosts[0].Owner, Client: hosts[0].Addr, DockerNames: []string{"local"}})
+}
+
+// newRelayBedFor is like newRelayBed, but takes the server's zone and the container's configuration.
+func newRelayBedFor(t *testing.T, z *zone.Zone, config control.Relay) *relayBed {
 	b := &relayBed{t: t, ns: testx.NewNetNS(t), stalled: make(chan struct{}, 1)}
 	process := exec.CommandContext(t.Context(), "sleep", "infinity")
 	udp, tcp := &dns.Server{Handler: b}, &dns.Server{Handler: b}
@@ -45,12 +57,8 @@ func newRelayBed(t *testing.T) *relayBed {
 		tcp.Listener, tcpErr = net.Listen("tcp4", dnsrelay.Resolver.String())
 		return errors.Join(udpErr, tcpErr, process.Start())
 	}))
-	hosts := []zone.Host{leaseHost("172.16.0.2", "app", ipam.Service{}, ipam.LeaseNames{})}
-	for i := range relayReplicas {
-		hosts = append(hosts, leaseHost(fmt.Sprint("172.16.4.", 2+i), fmt.Sprint("web-", i), ipam.Service{Name: "web", Ready: true}, ipam.LeaseNames{}))
-	}
 	s, socket := New(Config{}), filepath.Join(t.TempDir(), "s")
-	s.zone = zoneOfHosts(hosts...)
+	b.server, s.zone = s, z
 	l, err := net.Listen("unix", socket)
 	b.must(err)
 	keeper := feeder.NewRelayKeeper(socket, s.log)
@@ -62,7 +70,6 @@ func newRelayBed(t *testing.T) *relayBed {
 	tasks.Go(func() error { return s.Run(t.Context()) })
 	tasks.Go(func() error { return s.Control(t.Context(), l, func(int) {}) })
 	t.Cleanup(func() { _, _, _ = udp.PacketConn.Close(), tcp.Listener.Close(), tasks.Wait() })
-	config := control.Relay{Owner: hosts[0].Owner, Client: hosts[0].Addr, DockerNames: []string{"local"}}
 	wait.Until(t, "the server has the sockets", func() error {
 		return keeper.Set(t.Context(), config, process.Process.Pid, func() bool { return false })
 	})
@@ -73,6 +80,10 @@ func (b *relayBed) ServeDNS(w dns.ResponseWriter, m *dns.Msg) {
 	if m.Question[0].Name == "dead.test." {
 		chans.Notify(b.stalled)
 		<-b.t.Context().Done()
+		return
+	}
+	if m.Question[0].Name == neighbourID+".shop." {
+		_ = w.WriteMsg(says("AAAA " + neighbourIPv6)(m)) // If the write fails, the test's query times out.
 		return
 	}
 	_ = w.WriteMsg(says("CNAME " + w.RemoteAddr().Network() + ".")(m)) // if the write fails, the test's query times out

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -109,14 +108,12 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 			q.local = true
 			return s.forward(ctx, q)
 		}
+		if raw := s.neighbourQuery(question, a, config); raw != nil {
+			a = withNeighbourAddrs(a, question, t.askDocker(&query{raw: raw}, true))
+		}
 		return q.pack(q.reply(a))
 	}
-	name := strings.ToLower(question.Name)
-	for _, link := range config.Links { // Docker also resolves NAME.NETWORK.
-		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
-			name = short + "."
-		}
-	}
+	name, _, _ := splitDockerName(question.Name, config)
 	reply := withoutAddrs(t.askDocker(q, config.DockerHas(name)), s.strayAddrs(config))
 	if len(reply) >= headerSize && isUnresolved(reply) {
 		if a, found := s.answerBySearch(question, config); found {
