@@ -83,9 +83,9 @@ type Node struct {
 
 	catalog *catalog.Keeper
 	// pinned receives the pins of the catalog. Closed parts ignore them.
-	pinned atomic.Pointer[parts]
-	monitored     atomic.Pointer[monitor.Snapshot] // see peers
-	joins         joinClock
+	pinned    atomic.Pointer[parts]
+	monitored atomic.Pointer[monitor.Snapshot] // see peers
+	joins     joinClock
 
 	mu    sync.Mutex // guards what follows
 	parts *parts     // nil before the node holds its subnet
