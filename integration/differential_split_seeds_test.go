@@ -14,7 +14,7 @@ import (
 var (
 	tenSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 	// connectedSeeds has the seeds of the tests with connected networks, for each version of Docker.
-	connectedSeeds = map[string][]uint64{newDocker: tenSeeds, debianDocker: tenSeeds[:3]}
+	connectedSeeds = map[string][]uint64{newDocker: tenSeeds, debianDocker: tenSeeds[:5]}
 )
 
 // TestDifferentialSplitSeeds lives through a site and through the services of splitNamesFile, each on ten placements. STELLAR_SEED replaces the seeds.

@@ -9,11 +9,15 @@ import (
 	"testing"
 )
 
-// connectedRoundTrip generates a Docker host from the seed, and connects all its networks twice. The first connection
-// ends with `stellar docker disconnect`, and the second with `stellar docker revert` and Stellar's removal. No step may
-// change anything that Docker reports, or who reaches whom.
+// connectedRoundTrip generates a Docker host from the seed, and connects all its networks three times. The first
+// connection ends with `stellar docker disconnect`, and the second with `stellar docker revert`. During the third, the
+// containers restart, and then Stellar is removed. No step may change who reaches whom, and only the restart may change
+// anything that Docker reports.
 func connectedRoundTrip(t *testing.T, seed uint64, packages string) {
-	h := newHomelabTrip(t, seed, packages)
+	l := generateHomelab(seed, packages == newDocker)
+	l.boundServers = []boundServer{firstAddressServer, lastAddressServer}
+	h := newHomelabTrip(t, l)
+	h.wantBoundServersRecorded()
 	namespaces := h.recordNamespaces()
 	wantNothingLeft := func(when string) {
 		t.Helper()
@@ -51,8 +55,16 @@ func connectedRoundTrip(t *testing.T, seed uint64, packages string) {
 
 	h.revert()
 	wantNothingLeft("after revert")
+
+	h.mustStellarDocker("connect", networks...)
+	h.restartContainers()
+	h.eventually("the servers have bound Docker's address and the lease", h.checkBoundAddresses)
+	h.compare("after a restart of the connected containers", restartAllowance)
+	h.wantStellarInterfaces(networks)
+
 	h.purge()
-	h.compare("after the removal of Stellar")
+	h.docker("restart", lastAddressServer.name) // The address that it has bound has gone with Stellar.
+	h.compare("after the removal of Stellar", restartAllowance)
 }
 
 // mustStellarDocker runs a subcommand of `stellar docker`, which must succeed.
@@ -81,7 +93,7 @@ func (h *homelabTrip) inNamespaceOf(c dockerObject, script string) string {
 }
 
 // wantStellarInterfaces checks that each running or paused container has one Stellar interface for each of its
-// networks that is connected, and no other.
+// networks that is connected, and no other. Docker's interfaces must come first.
 func (h *homelabTrip) wantStellarInterfaces(connected []string) {
 	h.t.Helper()
 	for _, c := range h.inspectAll("container") {
@@ -94,8 +106,12 @@ func (h *homelabTrip) wantStellarInterfaces(connected []string) {
 				want++
 			}
 		}
-		if links := h.inNamespaceOf(c, "ip -o link show up"); strings.Count(links, ": stellar") != want {
+		links := h.inNamespaceOf(c, "ip -o link show up")
+		if strings.Count(links, ": stellar") != want {
 			h.t.Errorf("want %d interfaces of Stellar in %s:\n%s", want, c.Name, links)
+		}
+		if _, following, found := strings.Cut(links, ": stellar"); found && strings.Count(following, "\n") != want {
+			h.t.Errorf("an interface of Docker follows one of Stellar in %s:\n%s", c.Name, links)
 		}
 	}
 }

@@ -19,6 +19,8 @@ type homelab struct {
 	networks   []*labNetwork
 	projects   []*labProject
 	containers int // counts the services, to give each its own port and MAC address
+
+	boundServers []boundServer
 }
 
 // These constants are the indices in homelab.networks of the networks that the user has created.

@@ -29,7 +29,7 @@ func roundTrip(t *testing.T, seed uint64) {
 	for _, packages := range []string{debianDocker, newDocker} {
 		t.Run(packages+"/compare", func(t *testing.T) {
 			t.Parallel()
-			trip := newHomelabTrip(t, seed, packages)
+			trip := newHomelabTrip(t, generateHomelab(seed, packages == newDocker))
 			trip.moveIn()
 			trip.moveOut()
 		})
@@ -48,9 +48,8 @@ type homelabTrip struct {
 	settingsBefore, behaviorBefore hostRecord
 }
 
-// newHomelabTrip starts the Docker host that a seed generates, without Stellar.
-func newHomelabTrip(t *testing.T, seed uint64, packages string) *homelabTrip {
-	l := generateHomelab(seed, packages == newDocker)
+// newHomelabTrip starts a generated Docker host, without Stellar.
+func newHomelabTrip(t *testing.T, l *homelab) *homelabTrip {
 	h := &homelabTrip{homelab: l, dockerBed: l.newHost(t, func(*dockerd) {})}
 	h.populate()
 	return h
@@ -80,6 +79,9 @@ func (h *homelabTrip) populate() {
 	for _, name := range []string{"by-hand", "frozen"} {
 		h.docker("run", "-d", "--name", name, "--stop-signal", "KILL", "--network", h.homelab.networks[labProxy].name, "-v", "/data",
 			testx.BusyboxName, "sh", "-c", "echo "+name+" >/tmp/index.html; exec httpd -f -h /tmp")
+	}
+	for _, server := range h.boundServers {
+		h.docker(server.runArguments(h.homelab.networks[labProxy].name)...)
 	}
 	for name := range strings.FieldsSeq(h.docker("ps", "--format", "{{.Names}}")) {
 		h.docker("exec", name, "sh", "-c", "echo "+name+" | tee /mark /data/mark")
