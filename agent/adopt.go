@@ -189,7 +189,8 @@ func (a *Agent) Exists(ctx context.Context, o ipam.Owner) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("%w: %w", ErrUnproven, err)
 	}
-	return c.Created.UnixNano() == o.Created, nil
+	// A Docker container may have inherited the owner from an earlier run.
+	return c.Created.UnixNano() == o.Created || c.Docker != nil, nil
 }
 
 // absenceDoubted reports whether containerd may have lost all its records, or has sent no

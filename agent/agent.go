@@ -72,6 +72,8 @@ type Config struct {
 	// endpoints stay, and the agent adopts them after a restart. nil: never barred. Calls are
 	// concurrent.
 	Barred func() error
+	// Retention lets Docker containers keep their leases through a stop. If it is nil, they never do.
+	Retention Retention
 	// Dir keeps what was asked for by other means than labels; "": in memory only.
 	Dir string
 	// Node tells this node's CNI attachments from those with the same ID on other nodes.
@@ -329,11 +331,14 @@ func (a *Agent) Containerd() (connected bool, since time.Time, err error) {
 }
 
 // Knows reports whether o is a present owner for its container, by containerd's last
-// answer, or an attachment without one.
+// answer, or an attachment without one. A stopped Docker container counts while its lease is retained.
 func (a *Agent) Knows(o ipam.Owner) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.containers[subjectOf(o)]
+	if c != nil && c.retains(o) {
+		return true
+	}
 	return c != nil && c.isCurrent(o) && (c.isAttachment() || !c.shared.created.IsZero())
 }
 

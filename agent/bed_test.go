@@ -24,9 +24,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // bed is an agent among fakes, in a bubble of fake time.
 type bed struct {
-	hold     Hold     // nil: none
-	networks Networks // nil: default alone
-	kernel   Network  // k, or a wrapper of it
+	hold      Hold      // nil: none
+	networks  Networks  // nil: default alone
+	kernel    Network   // k, or a wrapper of it
+	retention Retention // nil: no lease is retained
 	*testing.T
 	k       *fakeKernel
 	c       *fakeContainerd
@@ -113,7 +114,7 @@ func (b *bed) start() {
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
 		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.kernel, Metrics: b.metrics,
-		Logger: log, Dir: b.dir, Hold: b.hold, Networks: b.networks, Barred: func() error {
+		Logger: log, Dir: b.dir, Hold: b.hold, Networks: b.networks, Retention: b.retention, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why
 			}

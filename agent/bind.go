@@ -63,7 +63,7 @@ func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id iden
 	if _, held := p.agent.cfg.Leases.Lookup(last.Owner); held && subjectOf(last.Owner) != p.c.subject {
 		// A replacement container exists. If containerd no longer has the old container, treat it as deleted without
 		// waiting for the delete event.
-		deleted := func(h *hint) { h.record, h.deleted = true, p.agent.now() }
+		deleted := func(h *hint) { h.record, h.replaced, h.deleted = true, true, p.agent.now() }
 		// If this fails, the old container keeps its address.
 		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once)
 	}

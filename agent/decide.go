@@ -66,6 +66,7 @@ type facts struct {
 	removed  bool   // the network that the container is in does not exist any more
 	down     bool   // the client that asked for the network took it down, and may ask again
 	yields   bool   // it is finished, and leaves its address to other containers
+	retain   bool   // its lease must outlast its record; see retention.go
 	idle     string // why an attachment without a container has an address and no interface
 	task     taskState
 	lease    bool
@@ -97,6 +98,7 @@ type plan struct {
 	steps   []step
 	state   State // "" keeps the state shown
 	hide    bool  // do not show the container any more
+	retain  bool  // after the steps, the lease waits for the container's next run
 	reason  string
 	recheck time.Duration // 0: only when something happens
 	backoff bool          // the facts do not suffice: look again with growing pauses
@@ -132,6 +134,10 @@ func decide(f facts) plan {
 // decideGone: the record does not exist. Its address stays while its link may
 // carry it: containerd can delete a record while the task runs.
 func decideGone(f facts) plan {
+	mayDetach := f.absence == 0 && !f.inhabited
+	if f.retain && (f.endpoint == placeNone || mayDetach) {
+		return plan{steps: f.takeDown(), hide: true, retain: true, recheck: retainedInterval}
+	}
 	switch {
 	case f.endpoint != placeNone && f.inhabited:
 		return plan{state: StateAttached, reason: "the container was deleted, but its network namespace is still in use", recheck: inhabitedPause}

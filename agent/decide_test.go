@@ -73,6 +73,8 @@ func TestDecide(t *testing.T) {
 			plan{steps: []step{stepDetach, stepRelease, stepForget}, hide: true}},
 		{"record deleted while the task runs", facts{containerd: answerGone, lease: true, endpoint: placeOther, inhabited: true},
 			plan{state: StateAttached, reason: "the container was deleted, but its network namespace is still in use", recheck: inhabitedPause}},
+		{"deleted, the lease is retained", facts{containerd: answerGone, lease: true, retain: true, endpoint: placeOther},
+			plan{steps: []step{stepDetach}, hide: true, retain: true, recheck: retainedInterval}},
 		{"absent once", facts{containerd: answerGone, absence: absentPause, lease: true}, plan{recheck: absentPause}},
 		{"absent, nothing held", facts{containerd: answerGone, absence: absentPause}, plan{steps: []step{stepForget}, hide: true}},
 	}
@@ -92,10 +94,10 @@ func allFacts(yield func(facts) bool) {
 	for _, c := range []answer{answerUnknown, answerPresent, answerGone} {
 		for _, task := range []taskState{taskUnknown, taskNone, taskLive} {
 			for _, at := range []place{placeNone, placeHere, placeOther, placeOld} {
-				for i := range 1 << 10 {
+				for i := range 1 << 11 {
 					bit := func(n int) bool { return bools[i>>n&1] }
 					f := facts{containerd: c, task: task, endpoint: at, absence: time.Duration(i & 1), rejected: bit(1), wanted: bit(2),
-						path: bit(3), moved: bit(4), lease: bit(5), inhabited: bit(6), foreign: bit(7), published: bit(8), misses: bit(9)}
+						path: bit(3), moved: bit(4), lease: bit(5), inhabited: bit(6), foreign: bit(7), published: bit(8), misses: bit(9), retain: bit(10)}
 					if !yield(f) {
 						return
 					}
@@ -162,6 +164,9 @@ func TestDecideInvariants(t *testing.T) {
 		}
 		if f.containerd == answerUnknown && len(p.steps) > 0 {
 			t.Errorf("%+v: acts on an error: %v", f, p.steps)
+		}
+		if f.containerd == answerGone && f.retain && g.lease != f.lease {
+			t.Errorf("%+v: releases a retained lease: %v", f, p.steps)
 		}
 		if f.inhabited && f.containerd != answerPresent && slices.Contains(p.steps, stepDetach) {
 			t.Errorf("%+v: takes the link of a living namespace: %v", f, p.steps)

@@ -88,12 +88,14 @@ func (in *inspector) initContainer(c *events.Container) {
 	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}
 	for _, r := range in.c.shared.records {
 		o := r.owner
-		if o.Created != c.Created.UnixNano() {
+		ofThisRun := o.Created == c.Created.UnixNano()
+		if !ofThisRun && o.Created != in.c.shared.inherited {
 			continue
 		}
 		lease, leased := in.agent.cfg.Leases.Lookup(o)
 		neededNoLabel := r.onDockerBridge() || in.c.connection(lease.Network).Connected
-		if leased && !neededNoLabel {
+		// An inherited lease proves nothing, because the container's Docker networks may have changed since that run.
+		if leased && ofThisRun && !neededNoLabel {
 			in.c.initial.prior = true
 		}
 		userChoseIfname := c.Labels[labels.Ifname] == o.Interface || c.Annotations[labels.Ifname] == o.Interface

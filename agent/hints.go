@@ -21,6 +21,7 @@ type hint struct {
 	deleted  time.Time // of the newest /containers/delete, zero for none
 	exited   int       // pid of the newest task whose exit was reported, 0 for none
 	exit     time.Time // that event's timestamp
+	replaced bool      // a recreated container waits for this container's address
 	repair   bool      // take nothing for being in place
 	lost     string    // what became of the endpoint's link
 }

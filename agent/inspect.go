@@ -154,6 +154,7 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 	}
 	f.absence = in.remainingGrace(rec)
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
+	f.retain = f.lease && in.mustRetain(ctx, rec)
 	return f, in.inspectEndpoint(ctx, rec, &f)
 }
 
@@ -173,10 +174,11 @@ func (in *inspector) remainingGrace(rec *record) time.Duration {
 // reappears. Otherwise no grace period applies, because containerd's answer has shown that the record is obsolete.
 func (in *inspector) inspectFormer(ctx context.Context, rec *record, present facts) (facts, error) {
 	f := facts{containerd: answerGone}
+	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	if present.containerd == answerGone {
 		f.absence = in.remainingGrace(rec)
+		f.retain = f.lease && in.mustRetain(ctx, rec)
 	}
-	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	err := in.inspectEndpoint(ctx, rec, &f)
 	// An endpoint normally stays while processes run in its namespace. A misplaced endpoint does not belong in that
 	// namespace (see replaceRecords), so ignore the processes and let it be removed.
@@ -243,6 +245,7 @@ func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, se
 		return facts{}, &inspectError{err}
 	}
 	in.c.dockerLinks = links
+	in.inheritLeases(ctx, c)
 	in.update(c, seen)
 	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {
 		// Keep the container's program from starting until its network is ready. Do so before allocating an address,

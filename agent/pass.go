@@ -198,6 +198,9 @@ func (p *pass) runPlan(ctx context.Context, rec *record, next plan) error {
 			return err
 		}
 	}
+	if next.retain {
+		p.retain(rec)
+	}
 	if next.recheck > 0 {
 		p.agent.queue.addAfter(p.c.subject, next.recheck)
 	}

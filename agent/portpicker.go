@@ -178,7 +178,7 @@ func (pub *publisher) othersPorts() (picked, fixed portSet) {
 	for s, pick := range pub.agent.picker.picks {
 		c := pub.agent.containers[s]
 		removed := c == nil && listed
-		recreated := c != nil && !c.shared.created.IsZero() && c.shared.created.UnixNano() != pick.created
+		recreated := c != nil && !c.shared.created.IsZero() && c.ownerCreated() != pick.created
 		switch {
 		case s == pub.c.subject:
 		case removed, recreated:

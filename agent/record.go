@@ -91,6 +91,7 @@ type containerShared struct {
 	ended         uint64        // the last pass that has ended
 	changed       chan struct{} // closed when a pass ends; nil: nobody waits
 	created       time.Time
+	inherited     int64 // Owner.Created of the earlier run whose leases a Docker container uses, or 0
 	labels        map[string]string
 	networkOf     string // choice.networkOf, for other containers' passes
 	name          string // what nerdctl or Docker calls the container
@@ -150,6 +151,7 @@ type recordShared struct {
 	guestOf         ipam.Owner // owner of the other endpoint in the task's namespace
 	waitsForAddress bool       // rejected for want of an address or port that may become free
 	finished        time.Time  // since when its container is finished, as reclaim.go defines it; zero: it is not
+	retained        bool       // the lease waits for the next run of a stopped Docker container
 	shown           Endpoint
 }
 
@@ -264,10 +266,10 @@ func (c *container) isWanted(former *record) bool {
 }
 
 // isOwn reports whether a record is of the container that has the id now.
-func (c *container) isOwn(r *record) bool { return r.owner.Created == c.shared.created.UnixNano() }
+func (c *container) isOwn(r *record) bool { return r.owner.Created == c.ownerCreated() }
 
 func (c *container) ownerFor(ifname string) ipam.Owner {
-	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: c.Namespace, ID: c.ID, Created: c.shared.created.UnixNano(), Interface: ifname}
+	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: c.Namespace, ID: c.ID, Created: c.ownerCreated(), Interface: ifname}
 }
 
 // replaceable reports whether a former record is r's interface under another name.

@@ -260,6 +260,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
+		Retention:        retention{p},
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,
 	})
 	if f := p.names.Load(); f != nil {

@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -211,6 +212,9 @@ func (h *Holder) Status() (alone bool, err error) {
 	defer h.mu.Unlock()
 	return h.alone, errors.Join(h.halted, h.journal.Failed())
 }
+
+// ProbeJournal returns an error if the journal might be unable to store a new lease; see journal.Journal.Probe.
+func (h *Holder) ProbeJournal(ctx context.Context) error { return h.journal.Probe(ctx) }
 
 // JournalSize returns the bytes of the journal's file and about how many records it
 // amounts to.

@@ -54,6 +54,7 @@ type Journal struct {
 	live     int   // records that it amounts to, about
 
 	flushers sync.WaitGroup // counts the flush goroutine
+	probing  chan struct{}  // holds one token while Probe's file exists
 
 	// turn is the writer's lock; it guards the block.
 	turn  chan struct{}
@@ -80,7 +81,7 @@ type batch struct {
 func Open(path string, o Options) (*Journal, Recovered, error) {
 	j := &Journal{
 		path: path, fs: o.FS, log: o.Logger, header: o.Header, spawn: o.Go, onSync: o.OnSync,
-		turn: make(chan struct{}, 1), state: newState(),
+		turn: make(chan struct{}, 1), probing: make(chan struct{}, 1), state: newState(),
 	}
 	if j.fs == nil {
 		j.fs = OS{}

@@ -159,6 +159,21 @@ func bindOutsideDockerRange(ctx context.Context, a *allocator, n Network, r hold
 // Lookup returns the owner's lease in any network; see holder.Holder.Lookup.
 func (m *Manager) Lookup(o ipam.Owner) (holder.Lease, bool) { return m.byOwner(o).Lookup(o) }
 
+// Reusable reports whether the owner has a lease whose address may be put on an interface again. It may not if this node
+// has lost the address's subnet, or if a managed Docker network now allocates from that part of the subnet.
+func (m *Manager) Reusable(o ipam.Owner) bool {
+	a := m.byOwner(o)
+	lease, leased := a.Lookup(o)
+	if _, err := a.Status(); !leased || errors.Is(err, holder.ErrFenced) {
+		return false
+	}
+	if !m.sharesWithDocker(m.plan.Load().network(lease.Network)) {
+		return true
+	}
+	_, ofDocker := dockerstate.Halves(a.network.Subnet.Prefix)
+	return !ofDocker.Contains(lease.Addr)
+}
+
 // Attached records whether the owner's interface is attached; see holder.Holder.Attached.
 func (m *Manager) Attached(o ipam.Owner, attached bool) { m.byOwner(o).Attached(o, attached) }
 
