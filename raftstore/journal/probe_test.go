@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestProbe(t *testing.T) {
+func TestProbeOfFullDisk(t *testing.T) {
 	t.Parallel()
 	var failing string
 	disk := &countingFS{failAt: func(op string) error {

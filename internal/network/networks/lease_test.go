@@ -8,13 +8,13 @@ import (
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
 func TestReusable(t *testing.T) {
 	t.Parallel()
-	managed := staging
-	managed.Docker = true
+	managed := ipam.CreateNetwork{Name: "mesh", Prefix: netip.MustParsePrefix("172.31.0.0/20"), SubnetBits: 24, Namespaces: dockerstate.Namespace, Docker: true}
 	c, dir := &cluster{t: t, state: state(t, managed)}, t.TempDir()
 	c.docker = dockernet.New(dockernet.Config{DataDir: dir, Docker: dockerstate.NewAPI(filepath.Join(dir, "docker.sock")), Logger: slog.New(slog.DiscardHandler)})
 	subnet, _ := c.state.SubnetIn(managed.Name, node)
