@@ -33,11 +33,13 @@ type dockerHome struct {
 	server    *machine
 	mini, nas *dockerBed
 	addresses map[string]string // of the databases, by name
+	networks  map[string]string // likewise
 }
 
 func startDockerHome(t *testing.T) *dockerHome {
 	in := newInternet(t)
-	h := &dockerHome{t: t, site: in.newSite(10), server: in.newMachine(nodeOptions{}).atPublic(1), addresses: map[string]string{}}
+	h := &dockerHome{t: t, site: in.newSite(10), server: in.newMachine(nodeOptions{}).atPublic(1)}
+	h.addresses, h.networks = map[string]string{}, map[string]string{}
 	h.mini = in.newDockerBed(nodeOptions{config: shortContactLimit}, func(m *machine) *machine { return m.atSite(h.site, 12) })
 	h.nas = in.newDockerBed(nodeOptions{config: shortContactLimit}, func(m *machine) *machine { return m.atSite(h.site, 13) })
 	h.nas.ownDisk()
@@ -52,7 +54,9 @@ func startDockerHome(t *testing.T) *dockerHome {
 	}
 	for kind, flags := range dockerMemberships {
 		h.mini.serveName("app-"+kind, flags...)
-		h.addresses["db-"+kind] = h.nas.serveName("db-"+kind, flags...)
+		db := "db-" + kind
+		h.addresses[db] = h.nas.serveName(db, flags...)
+		h.networks[db] = h.nas.endpointsOf(db)[0].Network
 	}
 	h.mini.takes("direct", h.nas.node)
 	h.nas.takes("direct", h.mini.node)
@@ -137,7 +141,15 @@ func (h *dockerHome) databasesAnswer() {
 		db := "db-" + kind
 		h.mini.prints("app-"+kind, "wget -qO- http://"+h.addresses[db], db)
 		h.mini.prints("app-"+kind, "wget -qO- http://"+db, db)
+		h.mini.prints("app-"+kind, h.lookUpScript(db), "named")
 	}
+}
+
+// lookUpScript prints whether a database's full name resolves to its address. An unknown short name would go to the
+// upstream resolvers, which never answer here.
+func (h *dockerHome) lookUpScript(db string) string {
+	name := db + "." + h.networks[db] + ".stellar.internal."
+	return fmt.Sprintf("if nslookup -type=a %s 2>&1 | grep -qwF %s; then echo named; else echo unnamed; fi", name, h.addresses[db])
 }
 
 // databasesLookStopped waits until the databases have no endpoint and no name, but still have their leases.
@@ -152,8 +164,7 @@ func (h *dockerHome) databasesLookStopped() {
 	})
 	h.nas.awaitLeases(len(h.addresses))
 	for kind := range dockerMemberships {
-		script := fmt.Sprintf("nslookup -type=a db-%s 2>&1 | grep -qwF %s || echo unnamed", kind, h.addresses["db-"+kind])
-		h.mini.prints("app-"+kind, script, "unnamed")
+		h.mini.prints("app-"+kind, h.lookUpScript("db-"+kind), "unnamed")
 	}
 	findings := h.nas.checkOutput()
 	for name, address := range h.addresses {
