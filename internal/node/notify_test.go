@@ -16,7 +16,13 @@ import (
 
 // TestNotify: systemd hears READY once the API serves, WATCHDOG while the node
 // makes progress, STOPPING at the end.
-func TestNotify(t *testing.T) {
+func TestNotify(t *testing.T) { testNotify(t, 300*time.Millisecond, 3) }
+
+// TestWatchdogIsFedAtOnce checks that the first WATCHDOG does not wait for the interval. systemd's timer keeps running
+// while the node restarts inside its process, as it does to join another cluster.
+func TestWatchdogIsFedAtOnce(t *testing.T) { testNotify(t, 24*time.Hour, 1) }
+
+func testNotify(t *testing.T, watchdog time.Duration, keepAlives int) {
 	dir := t.TempDir()
 	sock := filepath.Join(dir, "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: sock, Net: "unixgram"})
@@ -25,7 +31,7 @@ func TestNotify(t *testing.T) {
 	}
 	defer conn.Close()
 	t.Setenv("NOTIFY_SOCKET", sock)
-	t.Setenv("WATCHDOG_USEC", strconv.Itoa(int((300 * time.Millisecond).Microseconds())))
+	t.Setenv("WATCHDOG_USEC", strconv.FormatInt(watchdog.Microseconds(), 10))
 
 	cfg := config.DefaultConfig()
 	cfg.DataDir, cfg.RunDir, cfg.NodeName, cfg.MetricsListen = filepath.Join(dir, "data"), dir, "a", netip.AddrPort{}
@@ -58,7 +64,7 @@ func TestNotify(t *testing.T) {
 	} else {
 		c.Close()
 	}
-	for range 3 {
+	for range keepAlives {
 		if said := next(); said != "WATCHDOG=1" {
 			t.Errorf("then %q, want WATCHDOG=1", said)
 		}

@@ -30,14 +30,18 @@ func (b *Backend) Notify(ctx context.Context, member <-chan struct{}) error {
 		<-ctx.Done()
 		return err
 	}
+	// The first message goes out at once, because systemd's timer keeps running while the node restarts inside its
+	// process.
 	tick := time.Tick(interval / 3)
-	for chans.Wait(ctx, tick) {
+	for {
 		b.touch()
 		if _, err := daemon.SdNotify(false, daemon.SdNotifyWatchdog); err != nil {
 			return fmt.Errorf("notify systemd: %w", err)
 		}
+		if !chans.Wait(ctx, tick) {
+			return nil
+		}
 	}
-	return nil
 }
 
 // NotifyStopping tells systemd that the process is about to exit. systemd kills a process that is still running
