@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
@@ -51,8 +52,13 @@ func (h machine) Leftovers(ctx context.Context) (out []membership.Leftover, err 
 	}
 	defer net.Close()
 	endpoints, err := net.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	connected, err := net.ListConnected()
 	for _, e := range endpoints {
-		out = append(out, membership.Leftover{Interface: e.HostIfname, Node: e.Node})
+		isConnected := slices.ContainsFunc(connected, func(c netsetup.Endpoint) bool { return c.Owner == e.Owner })
+		out = append(out, membership.Leftover{Interface: e.HostIfname, Node: e.Node, Connected: isConnected})
 	}
 	return out, err
 }

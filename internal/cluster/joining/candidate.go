@@ -44,6 +44,7 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 	other, err := port.Identify(ctx, s.Address)
 	switch {
 	case errors.Is(err, ipam.ErrNodeRemoved):
+		j.self.FenceRemoved() // The command can now reset the node, and join again.
 		return api.Joined{}, errHasCluster
 	case other.Node == j.id.ID:
 		return api.Joined{}, api.Errorf(api.CodeConflict, "%w, and %s is this node's own address", errHasCluster.Err, s.Address).

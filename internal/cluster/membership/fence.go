@@ -116,17 +116,28 @@ func (n *Member) NoteLeaderContact() (led, leads bool) {
 // SetFence fences the node with err as the reason, which stops it from allocating addresses. A nil err clears the
 // fence. Setting a new fence closes the connections to all other nodes.
 func (n *Member) SetFence(err error, since Incarnation) {
-	if !n.fence.set(err, since) || err == nil {
-		return
-	}
-	n.log.Warn("fenced: no new endpoints, running containers keep their networks", "reason", err)
-	n.opts.Fenced(err)
-	if n.Port == nil {
+	fenced := n.recordFence(err, since)
+	if !fenced || n.Port == nil {
 		return
 	}
 	for id := range n.Others() { // Admit may now refuse these connections.
 		n.Port.DropNode(id)
 	}
+}
+
+// FenceRemoved fences the node because a member has reported its removal. Unlike SetFence, it works while the node is
+// starting.
+func (n *Self) FenceRemoved() { n.recordFence(ErrRemoved, Incarnation{}) }
+
+// recordFence stores and announces the reason of a fence. It reports whether the node is fenced for a new reason.
+func (n *Self) recordFence(err error, since Incarnation) bool {
+	changed := n.fence.set(err, since)
+	if !changed || err == nil {
+		return false
+	}
+	n.log.Warn("fenced: no new endpoints, running containers keep their networks", "reason", err)
+	n.opts.Fenced(err)
+	return true
 }
 
 // fenceHint tells the operator how a fenced node becomes a member again.

@@ -61,7 +61,11 @@ type Options struct {
 const ResetHint = "disconnect them with `stellar agent reset`: they keep running, and get new addresses in the next cluster"
 
 // Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
-type Leftover struct{ Interface, Node string }
+type Leftover struct {
+	Interface, Node string
+	// Connected is true if the interface serves a connected Docker network. Its container also has Docker's interface.
+	Connected bool
+}
 
 // Refusal returns the error for a join or restore that is blocked by this interface.
 func (l Leftover) Refusal() error {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -75,6 +76,9 @@ const ResetFile = "reset"
 //
 // The m argument is nil while the node is starting and has no subnet yet. Reset then relies on the data directory alone
 // to tell whether the node was removed.
+//
+// Reset refuses while containers have the node's addresses, except in connected Docker networks. A node detaches those
+// containers by itself when it applies its own removal, but the servers may cut it off before it gets that entry.
 func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	if !errors.Is(l.self.Fenced(), membership.ErrRemoved) && (m == nil || m.Removed() == nil) {
 		return false, nil
@@ -83,7 +87,7 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if len(left) > 0 {
+	if slices.ContainsFunc(left, func(l membership.Leftover) bool { return !l.Connected }) {
 		return false, api.Errorf(api.CodeConflict, "containers still run here with addresses of the cluster that this node has left").
 			WithHint(membership.ResetHint)
 	}
