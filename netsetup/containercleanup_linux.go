@@ -26,6 +26,7 @@ import (
 type runningContainer struct {
 	ns        *Namespace
 	endpoints []Endpoint // at least one
+	hostEnds  []nlx.Link // the endpoints' links in the host's namespace
 }
 
 // visitContainers calls visit for each running container that has an endpoint, whichever process attached it. It goes
@@ -56,7 +57,7 @@ func (ls *endpointLinks) visitContainers(host *nlx.Conn, visit func(runningConta
 			errs = append(errs, err)
 			continue
 		}
-		c := runningContainer{ns: ns}
+		c := runningContainer{ns: ns, hostEnds: hostEnds}
 		for _, l := range hostEnds {
 			ep, _ := anyEndpointOf(l)
 			c.endpoints = append(c.endpoints, ep)
@@ -120,7 +121,7 @@ func (n *Network) cleanContainers(ctx context.Context) error {
 			if c.isDocker() {
 				c.uncoverResolvConf(ctx, dnsServers)
 			}
-			return errors.Join(c.removeTables(), c.removeRouting())
+			return errors.Join(c.removeTables(), c.removeInterfaceRules(), c.removeRouting())
 		})
 	})
 }
@@ -181,8 +182,20 @@ func (c runningContainer) removeTables() error {
 	return errors.Join(errs...)
 }
 
-// removeRouting deletes Stellar's routing rules from the container, and its routes outside the main table. Its routes
-// in the main table use Stellar's interfaces, so the kernel deletes them.
+// removeInterfaceRules does for each of Stellar's interfaces what a detach does. It must run before removeRouting,
+// because it reads the interface's routing rules to find the settings to restore.
+func (c runningContainer) removeInterfaceRules() error {
+	var errs []error
+	for _, l := range c.hostEnds {
+		if _, ok := endpointOf(l); ok && c.isDocker() {
+			errs = append(errs, removeGuestRules(c.ns, l.ParentIndex))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// removeRouting deletes Stellar's remaining routing rules from the container, and its routes outside the main table.
+// Its routes in the main table use Stellar's interfaces, so the kernel deletes them.
 func (c runningContainer) removeRouting() error {
 	guest, err := nlx.Dial(netns.NsHandle(c.ns.FD()), unix.NETLINK_ROUTE)
 	if err != nil {
