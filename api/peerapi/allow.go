@@ -138,7 +138,7 @@ var rules = []Rule{
 	nobody(v1.DockerConvertProcedure),
 	nobody(v1.DockerConnectProcedure),
 	nobody(v1.DockerDisconnectProcedure),
-	nobody(v1.DockerListProcedure),
+	servers(v1.DockerListProcedure), // `node rm` names the networks to disconnect
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

@@ -213,10 +213,10 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "leave", Short: "Remove this node from its cluster", Args: cobra.NoArgs,
-		Long: "Fails while containers on this node have addresses; a stopped container keeps its address\n" +
-			"until it is deleted. With --force, running containers keep their networks and the subnet\n" +
-			"is quarantined. The only voter first hands over to another server, and cannot leave if there\n" +
-			"is none. If the only member leaves, the cluster ends.\n\n" +
+		Long: "Fails while containers on this node have addresses, and says how to release them, such as\n" +
+			"with `stellar docker disconnect`. With --force, running containers keep their networks and\n" +
+			"the subnet is quarantined. The only voter first hands over to another server, and cannot\n" +
+			"leave if there is none. If the only member leaves, the cluster ends.\n\n" +
 			"It first lists what the cluster loses with the node, such as its forwarded ports.\n\n" +
 			"A later `stellar cluster join` or `stellar cluster init` first deletes everything that\n" +
 			"this host still has from the old cluster.",

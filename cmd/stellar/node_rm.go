@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -40,12 +42,13 @@ func (a *app) nodeRmCommand() *cobra.Command {
 	c := &nodeRm{app: a}
 	cmd := &cobra.Command{
 		Use: "rm NAME", Aliases: []string{"remove"}, Short: "Remove a node from the cluster", ValidArgsFunction: a.completeNodes,
-		Long: "Fails while containers on the node have addresses; a stopped container keeps its address\n" +
-			"until it is deleted. --force removes the node anyway, withdraws its routes, and quarantines\n" +
-			"its subnet, because its containers may still use the addresses.\n\n" +
+		Long: "Fails while containers on the node have addresses, and says how to release them, such as\n" +
+			"with `stellar docker disconnect`. --force removes the node anyway, withdraws its routes, and\n" +
+			"quarantines its subnet, because its containers may still use the addresses.\n\n" +
 			"It first lists what the cluster loses with the node, such as its forwarded ports.\n\n" +
 			"With --force --dead, you confirm that the machine is switched off, so its subnet can be\n" +
-			"reused. This also ends the quarantine of a node that was removed earlier.",
+			"reused. This also ends the quarantine of a node that was removed earlier. If a running\n" +
+			"node has taken that node's name, NAME means the removed node.",
 		Example: "  stellar node rm home\n" +
 			"  stellar node rm home --force --dead  # the machine is gone",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +64,7 @@ func (a *app) nodeRmCommand() *cobra.Command {
 }
 
 func (c *nodeRm) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-	n, err := cl.Node(ctx, args[0])
+	n, err := c.target(ctx, cl, args[0])
 	if err != nil {
 		return err
 	}
@@ -76,9 +79,48 @@ func (c *nodeRm) run(ctx context.Context, cl *client.Client, args []string, stdo
 	return printRemoval(c.app, stdout, got)
 }
 
+// target returns the node that the operator means by a name or an ID.
+func (c *nodeRm) target(ctx context.Context, cl *client.Client, name string) (api.Node, error) {
+	if !c.dead {
+		return cl.Node(ctx, name)
+	}
+	all, err := cl.Nodes(ctx)
+	if err != nil {
+		return api.Node{}, err
+	}
+	namesakes := slices.DeleteFunc(all, func(n api.Node) bool { return n.Name != name })
+	if len(namesakes) < 2 {
+		return cl.Node(ctx, name)
+	}
+	return deadNamesake(namesakes)
+}
+
+// deadNamesake picks the node that --dead means among several nodes of one name. At most one of them is a member,
+// and the others were removed. A member that answers is never picked.
+func deadNamesake(namesakes []api.Node) (api.Node, error) {
+	candidates := slices.DeleteFunc(namesakes, func(n api.Node) bool {
+		return !slices.Contains([]string{api.NodeRemoved, api.NodeLost, api.NodeUnknown}, n.Status)
+	})
+	if len(candidates) == 1 {
+		return candidates[0], nil
+	}
+	var commands []string
+	for _, n := range candidates {
+		which := "the " + n.Status + " node"
+		if n.Subnet.IsValid() {
+			which += " with the subnet " + n.Subnet.String()
+		}
+		commands = append(commands, fmt.Sprintf("for %s: `stellar node rm %s --force --dead`", which, n.ID))
+	}
+	return api.Node{}, api.Errorf(api.CodeConflict, "%d nodes with the name %s may be dead", len(candidates), candidates[0].Name).
+		WithHint(strings.Join(commands, "; "))
+}
+
 // action says what the removal will do.
 func (c *nodeRm) action(n api.Node) string {
 	switch {
+	case c.dead && n.Status == api.NodeRemoved:
+		return fmt.Sprintf("end the quarantine of the removed node %s, which you confirm is dead: %s", n.Name, subnetFate(n, "becomes free at once, with all its addresses"))
 	case c.dead:
 		return fmt.Sprintf("permanently remove node %s, which you confirm is dead: %s", n.Name, subnetFate(n, "becomes free at once, with all its addresses"))
 	case c.force:

@@ -86,8 +86,14 @@ var (
 func (n *Node) newBackends() backends {
 	member := ofMember(n, func(m *cluster.Member) *membership.Member { return m.Member })
 	ready := of(n, func(p *parts) *service.Parts { return &p.Parts })
+	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, ListDocker: n.ListDockerNetworks}
+	adminParts := func(m *cluster.Member) *admin.Parts {
+		p := m.AdminParts()
+		p.DockerAdvice = endpointBackend.DockerAdvice
+		return p
+	}
 	return backends{
-		memberAdmin:   admin.Backend{Ready: ofMember(n, (*cluster.Member).AdminParts)},
+		memberAdmin:   admin.Backend{Ready: ofMember(n, adminParts)},
 		tokenAdmin:    joining.Admin{Ready: member},
 		recoveryAdmin: recovery.Admin{Ready: member},
 		settingBackend: settings.Backend{
@@ -96,7 +102,7 @@ func (n *Node) newBackends() backends {
 		},
 		routeAdmin:      routes.Admin{Ready: n.routeManager},
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
-		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
+		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},

@@ -47,12 +47,14 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	var held ipam.SubnetKey
 	m := n.Node(id)
 	out.Node, out.ID = m.Name, string(m.ID)
-	n.Store.View(func(s *ipam.State) {
-		sub, _ := s.SubnetIn(ipam.DefaultNetwork, id)
-		held = sub.SubnetKey
-	})
+	n.Store.View(func(s *ipam.State) { held = subnetsByNode(s)[id].SubnetKey })
 	if id == n.Identity().ID && errors.Is(n.CutOff(), membership.ErrRemoved) {
 		return out, nil // This node has already left, so its replica is stale.
+	}
+	if r.Dead {
+		if err := n.refuseRunningSuccessor(ctx, m); err != nil {
+			return out, err
+		}
 	}
 	if id == n.Identity().ID && n.Alone() {
 		out.Subnet, out.SubnetState = held.Prefix, ipam.SubnetFree.String()

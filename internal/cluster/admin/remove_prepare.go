@@ -18,6 +18,9 @@ import (
 // removed only after a standby server has been promoted, and a promotion needs a leader.
 const electionWait = 3 * time.Second
 
+// answerPoll is the pause between two calls to a member that counts as ready, but does not answer.
+const answerPoll = 250 * time.Millisecond
+
 // endCluster removes this node when it is the cluster's only member. It records the removal in the data directory,
 // which stops the node from allocating addresses. The replicated state is left unchanged, because no other node exists
 // to read it.
@@ -73,28 +76,98 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 	return n.CheckQuorumWithout(ctx, id, force)
 }
 
-// refuseInUse refuses the removal of a node whose containers have addresses.
-func (n *Parts) refuseInUse(ctx context.Context, id ipam.NodeID) error {
-	used := 0
+// refuseRunningSuccessor refuses to declare a member dead if it has a removed node's name, and its agent answers. The
+// operator then means the removed node, as after a machine was reinstalled. refuseRunningSuccessor blocks until the
+// member answers, or no longer counts as ready.
+func (n *Parts) refuseRunningSuccessor(ctx context.Context, m ipam.Node) error {
+	if m.Removed || !n.hasRemovedNamesake(m) {
+		return nil
+	}
+	for !n.answers(ctx, m) {
+		if n.Presence(ctx).Status(m) != api.NodeReady {
+			return ctx.Err()
+		}
+		if !chans.Sleep(ctx, answerPoll) {
+			return ctx.Err()
+		}
+	}
+	return api.Errorf(api.CodeConflict, "node %s is running, and the earlier node of that name is already removed", m.Name).
+		WithHint("`stellar ipam ls` shows whether a subnet is still in quarantine; to remove the running node, leave out --dead")
+}
+
+func (n *Parts) hasRemovedNamesake(m ipam.Node) (found bool) {
 	n.Store.View(func(s *ipam.State) {
-		for sub := range s.SubnetsOf(id) {
-			if sub.State == ipam.Held {
-				used += s.UsedByContainers(sub.SubnetKey)
-			}
+		for other := range s.Nodes() {
+			found = found || other.Removed && other.Name == m.Name
 		}
 	})
-	if used == 0 {
+	return found
+}
+
+// answers reports whether a member's agent answers a call.
+func (n *Parts) answers(ctx context.Context, m ipam.Node) bool {
+	if m.ID == n.Identity().ID {
+		return true
+	}
+	if n.Port == nil || m.Address == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
+	defer cancel()
+	_, err := n.Client(m.ID, m.Address).WhoAmI(ctx)
+	return err == nil
+}
+
+// refuseInUse refuses the removal of a node whose containers have addresses.
+func (n *Parts) refuseInUse(ctx context.Context, id ipam.NodeID) error {
+	leases := n.containerLeases(id)
+	if len(leases) == 0 {
 		return nil
 	}
 	m := n.Node(id)
 	refusal := api.Errorf(api.CodeConflict, "%w", ipam.ErrorFromCode(ipam.ErrorCode(ipam.ErrNodeInUse),
-		"containers on "+m.Name+", running or stopped, still have "+plural.Count(used, "address")))
-	switch {
-	case n.Alone():
-		return refusal.WithHint(membership.ResetHint)
-	case id != n.Identity().ID && slices.Contains([]string{api.NodeLost, api.NodeUnknown}, n.Presence(ctx).Status(m)):
+		"containers on "+m.Name+", running or stopped, still have "+plural.Count(len(leases), "address")))
+	if id != n.Identity().ID && slices.Contains([]string{api.NodeLost, api.NodeUnknown}, n.Presence(ctx).Status(m)) {
 		return refusal.WithHint("if the machine is gone for good: " + api.HintRepeat("--force --dead") +
 			"; if it was reinstalled, on it: `stellar cluster join " + n.Advertised().String() + " --token-file FILE --replace " + m.Name + "`")
 	}
-	return refusal.WithHint("delete the containers that `stellar ps --all-nodes` lists on " + m.Name + "; to keep its subnet in quarantine instead: " + api.HintRepeat("--force"))
+	return refusal.WithHint(n.releaseHint(ctx, m, leases))
+}
+
+// containerLeases returns the leases that the containers of a member hold.
+func (n *Parts) containerLeases(id ipam.NodeID) (leases []ipam.Lease) {
+	n.Store.View(func(s *ipam.State) {
+		for sub := range s.SubnetsOf(id) {
+			if sub.State != ipam.Held {
+				continue
+			}
+			for l := range s.Leases(sub.SubnetKey) {
+				if l.State != ipam.Cooling && l.Owner.Kind != ipam.OwnerClient {
+					leases = append(leases, l)
+				}
+			}
+		}
+	})
+	return leases
+}
+
+// releaseHint tells the operator how to release the leases of a running member. Docker's containers need not be deleted
+// for that.
+func (n *Parts) releaseHint(ctx context.Context, m ipam.Node, leases []ipam.Lease) string {
+	advice, others := "", len(leases)
+	if n.DockerAdvice != nil {
+		advice, others = n.DockerAdvice(ctx, m, leases)
+	}
+	quarantine := "; to keep its subnet in quarantine instead: " + api.HintRepeat("--force")
+	switch {
+	case n.Alone() && others > 0:
+		return membership.ResetHint
+	case n.Alone():
+		return advice
+	case advice == "":
+		return "delete the containers that `stellar ps --all-nodes` lists on " + m.Name + quarantine
+	case others > 0:
+		advice += "; of the containers that `stellar ps` lists, delete only those that are not Docker's"
+	}
+	return "on " + m.Name + ", " + advice + quarantine
 }
