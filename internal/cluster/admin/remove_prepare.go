@@ -158,7 +158,7 @@ func (n *Parts) releaseHint(ctx context.Context, m ipam.Node, leases []ipam.Leas
 	if n.DockerAdvice != nil {
 		advice, others = n.DockerAdvice(ctx, m, leases)
 	}
-	quarantine := "; to keep its subnet in quarantine instead: " + api.HintRepeat("--force")
+	quarantine := "; to remove the node anyway and put its subnet in quarantine: " + api.HintRepeat("--force")
 	switch {
 	case n.Alone() && others > 0:
 		return membership.ResetHint

@@ -61,7 +61,7 @@ func hintInsteadOfCreating(spec api.DockerNetworkSpec, saved records, cluster Cl
 	if h.info.Swarm.hidesOverlays() {
 		// A local bridge with the same name would hide a Swarm overlay from this machine's containers.
 		create := fmt.Sprintf("docker network create --internal=%t %s", stellar.Internal, runline.Quote(spec.Name))
-		return "a Swarm worker does not list unused overlays; unless the network is an overlay, first type `" + create + "`"
+		return "this machine is a Swarm worker, where Docker hides unused overlay networks; if the network is no overlay, type `" + create + "` and repeat the command"
 	}
 	return ""
 }

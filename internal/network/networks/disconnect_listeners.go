@@ -27,6 +27,6 @@ func (b *Backend) restartNotices(call api.DockerDisconnection) []string {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	return []string{fmt.Sprintf("servers in %s listen on a Stellar address, and stop answering when it is removed; after the disconnect, type: docker restart %s",
+	return []string{fmt.Sprintf("programs in %s listen on a Stellar address, and stop answering when it is removed; after the disconnect, type: docker restart %s",
 		strings.Join(names, ", "), strings.Join(names, " "))}
 }
