@@ -86,7 +86,7 @@ var (
 func (n *Node) newBackends() backends {
 	member := ofMember(n, func(m *cluster.Member) *membership.Member { return m.Member })
 	ready := of(n, func(p *parts) *service.Parts { return &p.Parts })
-	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, ListDocker: n.ListDockerNetworks}
+	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, LocalDockerNetworks: n.ListDockerNetworks}
 	adminParts := func(m *cluster.Member) *admin.Parts {
 		p := m.AdminParts()
 		p.DockerAdvice = endpointBackend.DockerAdvice
@@ -234,3 +234,7 @@ func (n *Node) awaitParts(ctx context.Context) error {
 		}
 	}
 }
+
+// The server finds this optional interface by a type assertion, which would fail silently if two of the embedded
+// backends had a field or method of the same name.
+var _ server.DockerConnector = (*Node)(nil)

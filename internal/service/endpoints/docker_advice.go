@@ -36,7 +36,7 @@ func (b *Backend) dockerNetworksOf(ctx context.Context, node ipam.Node) ([]api.D
 	ctx, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
 	defer cancel()
 	if node.ID == b.ID {
-		return b.ListDocker(ctx)
+		return b.LocalDockerNetworks(ctx)
 	}
 	p, err := b.Parts()
 	if err != nil {

@@ -41,7 +41,7 @@ func TestDockerAdvice(t *testing.T) {
 		{name: "not Docker", leases: []ipam.Lease{ofNerdctl}, others: 1},
 		{name: "both engines", leases: []ipam.Lease{ofNerdctl, mesh}, want: []string{"`stellar docker revert`"}, others: 1},
 	} {
-		b := Backend{ID: "self", ListDocker: func(context.Context) ([]api.DockerNetwork, error) { return networks, tt.listErr }}
+		b := Backend{ID: "self", LocalDockerNetworks: func(context.Context) ([]api.DockerNetwork, error) { return networks, tt.listErr }}
 		advice, others := b.DockerAdvice(t.Context(), ipam.Node{ID: "self"}, tt.leases)
 		commands := regexp.MustCompile("`[^`]*`").FindAllString(advice, -1)
 		if !cmp.Equal(commands, tt.want) || others != tt.others {

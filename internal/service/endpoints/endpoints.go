@@ -25,8 +25,8 @@ type Backend struct {
 	ID    ipam.NodeID // this node's
 	Name  string
 	Parts service.Ready
-	// ListDocker lists this node's Docker networks.
-	ListDocker func(context.Context) ([]api.DockerNetwork, error)
+	// LocalDockerNetworks lists this node's Docker networks.
+	LocalDockerNetworks func(context.Context) ([]api.DockerNetwork, error)
 }
 
 var _ server.Endpoints = (*Backend)(nil)
