@@ -2,6 +2,7 @@ package dockernet
 
 import (
 	"fmt"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -103,6 +104,9 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 	case !exists:
 		return mismatch{"the Stellar network " + c.Network + " no longer exists", reconnect}
 	case !s.Subnet.IsValid():
+		if s.Project != "" && strings.HasPrefix(name, s.Project+"_") { // A machine needs --join for another machine's project.
+			reconnect = "to share the project " + s.Project + " with its other machines, type `stellar docker connect " + runline.Quote(name) + " --join`"
+		}
 		return mismatch{"this machine has no subnet in the Stellar network " + c.Network, reconnect}
 	case c.Seen.ID == "":
 		return mismatch{}

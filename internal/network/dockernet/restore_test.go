@@ -3,6 +3,7 @@ package dockernet
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -123,4 +124,16 @@ func TestInheritedSubnetWithoutConnection(t *testing.T) {
 	_, err := k.Disconnect(t.Context(), api.DockerDisconnection{Networks: []api.DockerNetworkSpec{{Name: "proxy"}}})
 	b.must(err)
 	b.wantProblem(k, "")
+}
+
+// TestHintAfterRejoin checks the fix for a connection whose machine was removed, and has joined again.
+func TestHintAfterRejoin(t *testing.T) {
+	t.Parallel()
+	cluster := Cluster{ID: "one", Networks: map[string]StellarNetwork{"front": {Name: "front", Project: "shop"}}}
+	c := connection{Network: "front", Cluster: "one", Seen: isolation{ID: "aaaa"}}
+	for name, want := range map[string]string{"shop_front": "`stellar docker connect shop_front --join`", "front": "`stellar docker connect front`"} {
+		if got := c.problem(name, cluster); !strings.Contains(got, want) {
+			t.Errorf("the problem is %q, want %s", got, want)
+		}
+	}
 }

@@ -210,6 +210,8 @@ func (w *World) MayOpen(e Event, p Path) bool {
 	switch e.Kind {
 	case FlushFirewall: // firewalls.md, "Saving and reloading the firewall"
 		return slices.Contains(w.ends(p), e.Node)
+	case Rejoin: // The reset removes the machine's routes, so its packets take the default route until it has joined.
+		return w.NodeOf(p.From) == e.Node
 	case Restore, RestoreElsewhere: // Revocations are lost until a surviving node reports them (recovery.md).
 		backup := w.clone()
 		backup.Grants, backup.Laptop, backup.IPv6 = w.Backup.Grants, w.Backup.Laptop, w.IPv6 || w.Backup.IPv6
