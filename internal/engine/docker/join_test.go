@@ -166,7 +166,7 @@ func TestJoinNetworks(t *testing.T) {
 		"isolated": {
 			network: "driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: isolated}", message: "does not reach other machines, because it has gateway_mode_ipv4=isolated",
 		},
-		"no IPv4 in Docker":         {network: subnet, inspected: `{"Driver": "bridge", "EnableIPv4": false}`, message: "because it has enable_ipv4=false"},
+		"no IPv4 in Docker":         {network: subnet, inspected: `{"Driver": "bridge", "EnableIPv4": false}`, changes: "connect"},
 		"unknown option":            {network: later, message: "does not reach other machines, because it has the unknown option"},
 		"unknown option, connected": {network: later, state: api.DockerConnected, changes: "connect"},
 		"local link":                {network: subnet, service: `links: ["db:sql"]`, changes: "connect"},

@@ -42,7 +42,7 @@ func (c *Compose) reasonNotToConnect(ctx context.Context, cl *client.Client, j *
 // declaredSettings returns the settings that the compose file gives the network with this key.
 func declaredSettings(p *compose.Project, key string) dockerstate.NetworkSettings {
 	c := p.Networks[key]
-	return dockerstate.NetworkSettings{Driver: c.Driver, Internal: c.Internal, EnableIPv4: c.EnableIPv4, Options: unescapeValues(c.DriverOpts)}
+	return dockerstate.NetworkSettings{Driver: c.Driver, Internal: c.Internal, Options: unescapeValues(c.DriverOpts)}
 }
 
 // plainSettings returns the settings of a Docker network, or the zero value if the network is missing or managed.

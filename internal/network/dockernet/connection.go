@@ -48,7 +48,7 @@ type isolation struct {
 }
 
 func (n network) settings() dockerstate.NetworkSettings {
-	return dockerstate.NetworkSettings{Driver: n.Driver, Internal: n.Internal, EnableIPv4: n.EnableIPv4, Options: n.Options}
+	return dockerstate.NetworkSettings{Driver: n.Driver, Internal: n.Internal, Options: n.Options}
 }
 
 func (n network) isolation() isolation {

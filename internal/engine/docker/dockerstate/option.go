@@ -20,7 +20,6 @@ const (
 	opensNeighbours = "let its containers reach each other"
 	opensHost       = "let its containers reach their host"
 	opensOutside    = "let its containers reach the outside with their host's address"
-	opensIPv4       = "give its containers IPv4"
 )
 
 // bridgeOption describes an option of the bridge driver. The zero value stands for an option that a connection does not weaken.
@@ -36,11 +35,13 @@ var bridgeOptions = map[string]bridgeOption{
 	"bridge.enable_ip_masquerade": {unless(true, opensOutside)},
 	"bridge.inhibit_ipv4":         {unless(false, opensHost)},
 	"bridge.gateway_mode_ipv4":    {gatewayMode(opensOutside)},
-	"enable_ipv4":                 {unless(true, opensIPv4)},
 
 	// The cluster's own setting decides whether Stellar's interface has IPv6 and masquerades it, even in a Docker network without IPv6.
 	"bridge.gateway_mode_ipv6": {gatewayMode("")},
 	"enable_ipv6":              {},
+
+	// A network with only IPv6 reaches its host and the outside too. Stellar's interface adds IPv4, but no default route.
+	"enable_ipv4": {},
 
 	// These options apply to published ports and to the default route, which stay on Docker's interface.
 	"bridge.host_binding_ipv4":       {},
@@ -84,10 +85,9 @@ func gatewayMode(ifRouted string) func(string) string {
 // NetworkSettings holds the settings of a Docker network that decide whether it can be connected. The fields are named
 // as in Docker's API.
 type NetworkSettings struct {
-	Driver     string // An empty name means the bridge driver.
-	Internal   bool
-	EnableIPv4 *bool // Nil means Docker's default.
-	Options    map[string]string
+	Driver   string // An empty name means the bridge driver.
+	Internal bool
+	Options  map[string]string
 }
 
 func (s NetworkSettings) isBridge() bool { return s.Driver == "" || s.Driver == "bridge" }
@@ -95,9 +95,6 @@ func (s NetworkSettings) isBridge() bool { return s.Driver == "" || s.Driver == 
 // Restriction names a restriction of the network that Stellar's interface would bypass. The text is worded to follow
 // "because". It is empty if the network has no such restriction.
 func (s NetworkSettings) Restriction() string {
-	if s.isBridge() && s.EnableIPv4 != nil && !*s.EnableIPv4 {
-		return "it has enable_ipv4=false, and Stellar would " + opensIPv4
-	}
 	for _, key := range slices.Sorted(maps.Keys(s.Options)) {
 		name, isDockers := strings.CutPrefix(key, optionPrefix)
 		option := bridgeOptions[name]

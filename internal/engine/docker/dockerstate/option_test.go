@@ -23,7 +23,7 @@ func TestBridgeOptions(t *testing.T) {
 		"bridge.trusted_host_interfaces": {harmless: []string{"eth0:eth1"}},
 		"container_iface_prefix":         {harmless: []string{"net"}},
 		"driver.mtu":                     {harmless: []string{"1400"}},
-		"enable_ipv4":                    {yes, no},
+		"enable_ipv4":                    {harmless: []string{"true", "false"}},
 		"enable_ipv6":                    {harmless: []string{"true", "false"}},
 		"host_ipv4":                      {harmless: []string{"192.0.2.1"}},
 		"host_ipv6":                      {harmless: []string{"2001:db8::1"}},
@@ -57,8 +57,6 @@ func TestNetworkSettings(t *testing.T) {
 		settings            NetworkSettings
 		restricted, unknown bool
 	}{
-		"IPv4":                      {settings: NetworkSettings{EnableIPv4: new(true)}},
-		"no IPv4":                   {settings: NetworkSettings{EnableIPv4: new(false)}, restricted: true},
 		"internal, no masquerading": {settings: NetworkSettings{Internal: true, Options: option("bridge.enable_ip_masquerade", "false")}},
 		"internal and isolated":     {settings: NetworkSettings{Internal: true, Options: option("bridge.gateway_mode_ipv4", "isolated")}, restricted: true},
 		"later option":              {settings: NetworkSettings{Options: option("bridge.sealed", "true")}, unknown: true},
