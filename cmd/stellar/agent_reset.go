@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
 )
 
@@ -93,8 +95,11 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return true, err
 	}
-	// A damaged identity or a full disk must not prevent a reset. Without the statement, an operator ends the quarantine.
-	_ = membership.SaveVacated(cfg.DataDir)
+	// The containers of a managed Docker network keep Docker's addresses, which are in the former subnets.
+	if links, err := net.Interfaces(); err == nil && !slices.ContainsFunc(links, isManagedBridgeInUse) {
+		// A damaged identity or a full disk must not prevent a reset. Without the statement, an operator ends the quarantine.
+		_ = membership.SaveVacated(cfg.DataDir)
+	}
 	kept := []string{
 		lockName, formatFile, recovery.ResetFile, membership.VacatedFile,
 		dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile, dockernet.DisconnectionFile,
@@ -109,6 +114,11 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 		return true, err
 	}
 	return true, errors.Join(os.Remove(marker), atomicfile.SyncDir(cfg.DataDir))
+}
+
+// isManagedBridgeInUse reports whether link is the bridge of a managed Docker network with a running container.
+func isManagedBridgeInUse(link net.Interface) bool {
+	return dockerstate.IsBridgeName(link.Name) && link.Flags&net.FlagRunning != 0
 }
 
 // resettingRemoved calls enter, which creates, joins or restores a cluster. A node that was removed from an earlier

@@ -118,6 +118,12 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 		return a.admitRouter(ctx, r, key, now)
 	}
 	j, err := a.evaluate(r, key, now)
+	if errors.Is(err, ipam.ErrNoAvailableSubnets) { // The machine's former subnet may be the only one that can be freed.
+		if err := a.endQuarantine(ctx, r); err != nil {
+			return peerapi.JoinAnswer{}, err
+		}
+		j, err = a.evaluate(r, key, now)
+	}
 	if err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
