@@ -202,3 +202,23 @@ func TestWithoutStaleFlows(t *testing.T) {
 		t.Errorf("want only the address that was removed without it: %s", uses)
 	}
 }
+
+// TestWithoutStaleFlowsOfRoutes checks that the connections to an address are deleted with the address's route, as those
+// to a node's containers are at a reset. The connections to an address with a more specific route must stay.
+func TestWithoutStaleFlowsOfRoutes(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.host.Run(t, "sh", "-ec", "sysctl -qw net.netfilter.nf_conntrack_icmp_timeout=3600; ip route add 172.20.0.0/15 via 192.0.2.254")
+	b.guest.Run(t, "sh", "-ec", "for a in 172.20.1.5 172.21.1.1; do ping -c 1 -W 60 $a; done")
+	removeRoute := func() error {
+		_, err := b.host.Output("ip", "route", "del", "172.20.0.0/15")
+		return err
+	}
+	if err := b.host.Do(func() error { return WithoutStaleFlows(removeRoute) }); err != nil {
+		t.Fatal(err)
+	}
+	b.host.Run(t, "ip", "route", "del", "172.21.0.0/16") // Cut now reports the address if it still has a connection.
+	if uses := Text(b.cut()); !strings.Contains(uses, "172.21.1.1") || strings.Contains(uses, "172.20.1.5") {
+		t.Errorf("want only the address with the more specific route: %s", uses)
+	}
+}
