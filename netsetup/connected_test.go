@@ -158,7 +158,7 @@ func TestConnectedServerBindsLate(t *testing.T) {
 		if err := in(func() (err error) { c, err = net.Dial("udp4", to); return err }); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { c.Close() })
+		t.Cleanup(func() { _ = c.Close() })
 		if err := exchange(c); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Fatalf("the closed port %s: %v", to, err)
 		}

@@ -31,6 +31,6 @@ func TestListensOn(t *testing.T) {
 		if got, err := procfs.ListensOn(ns.FD, netip.MustParseAddr("127.0.0.1")); got != tt.want || err != nil {
 			t.Errorf("%s: %t, %v", tt.name, got, err)
 		}
-		socket.Close()
+		_ = socket.Close() // Nothing was written.
 	}
 }
