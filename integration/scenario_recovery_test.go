@@ -66,6 +66,11 @@ func (c *scenarioCluster) rejoin(node int, next *scenario.World) {
 	m.mayLog = "level=ERROR"
 	c.nodes[0].cli("node", "rm", m.name, "--force", "--yes", "--timeout", wait.Timeout.String())
 	m.awaitRemoved()
+	// A join resets the node by itself only if all its containers are in connected networks.
+	needsReset := func(container int) bool { return !c.world.InConnectedNetworks(container) }
+	if slices.ContainsFunc(c.containersOn(node), needsReset) {
+		m.cli("agent", "reset", "--yes")
+	}
 	c.join(next, node)
 	for _, i := range c.containersOn(node) {
 		c.containers[i] = scenarioContainer{}
