@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // tablePrefix begins the names of Stellar's tables.
@@ -40,20 +41,17 @@ func Load(ns *testx.NetNS, text string) error {
 }
 
 // RoundTrip saves Stellar's tables from ns and loads them into an empty namespace. It returns an error if nft rejects
-// them, or if the loaded rules or elements differ from the originals. The tables must not change during the call.
+// them, or if the loaded rules or elements differ from the originals.
 func RoundTrip(t testx.TB, ns *testx.NetNS) error {
 	t.Helper()
-	tables := ownTable.FindAllString(Save(t, ns), -1)
+	saved, want := snapshot(t, ns)
+	tables := ownTable.FindAllString(saved, -1)
 	if len(tables) == 0 {
 		return nil
 	}
 	empty := testx.NewNetNS(t)
 	if err := Load(empty, strings.Join(tables, "\n")+"\n"); err != nil {
 		return fmt.Errorf("saved tables do not load: %w", err)
-	}
-	want, err := Describe(ns)
-	if err != nil {
-		return err
 	}
 	got, err := Describe(empty)
 	if err != nil {
@@ -63,6 +61,27 @@ func RoundTrip(t testx.TB, ns *testx.NetNS) error {
 		return fmt.Errorf("saved tables change when nft loads them (-written +loaded):\n%s", diff)
 	}
 	return nil
+}
+
+// snapshot returns the results of Save and Describe for the same state of the tables. A running agent may still be
+// updating them, so it repeats both until the description is the same before and after Save.
+func snapshot(t testx.TB, ns *testx.NetNS) (saved string, description []string) {
+	t.Helper()
+	wait.Until(t, "the tables stop changing", func() error {
+		before, err := Describe(ns)
+		if err != nil {
+			return err
+		}
+		saved = Save(t, ns)
+		if description, err = Describe(ns); err != nil {
+			return err
+		}
+		if diff := Diff(before, description); diff != "" {
+			return fmt.Errorf("they changed while nft listed them:\n%s", diff)
+		}
+		return nil
+	})
+	return saved, description
 }
 
 // Diff compares two results of Describe, and returns the lines that differ.
