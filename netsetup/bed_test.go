@@ -222,7 +222,7 @@ func (c *container) output(args ...string) (string, error) {
 	if err != nil {
 		return string(out), fmt.Errorf("%v: %w: %s", args, err, out)
 	}
-	return string(out), nil
+	return testx.WithoutNamespaceWarning(string(out)), nil
 }
 
 func (c *container) run(args ...string) string {

@@ -121,7 +121,13 @@ func (ns *NetNS) Command(name string, args ...string) (cmd *exec.Cmd, start func
 	return cmd, func() error { return ns.Do(cmd.Start) }
 }
 
-// Output runs a program inside the namespace and returns all that it printed.
+// WithoutNamespaceWarning removes a warning from a program's output. `ip` prints that warning if another test creates or
+// deletes a named namespace while it lists links.
+func WithoutNamespaceWarning(output string) string {
+	return strings.ReplaceAll(output, "Error: Peer netns reference is invalid.\n", "")
+}
+
+// Output runs a program inside the namespace and returns all that it printed; see WithoutNamespaceWarning.
 func (ns *NetNS) Output(name string, args ...string) (string, error) {
 	cmd, start := ns.Command(name, args...)
 	var out bytes.Buffer
@@ -130,10 +136,11 @@ func (ns *NetNS) Output(name string, args ...string) (string, error) {
 	if err == nil {
 		err = cmd.Wait()
 	}
+	printed := WithoutNamespaceWarning(out.String())
 	if err != nil {
-		return out.String(), fmt.Errorf("%s in %s: %w: %s", cmd, ns.Name, err, strings.TrimSpace(out.String()))
+		return printed, fmt.Errorf("%s in %s: %w: %s", cmd, ns.Name, err, strings.TrimSpace(printed))
 	}
-	return out.String(), nil
+	return printed, nil
 }
 
 // Run is Output for programs that must succeed.
