@@ -27,7 +27,7 @@ type Parts struct {
 	SecureCAKey func(ctx context.Context, leaving ipam.NodeID) error
 	// EnterRaft restarts this follower as a member of Raft.
 	EnterRaft func(context.Context) error
-	// DockerAdvice says which commands, typed on the node, release those of its leases that Docker's containers hold.
+	// DockerAdvice says which commands, typed on the node, release the leases that Docker's containers hold there.
 	// The advice is "" if they hold none. others is the number of the remaining leases. DockerAdvice may be nil.
 	DockerAdvice func(ctx context.Context, node ipam.Node, leases []ipam.Lease) (advice string, others int)
 }

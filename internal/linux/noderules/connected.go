@@ -17,7 +17,7 @@ import (
 
 const (
 	// viaStellarLabel is the conntrack label of the connections that use Stellar's interface, although their socket has
-	// Docker's address. viaDockerLabel is for those that use Docker's interface, although their socket has the lease.
+	// Docker's address. viaDockerLabel is for connections that use Docker's interface, although their socket has the lease.
 	viaStellarLabel, viaDockerLabel = 76, 74
 	// These priorities let the container's own NAT rules take precedence over Stellar's.
 	afterContainerDNAT, afterContainerSNAT = usualDNAT + 1, usualSNAT + 1

@@ -77,7 +77,7 @@ func (s *connectionStore) update(change func(connections)) error {
 	return nil
 }
 
-// markDisconnected remembers as disconnected those of the named networks that have no connection.
+// markDisconnected remembers each named network as disconnected, unless the network has a connection.
 func (s *connectionStore) markDisconnected(names []string) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()

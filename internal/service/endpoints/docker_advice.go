@@ -12,9 +12,6 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// shortIDLength is how much of a container's ID Docker shows.
-const shortIDLength = 12
-
 // DockerAdvice implements admin.Parts.DockerAdvice.
 func (b *Backend) DockerAdvice(ctx context.Context, node ipam.Node, leases []ipam.Lease) (advice string, others int) {
 	ofDocker := slices.DeleteFunc(slices.Clone(leases), func(l ipam.Lease) bool {
@@ -56,7 +53,7 @@ func dockerAdvice(leases []ipam.Lease, networks []api.DockerNetwork) string {
 	for _, l := range leases {
 		carriers := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetwork) bool { return n.Network != l.Subnet.Network })
 		if len(carriers) == 0 {
-			labelled = append(labelled, runline.Quote(l.Owner.ID[:min(len(l.Owner.ID), shortIDLength)]))
+			labelled = append(labelled, runline.Quote(dockerstate.ShortID(l.Owner.ID)))
 		}
 		for _, n := range carriers {
 			if n.State == api.DockerConnected {

@@ -60,7 +60,7 @@ func (rs *relays) checkPins(list []*relay, hasAgent bool, now time.Time) {
 	}
 }
 
-// duePins returns those of the pins that are to be checked now, and forgets the checks of all other pins. It modifies the
+// duePins returns the given pins that are to be checked now, and forgets the checks of all other pins. It modifies the
 // slice.
 func (r *relay) duePins(pins []control.Pin, now time.Time) []control.Pin {
 	r.mu.Lock()
