@@ -86,4 +86,6 @@ type ServiceList struct {
 	// Silent lists the nodes that did not report their services, because they are unreachable or run an old release.
 	// Their services appear in Items with the state ServiceUnknown.
 	Silent []SilentNode `json:"silent,omitempty"`
+	// External lists the external services, sorted by name and node. It is empty if the request names a project.
+	External []ExternalService `json:"external,omitempty"`
 }

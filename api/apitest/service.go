@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"context"
+	"slices"
 
 	"stellar.io/stellar/api"
 )
@@ -21,6 +22,9 @@ func (b *Backend) Services(_ context.Context, project string) (api.ServiceList, 
 		return api.ServiceList{}, err
 	}
 	list := api.ServiceList{Silent: b.services.Silent}
+	if project == "" {
+		list.External = slices.Clone(b.services.External)
+	}
 	for _, s := range b.services.Items {
 		if project == "" || s.Project == project {
 			list.Items = append(list.Items, s)

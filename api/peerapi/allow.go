@@ -120,6 +120,9 @@ var rules = []Rule{
 	servers(v1.PortsRemoveProcedure),
 
 	members(v1.ServicesListProcedure),
+	// Only a machine's own users open its host or its LAN to the cluster.
+	nobody(v1.ServicesAddExternalProcedure),
+	nobody(v1.ServicesRemoveExternalProcedure),
 
 	members(v1.NetworksListProcedure),
 	members(v1.NetworksInspectProcedure),

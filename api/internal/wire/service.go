@@ -7,12 +7,16 @@ import (
 
 // FromServiceList converts a service list to its protobuf message.
 func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
-	return &stellarv1.ServicesListResponse{Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent)}
+	return &stellarv1.ServicesListResponse{
+		Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent), External: Each(l.External, FromExternalService),
+	}
 }
 
 // ToServiceList converts a protobuf message to a service list.
 func ToServiceList(m *stellarv1.ServicesListResponse) api.ServiceList {
-	return api.ServiceList{Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent)}
+	return api.ServiceList{
+		Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent), External: Each(m.GetExternal(), ToExternalService),
+	}
 }
 
 func fromServiceInstance(s api.ServiceInstance) *stellarv1.ServiceInstance {

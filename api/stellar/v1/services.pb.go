@@ -71,7 +71,9 @@ type ServicesListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Items []*ServiceInstance     `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
 	// The nodes that are unreachable or too old to report. Their services have the state unknown.
-	Silent        []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
+	Silent []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
+	// Only if the request names no project.
+	External      []*ExternalService `protobuf:"bytes,3,rep,name=external,proto3" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +122,373 @@ func (x *ServicesListResponse) GetSilent() []*SilentNode {
 	return nil
 }
 
+func (x *ServicesListResponse) GetExternal() []*ExternalService {
+	if x != nil {
+		return x.External
+	}
+	return nil
+}
+
+type ServicesAddExternalRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// An IPv4 address, or host.
+	Target  string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	Network string `protobuf:"bytes,3,opt,name=network,proto3" json:"network,omitempty"`
+	// Such as 80, 8000-8010 or 5683/udp.
+	Ports []string `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	// Validate the request, and change nothing.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServicesAddExternalRequest) Reset() {
+	*x = ServicesAddExternalRequest{}
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServicesAddExternalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServicesAddExternalRequest) ProtoMessage() {}
+
+func (x *ServicesAddExternalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServicesAddExternalRequest.ProtoReflect.Descriptor instead.
+func (*ServicesAddExternalRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ServicesAddExternalRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ServicesAddExternalRequest) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ServicesAddExternalRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *ServicesAddExternalRequest) GetPorts() []string {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *ServicesAddExternalRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type ServicesAddExternalResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service *ExternalService       `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// The former settings, if the node had a service of that name.
+	Replaced      *ExternalService `protobuf:"bytes,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Warnings      []string         `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServicesAddExternalResponse) Reset() {
+	*x = ServicesAddExternalResponse{}
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServicesAddExternalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServicesAddExternalResponse) ProtoMessage() {}
+
+func (x *ServicesAddExternalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServicesAddExternalResponse.ProtoReflect.Descriptor instead.
+func (*ServicesAddExternalResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ServicesAddExternalResponse) GetService() *ExternalService {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+func (x *ServicesAddExternalResponse) GetReplaced() *ExternalService {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *ServicesAddExternalResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type ServicesRemoveExternalRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Return the service, and change nothing.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServicesRemoveExternalRequest) Reset() {
+	*x = ServicesRemoveExternalRequest{}
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServicesRemoveExternalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServicesRemoveExternalRequest) ProtoMessage() {}
+
+func (x *ServicesRemoveExternalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServicesRemoveExternalRequest.ProtoReflect.Descriptor instead.
+func (*ServicesRemoveExternalRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ServicesRemoveExternalRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ServicesRemoveExternalRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type ServicesRemoveExternalResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       *ExternalService       `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServicesRemoveExternalResponse) Reset() {
+	*x = ServicesRemoveExternalResponse{}
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServicesRemoveExternalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServicesRemoveExternalResponse) ProtoMessage() {}
+
+func (x *ServicesRemoveExternalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServicesRemoveExternalResponse.ProtoReflect.Descriptor instead.
+func (*ServicesRemoveExternalResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ServicesRemoveExternalResponse) GetService() *ExternalService {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+// ExternalService is a device or a program of a host that is a member of a network.
+type ExternalService struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Node  string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// The service is on the node that answers.
+	Local   bool   `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
+	Network string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
+	// An IPv4 address, or host.
+	Target string `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
+	// Such as 80/tcp or 8000-8010/udp.
+	Ports []string `protobuf:"bytes,6,rep,name=ports,proto3" json:"ports,omitempty"`
+	// The lease; empty if the service has none.
+	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
+	// answering, refusing, silent, unknown or detached.
+	State string `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
+	// Why the state is not answering.
+	Reason         string         `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	ForwardedPorts []*PortForward `protobuf:"bytes,10,rep,name=forwarded_ports,json=forwardedPorts,proto3" json:"forwarded_ports,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ExternalService) Reset() {
+	*x = ExternalService{}
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExternalService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExternalService) ProtoMessage() {}
+
+func (x *ExternalService) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExternalService.ProtoReflect.Descriptor instead.
+func (*ExternalService) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ExternalService) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ExternalService) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ExternalService) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *ExternalService) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *ExternalService) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ExternalService) GetPorts() []string {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *ExternalService) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ExternalService) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ExternalService) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ExternalService) GetForwardedPorts() []*PortForward {
+	if x != nil {
+		return x.ForwardedPorts
+	}
+	return nil
+}
+
 // ServiceInstance is one container of a service, or a service without a known container on its node.
 type ServiceInstance struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -156,7 +525,7 @@ type ServiceInstance struct {
 
 func (x *ServiceInstance) Reset() {
 	*x = ServiceInstance{}
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -168,7 +537,7 @@ func (x *ServiceInstance) String() string {
 func (*ServiceInstance) ProtoMessage() {}
 
 func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -181,7 +550,7 @@ func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceInstance.ProtoReflect.Descriptor instead.
 func (*ServiceInstance) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ServiceInstance) GetProject() string {
@@ -324,10 +693,38 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x19stellar/v1/services.proto\x12\n" +
 	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/ports.proto\"/\n" +
 	"\x13ServicesListRequest\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\tR\aproject\"y\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\"\xb2\x01\n" +
 	"\x14ServicesListResponse\x121\n" +
 	"\x05items\x18\x01 \x03(\v2\x1b.stellar.v1.ServiceInstanceR\x05items\x12.\n" +
-	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\"\x86\x05\n" +
+	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\x127\n" +
+	"\bexternal\x18\x03 \x03(\v2\x1b.stellar.v1.ExternalServiceR\bexternal\"\x91\x01\n" +
+	"\x1aServicesAddExternalRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
+	"\anetwork\x18\x03 \x01(\tR\anetwork\x12\x14\n" +
+	"\x05ports\x18\x04 \x03(\tR\x05ports\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xa9\x01\n" +
+	"\x1bServicesAddExternalResponse\x125\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.stellar.v1.ExternalServiceR\aservice\x127\n" +
+	"\breplaced\x18\x02 \x01(\v2\x1b.stellar.v1.ExternalServiceR\breplaced\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"L\n" +
+	"\x1dServicesRemoveExternalRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"W\n" +
+	"\x1eServicesRemoveExternalResponse\x125\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.stellar.v1.ExternalServiceR\aservice\"\xa1\x02\n" +
+	"\x0fExternalService\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
+	"\x05local\x18\x03 \x01(\bR\x05local\x12\x18\n" +
+	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x16\n" +
+	"\x06target\x18\x05 \x01(\tR\x06target\x12\x14\n" +
+	"\x05ports\x18\x06 \x03(\tR\x05ports\x12\x18\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\x12\x14\n" +
+	"\x05state\x18\b \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12@\n" +
+	"\x0fforwarded_ports\x18\n" +
+	" \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\"\x86\x05\n" +
 	"\x0fServiceInstance\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -348,9 +745,11 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\rexposed_ports\x18\x10 \x03(\tR\fexposedPorts\x12B\n" +
 	"\x0fpublished_ports\x18\x11 \x03(\v2\x19.stellar.v1.PublishedPortR\x0epublishedPorts\x12@\n" +
 	"\x0fforwarded_ports\x18\x12 \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\x122\n" +
-	"\aproblem\x18\x13 \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem2U\n" +
+	"\aproblem\x18\x13 \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem2\x9e\x02\n" +
 	"\bServices\x12I\n" +
-	"\x04List\x12\x1f.stellar.v1.ServicesListRequest\x1a .stellar.v1.ServicesListResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x04List\x12\x1f.stellar.v1.ServicesListRequest\x1a .stellar.v1.ServicesListResponse\x12^\n" +
+	"\vAddExternal\x12&.stellar.v1.ServicesAddExternalRequest\x1a'.stellar.v1.ServicesAddExternalResponse\x12g\n" +
+	"\x0eRemoveExternal\x12).stellar.v1.ServicesRemoveExternalRequest\x1a*.stellar.v1.ServicesRemoveExternalResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_services_proto_rawDescOnce sync.Once
@@ -364,31 +763,45 @@ func file_stellar_v1_services_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_services_proto_rawDescData
 }
 
-var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_stellar_v1_services_proto_goTypes = []any{
-	(*ServicesListRequest)(nil),   // 0: stellar.v1.ServicesListRequest
-	(*ServicesListResponse)(nil),  // 1: stellar.v1.ServicesListResponse
-	(*ServiceInstance)(nil),       // 2: stellar.v1.ServiceInstance
-	(*SilentNode)(nil),            // 3: stellar.v1.SilentNode
-	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
-	(*PublishedPort)(nil),         // 5: stellar.v1.PublishedPort
-	(*PortForward)(nil),           // 6: stellar.v1.PortForward
-	(*CheckFinding)(nil),          // 7: stellar.v1.CheckFinding
+	(*ServicesListRequest)(nil),            // 0: stellar.v1.ServicesListRequest
+	(*ServicesListResponse)(nil),           // 1: stellar.v1.ServicesListResponse
+	(*ServicesAddExternalRequest)(nil),     // 2: stellar.v1.ServicesAddExternalRequest
+	(*ServicesAddExternalResponse)(nil),    // 3: stellar.v1.ServicesAddExternalResponse
+	(*ServicesRemoveExternalRequest)(nil),  // 4: stellar.v1.ServicesRemoveExternalRequest
+	(*ServicesRemoveExternalResponse)(nil), // 5: stellar.v1.ServicesRemoveExternalResponse
+	(*ExternalService)(nil),                // 6: stellar.v1.ExternalService
+	(*ServiceInstance)(nil),                // 7: stellar.v1.ServiceInstance
+	(*SilentNode)(nil),                     // 8: stellar.v1.SilentNode
+	(*PortForward)(nil),                    // 9: stellar.v1.PortForward
+	(*timestamppb.Timestamp)(nil),          // 10: google.protobuf.Timestamp
+	(*PublishedPort)(nil),                  // 11: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),                   // 12: stellar.v1.CheckFinding
 }
 var file_stellar_v1_services_proto_depIdxs = []int32{
-	2, // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
-	3, // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
-	4, // 2: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
-	5, // 3: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
-	6, // 4: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
-	7, // 5: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
-	0, // 6: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
-	1, // 7: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7,  // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
+	8,  // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
+	6,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
+	6,  // 3: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
+	6,  // 4: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
+	6,  // 5: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
+	9,  // 6: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
+	10, // 7: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
+	11, // 8: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
+	9,  // 9: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
+	12, // 10: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
+	0,  // 11: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
+	2,  // 12: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
+	4,  // 13: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
+	1,  // 14: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
+	3,  // 15: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
+	5,  // 16: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
+	14, // [14:17] is the sub-list for method output_type
+	11, // [11:14] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_services_proto_init() }
@@ -405,7 +818,7 @@ func file_stellar_v1_services_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_services_proto_rawDesc), len(file_stellar_v1_services_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

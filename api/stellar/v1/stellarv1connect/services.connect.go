@@ -35,6 +35,10 @@ const (
 const (
 	// ServicesListProcedure is the fully-qualified name of the Services's List RPC.
 	ServicesListProcedure = "/stellar.v1.Services/List"
+	// ServicesAddExternalProcedure is the fully-qualified name of the Services's AddExternal RPC.
+	ServicesAddExternalProcedure = "/stellar.v1.Services/AddExternal"
+	// ServicesRemoveExternalProcedure is the fully-qualified name of the Services's RemoveExternal RPC.
+	ServicesRemoveExternalProcedure = "/stellar.v1.Services/RemoveExternal"
 )
 
 // ServicesClient is a client for the stellar.v1.Services service.
@@ -42,6 +46,10 @@ type ServicesClient interface {
 	// List asks the nodes for their containers. It needs no leader. If another node calls it, the answer has only
 	// the containers of the called node.
 	List(context.Context, *v1.ServicesListRequest) (*v1.ServicesListResponse, error)
+	// AddExternal makes a device or a program of this host a member of a network, or replaces its settings.
+	AddExternal(context.Context, *v1.ServicesAddExternalRequest) (*v1.ServicesAddExternalResponse, error)
+	// RemoveExternal removes an external service of this node.
+	RemoveExternal(context.Context, *v1.ServicesRemoveExternalRequest) (*v1.ServicesRemoveExternalResponse, error)
 }
 
 // NewServicesClient constructs a client for the stellar.v1.Services service. By default, it uses
@@ -61,12 +69,26 @@ func NewServicesClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(servicesMethods.ByName("List")),
 			connect.WithClientOptions(opts...),
 		),
+		addExternal: connect.NewClient[v1.ServicesAddExternalRequest, v1.ServicesAddExternalResponse](
+			httpClient,
+			baseURL+ServicesAddExternalProcedure,
+			connect.WithSchema(servicesMethods.ByName("AddExternal")),
+			connect.WithClientOptions(opts...),
+		),
+		removeExternal: connect.NewClient[v1.ServicesRemoveExternalRequest, v1.ServicesRemoveExternalResponse](
+			httpClient,
+			baseURL+ServicesRemoveExternalProcedure,
+			connect.WithSchema(servicesMethods.ByName("RemoveExternal")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // servicesClient implements ServicesClient.
 type servicesClient struct {
-	list *connect.Client[v1.ServicesListRequest, v1.ServicesListResponse]
+	list           *connect.Client[v1.ServicesListRequest, v1.ServicesListResponse]
+	addExternal    *connect.Client[v1.ServicesAddExternalRequest, v1.ServicesAddExternalResponse]
+	removeExternal *connect.Client[v1.ServicesRemoveExternalRequest, v1.ServicesRemoveExternalResponse]
 }
 
 // List calls stellar.v1.Services.List.
@@ -78,11 +100,33 @@ func (c *servicesClient) List(ctx context.Context, req *v1.ServicesListRequest) 
 	return nil, err
 }
 
+// AddExternal calls stellar.v1.Services.AddExternal.
+func (c *servicesClient) AddExternal(ctx context.Context, req *v1.ServicesAddExternalRequest) (*v1.ServicesAddExternalResponse, error) {
+	response, err := c.addExternal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RemoveExternal calls stellar.v1.Services.RemoveExternal.
+func (c *servicesClient) RemoveExternal(ctx context.Context, req *v1.ServicesRemoveExternalRequest) (*v1.ServicesRemoveExternalResponse, error) {
+	response, err := c.removeExternal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ServicesHandler is an implementation of the stellar.v1.Services service.
 type ServicesHandler interface {
 	// List asks the nodes for their containers. It needs no leader. If another node calls it, the answer has only
 	// the containers of the called node.
 	List(context.Context, *v1.ServicesListRequest) (*v1.ServicesListResponse, error)
+	// AddExternal makes a device or a program of this host a member of a network, or replaces its settings.
+	AddExternal(context.Context, *v1.ServicesAddExternalRequest) (*v1.ServicesAddExternalResponse, error)
+	// RemoveExternal removes an external service of this node.
+	RemoveExternal(context.Context, *v1.ServicesRemoveExternalRequest) (*v1.ServicesRemoveExternalResponse, error)
 }
 
 // NewServicesHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -98,10 +142,26 @@ func NewServicesHandler(svc ServicesHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(servicesMethods.ByName("List")),
 		connect.WithHandlerOptions(opts...),
 	)
+	servicesAddExternalHandler := connect.NewUnaryHandlerSimple(
+		ServicesAddExternalProcedure,
+		svc.AddExternal,
+		connect.WithSchema(servicesMethods.ByName("AddExternal")),
+		connect.WithHandlerOptions(opts...),
+	)
+	servicesRemoveExternalHandler := connect.NewUnaryHandlerSimple(
+		ServicesRemoveExternalProcedure,
+		svc.RemoveExternal,
+		connect.WithSchema(servicesMethods.ByName("RemoveExternal")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Services/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ServicesListProcedure:
 			servicesListHandler.ServeHTTP(w, r)
+		case ServicesAddExternalProcedure:
+			servicesAddExternalHandler.ServeHTTP(w, r)
+		case ServicesRemoveExternalProcedure:
+			servicesRemoveExternalHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -113,4 +173,12 @@ type UnimplementedServicesHandler struct{}
 
 func (UnimplementedServicesHandler) List(context.Context, *v1.ServicesListRequest) (*v1.ServicesListResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Services.List is not implemented"))
+}
+
+func (UnimplementedServicesHandler) AddExternal(context.Context, *v1.ServicesAddExternalRequest) (*v1.ServicesAddExternalResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Services.AddExternal is not implemented"))
+}
+
+func (UnimplementedServicesHandler) RemoveExternal(context.Context, *v1.ServicesRemoveExternalRequest) (*v1.ServicesRemoveExternalResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Services.RemoveExternal is not implemented"))
 }
