@@ -3,6 +3,8 @@ package api
 import (
 	"net/netip"
 	"strconv"
+
+	"stellar.io/stellar/ipam"
 )
 
 // PortForward forwards a port or a port range of one node to a container on any node. It serves only IPv4 clients.
@@ -11,6 +13,8 @@ type PortForward struct {
 	PublishedPort
 	Network string `json:"network"`
 	Target  string `json:"target"` // the target's DNS name in Network
+	// AllowFrom lists the clients outside the cluster that may connect. It is empty if the port has no allow-list.
+	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"`
 	// TargetNode, Container and Address identify the container that currently receives the traffic. They are zero if
 	// there is no such container.
 	TargetNode string     `json:"targetNode"`
@@ -51,6 +55,8 @@ type PortForwardSpec struct {
 	Target  string // NAME[:PORT[-PORT]][/udp]; the port defaults to the listening port
 	Network string // may be empty if the target's name exists in only one network
 	DryRun  bool   // validate the request without applying it
+	// AllowFrom replaces the port's allow-list. ipam.AllowAny removes the list, and "" keeps it.
+	AllowFrom ipam.AllowFrom
 }
 
 // PortForwardQuery selects the checks to run when listing forwarded ports.

@@ -9,29 +9,37 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// AddPortForward adds a forward and assigns its TransitPort. It is idempotent. It fails with ErrNodeNotFound if the
-// node is unknown, and with ErrInvalid if another forward uses any of the ports.
+// AddPortForward adds a forward and assigns its TransitPort. Repeating it changes only the allow-list. It fails with
+// ErrNodeNotFound if the node is unknown, and with ErrInvalid if another forward uses any of the ports.
 type AddPortForward struct {
 	ListenPort
 	Network, Target string
 	TargetPort      uint16
+	// AllowFrom replaces the port's allow-list. AllowAny removes the list, and "" keeps it. The field requires Level 6.
+	AllowFrom AllowFrom
 }
 
 func (c AddPortForward) forward() PortForward {
 	return PortForward{ListenPort: c.ListenPort, Network: c.Network, Target: c.Target, TargetPort: c.TargetPort}
 }
 
+// validate returns an error that wraps ErrInvalid.
+func (c AddPortForward) validate() error {
+	return errors.Join(asInvalid(c.forward().validate()), c.AllowFrom.validate())
+}
+
 func (c AddPortForward) apply(t *tx) Result {
-	f := c.forward()
-	if err := f.validate(); err != nil {
-		return Result{Err: asInvalid(err)}
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
 	}
+	f := c.forward()
 	if _, ok := t.byName[f.Node]; !ok {
 		return Result{Err: fmt.Errorf("%s: %w", f.Node, ErrNodeNotFound)}
 	}
 	all := t.portForwards()
 	if i := slices.IndexFunc(all, func(o PortForward) bool { return o.Overlaps(f.ListenPort) }); i >= 0 {
-		if f.TransitPort = all[i].TransitPort; f == all[i] {
+		if f.SameTarget(all[i]) {
+			t.putPortAllowFrom(f.ListenPort, c.AllowFrom)
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("%w: port %d of node %s is forwarded to %s already", ErrInvalid, max(f.Port, all[i].Port), f.Node, all[i].Target)}
@@ -40,11 +48,13 @@ func (c AddPortForward) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%w: too many forwarded ports of one protocol (maximum %d)", ErrInvalid, math.MaxUint16)}
 	}
 	t.putSetting(f.key(), f.value())
+	t.putPortAllowFrom(f.ListenPort, c.AllowFrom)
 	return Result{}
 }
 
 func (c AddPortForward) checkSizes() error {
-	return errors.Join(checkSize("node name", c.Node, maxName), checkNetworkSize(c.Network), checkSize("target name", c.Target, maxHostname))
+	return errors.Join(checkSize("node name", c.Node, maxName), checkNetworkSize(c.Network), checkSize("target name", c.Target, maxHostname),
+		c.AllowFrom.checkSize())
 }
 
 func (c AddPortForward) growth(s *State) []growth {
@@ -56,12 +66,12 @@ func (c AddPortForward) growth(s *State) []growth {
 
 func (c AddPortForward) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_AddPortForward{AddPortForward: &ipampb.AddPortForward{
-		Listen: listenPortToPB(c.ListenPort), Network: c.Network, Target: c.Target, TargetPort: uint32(c.TargetPort),
+		Listen: listenPortToPB(c.ListenPort), Network: c.Network, Target: c.Target, TargetPort: uint32(c.TargetPort), AllowFrom: string(c.AllowFrom),
 	}}}, nil
 }
 
 func addPortForwardFromPB(m *ipampb.AddPortForward) Command {
-	return AddPortForward{listenPortFromPB(m.GetListen()), m.GetNetwork(), m.GetTarget(), narrow[uint16](m.GetTargetPort())}
+	return AddPortForward{listenPortFromPB(m.GetListen()), m.GetNetwork(), m.GetTarget(), narrow[uint16](m.GetTargetPort()), AllowFrom(m.GetAllowFrom())}
 }
 
 // RemovePortForward removes the forward of exactly these ports. If there is none, it changes nothing.
@@ -71,7 +81,7 @@ func (c RemovePortForward) apply(t *tx) Result {
 	if err := c.validate(); err != nil {
 		return Result{Err: asInvalid(err)}
 	}
-	t.putSetting(c.key(), "")
+	t.removePortForward(c.ListenPort)
 	return Result{}
 }
 
@@ -79,11 +89,16 @@ func (c RemovePortForward) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_RemovePortForward{RemovePortForward: &ipampb.RemovePortForward{Listen: listenPortToPB(c.ListenPort)}}}, nil
 }
 
+func (t *tx) removePortForward(l ListenPort) {
+	t.putSetting(l.key(), "")
+	t.putSetting(l.allowFromKey(), "")
+}
+
 // removePortForwards removes all forwards that listen on the named node.
 func (t *tx) removePortForwards(node string) {
 	for _, f := range t.portForwards() {
 		if f.Node == node {
-			t.putSetting(f.key(), "")
+			t.removePortForward(f.ListenPort)
 		}
 	}
 }

@@ -86,8 +86,8 @@ func (s *State) describe() map[label]string {
 		} else if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
 			out[label{"network", network + " --discovery"}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
-			out[label{"port", f.ListenPort.describe()}] = fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
-		} else if key != SettingRelay {
+			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort))
+		} else if key != SettingRelay && !strings.HasPrefix(key, settingPortAllowFrom) {
 			out[label{"setting", key}] = value
 		}
 	}
@@ -138,6 +138,14 @@ func (l ListenPort) describe() string {
 		text = "private:" + text
 	}
 	return fmt.Sprintf("%s/%s of node %s", text, describeProtocol(l.Protocol), l.Node)
+}
+
+func (f PortForward) describeTarget(list AllowFrom) string {
+	text := fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
+	if list != "" {
+		text += ", allowed from " + string(list)
+	}
+	return text
 }
 
 func describeProtocol(protocol uint8) string {

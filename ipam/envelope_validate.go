@@ -150,7 +150,7 @@ func checkContent(c Command) error {
 	case SetPlacement:
 		return c.validate()
 	case AddPortForward:
-		return asInvalid(c.forward().validate())
+		return c.validate()
 	case RemovePortForward:
 		return asInvalid(c.validate())
 	case DownProject:

@@ -10,6 +10,8 @@ type Holdings struct {
 	At       Revision      `json:"at"`       // the revision of the replaced state
 	Networks []HeldNetwork `json:"networks"` // the networks in which the node holds a subnet
 	Revoked  []Revocation  `json:"revoked"`
+	// AllowLists holds the allow-lists of all forwarded ports.
+	AllowLists []HeldAllowList `json:"allowLists,omitempty"`
 	// Members, Clients and Grants list what the node knew before the recovery. Comparing them with the recovered state
 	// shows what the recovery has lost or brought back. They are never added to the recovered state.
 	Members map[NodeID]string   `json:"members"` // node names, excluding routers
@@ -20,7 +22,7 @@ type Holdings struct {
 // Holdings extracts a node's networks and all revocations from the state.
 func (s *State) Holdings(node NodeID) Holdings {
 	h := Holdings{
-		Node: node, At: Revision{s.cluster.Generation, s.index},
+		Node: node, At: Revision{s.cluster.Generation, s.index}, AllowLists: s.heldAllowLists(),
 		Members: map[NodeID]string{}, Clients: map[string][32]byte{}, Grants: slices.Collect(s.Grants()),
 	}
 	for own := range s.SubnetsOf(node) {
@@ -68,7 +70,7 @@ func (s *State) Holdings(node NodeID) Holdings {
 // revocations that the recovery has undone. The rest restore the node's networks and subnets. The caller must propose
 // them in this order. The result is empty if s is already up to date.
 func (h Holdings) Reclaim(s *State) (commands []Command) {
-	for _, r := range slices.Concat(h.Revoked, h.inferRevocations(s)) {
+	for _, r := range slices.Concat(h.Revoked, h.inferRevocations(s), h.widenedPorts(s)) {
 		if c := (ReportRevoked{h.Node, r}); c.changesState(s) {
 			commands = append(commands, c)
 		}

@@ -42,6 +42,15 @@ type PortForward struct {
 	// TransitPort is the start of the port range that forwarded packets use between the two nodes. AddPortForward
 	// assigns it, so that the ranges of one protocol never overlap.
 	TransitPort uint16 `json:"transitPort"`
+	// AllowFrom lists the clients outside the cluster that the listening node admits. It is empty if the port admits
+	// every client, and is never AllowAny.
+	AllowFrom AllowFrom `json:"allowFrom,omitempty"`
+}
+
+// SameTarget reports whether f and o forward the same ports to the same target.
+func (f PortForward) SameTarget(o PortForward) bool {
+	f.TransitPort, f.AllowFrom = o.TransitPort, o.AllowFrom
+	return f == o
 }
 
 // Overlaps reports whether one packet could match both ranges.
@@ -129,6 +138,7 @@ func (t *tables) portForwards() (all []PortForward) {
 			break
 		}
 		f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
+		f.AllowFrom = t.portAllowFrom(f.ListenPort)
 		all = append(all, f)
 	}
 	revision := func(f PortForward) Revision { return t.revision(object{kindSetting, f.key()}) }

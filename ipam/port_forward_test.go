@@ -11,7 +11,7 @@ func listenPort(node int, port, count uint16) ListenPort {
 }
 
 func forwardCmd(node int, port, count uint16) AddPortForward {
-	return AddPortForward{listenPort(node, port, count), "code", "git", 22}
+	return AddPortForward{listenPort(node, port, count), "code", "git", 22, ""}
 }
 
 // forwardRows describes the forwards, the oldest first.

@@ -135,6 +135,9 @@ func (t *tables) checkStoredSetting(key, value string) error {
 	if strings.HasPrefix(key, settingPort) {
 		return t.checkPortSetting(key, value)
 	}
+	if strings.HasPrefix(key, settingPortAllowFrom) {
+		return t.checkPortAllowFromSetting(key, value)
+	}
 	if network, ok := strings.CutPrefix(key, settingDocker); ok && plainText(network, maxHostname) && (value == "" || value == "true") {
 		return nil
 	}

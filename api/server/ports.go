@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
 )
 
 // Ports is an optional interface of a Backend. A Backend without it lists no forwarded ports, and refuses to add any.
@@ -42,7 +44,8 @@ func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*s
 		return nil, rpc.Error(err)
 	}
 	if !m.GetDryRun() {
-		h.audit(ctx, "port forwarded on request", "node", f.Node, "port", f.Listen(), "network", f.Network, "target", f.Destination())
+		h.audit(ctx, "port forwarded on request", "node", f.Node, "port", f.Listen(), "network", f.Network, "target", f.Destination(),
+			"allowFrom", cmp.Or(f.AllowFrom, ipam.AllowAny))
 	}
 	return &stellarv1.PortsAddResponse{Port: wire.FromPortForward(f)}, nil
 }

@@ -3676,6 +3676,7 @@ type AddPortForward struct {
 	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
 	Target        string                 `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	TargetPort    uint32                 `protobuf:"varint,4,opt,name=target_port,json=targetPort,proto3" json:"target_port,omitempty"`
+	AllowFrom     string                 `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3736,6 +3737,13 @@ func (x *AddPortForward) GetTargetPort() uint32 {
 		return x.TargetPort
 	}
 	return 0
+}
+
+func (x *AddPortForward) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type RemovePortForward struct {
@@ -4719,13 +4727,15 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\fR\aaddress\x12\x18\n" +
 	"\aprivate\x18\x04 \x01(\bR\aprivate\x12\x12\n" +
 	"\x04port\x18\x05 \x01(\rR\x04port\x12\x14\n" +
-	"\x05count\x18\x06 \x01(\rR\x05count\"\x98\x01\n" +
+	"\x05count\x18\x06 \x01(\rR\x05count\"\xb7\x01\n" +
 	"\x0eAddPortForward\x123\n" +
 	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\tR\x06target\x12\x1f\n" +
 	"\vtarget_port\x18\x04 \x01(\rR\n" +
-	"targetPort\"H\n" +
+	"targetPort\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x05 \x01(\tR\tallowFrom\"H\n" +
 	"\x11RemovePortForward\x123\n" +
 	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\"[\n" +
 	"\x05Grant\x12\x12\n" +

@@ -3,13 +3,14 @@ package wire
 import (
 	"stellar.io/stellar/api"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
 )
 
 // FromPortForward converts a forwarded port to its protobuf message.
 func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	m := &stellarv1.PortForward{
 		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
-		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path,
+		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path, AllowFrom: text(string(f.AllowFrom)),
 	}
 	if f.Problem != nil {
 		m.Problem = fromFinding(*f.Problem)
@@ -24,7 +25,7 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	f := api.PortForward{
 		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
-		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(),
+		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
 	}
 	if m.GetProblem() != nil {
 		f.Problem = new(toFinding(m.GetProblem()))
@@ -37,12 +38,16 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 
 // FromPortForwardSpec encodes the request of Ports.Add.
 func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
-	return &stellarv1.PortsAddRequest{Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun}
+	return &stellarv1.PortsAddRequest{
+		Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun, AllowFrom: text(string(s.AllowFrom)),
+	}
 }
 
 // ToPortForwardSpec decodes the request of Ports.Add.
 func ToPortForwardSpec(m *stellarv1.PortsAddRequest) api.PortForwardSpec {
-	return api.PortForwardSpec{Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun()}
+	return api.PortForwardSpec{
+		Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+	}
 }
 
 // FromPortForwardQuery encodes the request of Ports.List.

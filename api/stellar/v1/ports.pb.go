@@ -32,7 +32,10 @@ type PortsAddRequest struct {
 	// Of the target; empty: the only one that has the name.
 	Network string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
 	// Only check whether the port would be accepted.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The clients outside the cluster that may connect; any: all; empty: the port keeps its list. An older agent
+	// ignores this field, so first check that the answer to a dry run has the list.
+	AllowFrom     string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +103,13 @@ func (x *PortsAddRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *PortsAddRequest) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type PortsAddResponse struct {
@@ -368,7 +378,9 @@ type PortForward struct {
 	// Why the port does not answer; missing: nothing is known against it.
 	Problem *CheckFinding `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Only in the answer to Add: unrelated containers have the name of the target.
-	Warning       *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
+	Warning *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The clients outside the cluster that may connect; empty: all.
+	AllowFrom     string `protobuf:"bytes,11,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,18 +485,27 @@ func (x *PortForward) GetWarning() *CheckFinding {
 	return nil
 }
 
+func (x *PortForward) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
+}
+
 var File_stellar_v1_ports_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/ports.proto\x12\n" +
-	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\"\x84\x01\n" +
+	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\"\xa3\x01\n" +
 	"\x0fPortsAddRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\tR\x06target\x12\x18\n" +
 	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"?\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\"?\n" +
 	"\x10PortsAddResponse\x12+\n" +
 	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"V\n" +
 	"\x10PortsListRequest\x12\x14\n" +
@@ -497,7 +518,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\"B\n" +
 	"\x13PortsRemoveResponse\x12+\n" +
-	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xd7\x02\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xf6\x02\n" +
 	"\vPortForward\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\x04port\x18\x02 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x18\n" +
@@ -510,7 +531,9 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04path\x18\b \x01(\tR\x04path\x122\n" +
 	"\aproblem\x18\t \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem\x122\n" +
 	"\awarning\x18\n" +
-	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning2\xd9\x01\n" +
+	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\v \x01(\tR\tallowFrom2\xd9\x01\n" +
 	"\x05Ports\x12@\n" +
 	"\x03Add\x12\x1b.stellar.v1.PortsAddRequest\x1a\x1c.stellar.v1.PortsAddResponse\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.PortsListRequest\x1a\x1d.stellar.v1.PortsListResponse\x12I\n" +
