@@ -157,7 +157,7 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	if revision == 0 || revision != c.shared.docker.Revision {
 		return false
 	}
-	if c.shared.resolvConf.State == ResolvConfFailed || c.shared.mountTimedOut {
+	if c.shared.resolvConf.State == ResolvConfFailed {
 		return false
 	}
 	return !slices.ContainsFunc(c.current(), func(r *record) bool {

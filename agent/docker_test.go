@@ -47,7 +47,6 @@ func TestListingSkipsUnchangedDocker(t *testing.T) {
 		docker                                  dockerstate.Container
 		revision                                uint64
 		unattached, disturbed, noFiles, inspect bool
-		mountTimedOut                           bool
 	}{
 		{name: "unchanged on a bridge", docker: bridged, revision: 7},
 		{name: "unchanged with a label", docker: labelled, revision: 7},
@@ -57,7 +56,6 @@ func TestListingSkipsUnchangedDocker(t *testing.T) {
 		{name: "its label is refused", docker: refused, revision: 7, unattached: true, inspect: true},
 		{name: "its link or route has changed", docker: bridged, revision: 7, disturbed: true, inspect: true},
 		{name: "the DNS server has not answered", docker: bridged, revision: 7, noFiles: true, inspect: true},
-		{name: "a mount has timed out", docker: labelled, revision: 7, mountTimedOut: true, inspect: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +75,6 @@ func TestListingSkipsUnchangedDocker(t *testing.T) {
 				if tt.noFiles {
 					b.a.container(subject{Key: x.Key}).shared.resolvConf.State = ResolvConfFailed
 				}
-				b.a.container(subject{Key: x.Key}).shared.mountTimedOut = tt.mountTimedOut
 				before, listing := b.c.looked(x.Key), b.c.list()
 				listing.DockerRevision = tt.revision
 				b.a.Synced(listing)

@@ -20,6 +20,8 @@ type mounter struct {
 	c     *container
 	task  *task
 	hint  hint
+
+	timedOut bool // The last mount of this pass has timed out, so the queue must retry the container.
 }
 
 // mountKey holds the values that determine a container's resolv.conf and hosts. The agent does not mount the files
@@ -101,14 +103,14 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 		}
 		conf = ResolvConf{State: ResolvConfFailed, Reason: err.Error()}
 	}
-	if !errors.Is(err, context.DeadlineExceeded) {
-		m.c.mounted = now // After a timeout the key stays unchanged, so that the next pass tries again.
+	m.c.mounted, m.timedOut = now, errors.Is(err, context.DeadlineExceeded)
+	if m.timedOut {
+		m.c.mounted = mountKey{} // The state of the files is unknown, so the next pass must mount them again.
 	}
 	if proc.Exited() {
 		return true
 	}
 	m.noteFiles(files, conf)
-	m.noteTimeout(errors.Is(err, context.DeadlineExceeded))
 	switch {
 	case conf.State == ResolvConfFailed:
 		m.agent.log.Warn("container keeps its own resolv.conf and hosts", "container", m.c.Key, "err", conf.Reason)
@@ -116,14 +118,6 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 		m.agent.log.Warn("container keeps its own hosts", "container", m.c.Key, "err", err)
 	}
 	return true
-}
-
-// noteTimeout records whether mounting resolv.conf and hosts has timed out. For a Docker container, a timeout makes the
-// agent retry the mount when it next lists all containers (see dockerUnchanged).
-func (m *mounter) noteTimeout(timedOut bool) {
-	m.agent.mu.Lock()
-	defer m.agent.mu.Unlock()
-	m.c.shared.mountTimedOut = timedOut
 }
 
 // noteFiles stores the result of mounting resolv.conf and hosts, so that other workers and the endpoint's status can

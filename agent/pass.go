@@ -69,7 +69,7 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	if p.inspector.fresh {
 		(&restarter{a, p.c}).update(ctx)
 	}
-	return err != nil
+	return err != nil || p.files.timedOut
 }
 
 // errUnknown is returned when a pass cannot yet determine the container's state. The queue retries the container with backoff.

@@ -83,29 +83,28 @@ type container struct {
 // containerShared is the part of a container that other goroutines use, under Agent.mu. Only the
 // container's worker writes it, except for changed and repairs, so the worker reads it without the lock.
 type containerShared struct {
-	records       []*record     // the current ones in the order of their networks, then the former ones
-	more          int           // how many current records follow the first
-	files         *mountedFiles // nil: it has none of ours
-	withdrawn     withdrawal    // what was taken from its files with its last endpoint
-	resolvConf    ResolvConf
-	ended         uint64        // the last pass that has ended
-	changed       chan struct{} // closed when a pass ends; nil: nobody waits
-	created       time.Time
-	inherited     int64 // Owner.Created of the earlier run whose leases a Docker container uses, or 0
-	labels        map[string]string
-	networkOf     string // choice.networkOf, for other containers' passes
-	name          string // what nerdctl or Docker calls the container
-	taskPID       int
-	mountTimedOut bool                   // the last mount of resolv.conf or hosts has timed out
-	restarting    bool                   // a goroutine restarts the sidecar; it writes this and restartErr
-	restartErr    error                  // of the last restart of a sidecar that should run
-	byAgent       bool                   // the agent restarts this sidecar
-	hasPolicy     bool                   // it would, if the sidecar were not stopped
-	gone          bool                   // containerd has no such container; its endpoint lasts while a sidecar is in the namespace
-	docker        *dockerstate.Container // nil: it is not Docker's
-	evaluated     *evaluation            // nil: not inspected yet
-	repairs       *rate.Limiter          // of link repairs; nil before the first
-	unplaced      bool                   // its compose service was not recorded for this node at the last inspection
+	records    []*record     // the current ones in the order of their networks, then the former ones
+	more       int           // how many current records follow the first
+	files      *mountedFiles // nil: it has none of ours
+	withdrawn  withdrawal    // what was taken from its files with its last endpoint
+	resolvConf ResolvConf
+	ended      uint64        // the last pass that has ended
+	changed    chan struct{} // closed when a pass ends; nil: nobody waits
+	created    time.Time
+	inherited  int64 // Owner.Created of the earlier run whose leases a Docker container uses, or 0
+	labels     map[string]string
+	networkOf  string // choice.networkOf, for other containers' passes
+	name       string // what nerdctl or Docker calls the container
+	taskPID    int
+	restarting bool                   // a goroutine restarts the sidecar; it writes this and restartErr
+	restartErr error                  // of the last restart of a sidecar that should run
+	byAgent    bool                   // the agent restarts this sidecar
+	hasPolicy  bool                   // it would, if the sidecar were not stopped
+	gone       bool                   // containerd has no such container; its endpoint lasts while a sidecar is in the namespace
+	docker     *dockerstate.Container // nil: it is not Docker's
+	evaluated  *evaluation            // nil: not inspected yet
+	repairs    *rate.Limiter          // of link repairs; nil before the first
+	unplaced   bool                   // its compose service was not recorded for this node at the last inspection
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

@@ -23,6 +23,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -104,6 +105,8 @@ type Mounter struct {
 	blanks chan blank
 	broken atomic.Pointer[error] // why there are no blanks
 	busy   chan struct{}         // bounds the threads that a hanging root keeps
+	// working maps a PID to a channel that is closed when the current work for that process ends.
+	working sync.Map
 }
 
 // maxBusy bounds how many containers are served at once.
@@ -136,15 +139,7 @@ func (m *Mounter) Withdraw(ctx context.Context, c Container, unmount bool) error
 
 // inRoot opens the container's root for work, which may hang with the container's file system.
 func (m *Mounter) inRoot(ctx context.Context, c Container, work func(context.Context, root) (Outcome, error)) (Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, mountTime)
-	defer cancel()
-	select {
-	case m.busy <- struct{}{}:
-	case <-ctx.Done():
-		return Failed, ctx.Err()
-	}
-	return chans.Await(ctx, func() (Outcome, error) {
-		defer func() { <-m.busy }()
+	return m.bounded(ctx, c.PID, func(ctx context.Context) (Outcome, error) {
 		r, err := openRoot(c.PID)
 		defer r.close()
 		if c.Exited != nil && c.Exited() {
@@ -155,4 +150,44 @@ func (m *Mounter) inRoot(ctx context.Context, c Container, work func(context.Con
 		}
 		return work(ctx, r)
 	})
+}
+
+// bounded runs work for a process, and waits for mountTime at most. Work that hangs keeps its thread, so later work for
+// the same process first waits for it. Otherwise the retries for one container could take all threads.
+func (m *Mounter) bounded(ctx context.Context, pid int, work func(context.Context) (Outcome, error)) (Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, mountTime)
+	defer cancel()
+	unlock, err := m.lockProcess(ctx, pid)
+	if err != nil {
+		return Failed, err
+	}
+	select {
+	case m.busy <- struct{}{}:
+	case <-ctx.Done():
+		unlock()
+		return Failed, ctx.Err()
+	}
+	return chans.Await(ctx, func() (Outcome, error) {
+		defer unlock()
+		defer func() { <-m.busy }()
+		return work(ctx)
+	})
+}
+
+// lockProcess waits until no other call works for the process, or until ctx ends.
+func (m *Mounter) lockProcess(ctx context.Context, pid int) (unlock func(), err error) {
+	done := make(chan struct{})
+	for {
+		earlier, isLocked := m.working.LoadOrStore(pid, done)
+		if !isLocked {
+			break
+		}
+		if !chans.Wait(ctx, earlier.(chan struct{})) {
+			return nil, ctx.Err()
+		}
+	}
+	return func() {
+		m.working.Delete(pid)
+		close(done)
+	}, nil
 }
