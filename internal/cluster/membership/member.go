@@ -152,7 +152,8 @@ func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standi
 	listed := !c.Raft || n.InRaft(c.Node) // Followers are never in Raft's configuration.
 	n.Store.View(func(s *ipam.State) {
 		out.Index, out.Membership = s.Index(), peerapi.Unknown
-		out.Generation, _ = s.Generation()
+		cluster, _ := s.Cluster()
+		out.Generation, out.Life = cluster.Generation, cluster.Life
 		m, ok := s.Node(c.Node)
 		switch {
 		case ok && m.Removed:

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -79,4 +82,38 @@ func TestRecoverRefusesAFollower(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("with the CA's key")
+}
+
+// TestRivalRecoveryKeepsTheFence checks that a node learns the whole incarnation from a recovered peer. With the
+// generation alone, any other recovery to that generation would lift the node's fence.
+func TestRivalRecoveryKeepsTheFence(t *testing.T) { lone.Simulate(t, testRivalRecoveryKeepsTheFence) }
+
+func testRivalRecoveryKeepsTheFence(t *testing.T) {
+	recovered := func() testMember {
+		n := loneNode(t)
+		_, stop := runStore(t, n)
+		stop()
+		if err := n.CreateCA("0123456789abcdef0123456789abcdef"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Recover(t.Context(), *n.Config(), false); err != nil {
+			t.Fatal(err)
+		}
+		p, _ := runStore(t, n)
+		return p
+	}
+	winner, loser := recovered(), recovered()
+	if winner.Incarnation().Compare(loser.Incarnation()) < 0 {
+		winner, loser = loser, winner
+	}
+	answer, err := winner.WhoAmI(t.Context(), peerapi.Caller{Node: loser.Member.Identity().ID, Raft: true})
+	since, verdict := evaluateAnswer(answer, err, membership.Incarnation{Generation: 1})
+	if since != winner.Incarnation() || !errors.Is(verdict, membership.ErrLeftBehind) {
+		t.Errorf("left behind since %s (%v), want %s", since, verdict, winner.Incarnation())
+	}
+	loser.SetFence(verdict, since)
+	loser.Unfence()
+	if !errors.Is(loser.Fenced(), membership.ErrLeftBehind) {
+		t.Errorf("incarnation %s has lifted the fence of %s", loser.Incarnation(), winner.Incarnation())
+	}
 }
