@@ -60,8 +60,9 @@ func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
 // FindJoiner returns the address at which a joining machine can be dialled, or "" if the machine is unreachable. The
 // machine identifies itself by replying with the given nonce.
 //
-// FindJoiner tries both the address that the machine claims and the source IP of its join request. For IPv6, the caller
-// passes only the /64 prefix of the source. That is enough to detect a NAT, but usually not to reach the machine.
+// FindJoiner tries both the address that the machine claims and the source IP of its join request. A member of an
+// earlier release passes on only the /64 prefix of an IPv6 source. That is enough to detect a NAT, but not to reach the
+// machine.
 //
 // A machine that is wrongly found unreachable cannot join Raft. The timeout is therefore longer if the machine joins as
 // a server and shows no sign of a NAT.

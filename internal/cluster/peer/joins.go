@@ -43,11 +43,11 @@ func (p *Port) EnterJoin(ctx context.Context, from netip.Addr) (forgive func(), 
 	return func() { p.asked.refund(who, time.Now()) }, nil
 }
 
-// JoinerOf returns the address that a request to join came from, as far as limits go; the
-// zero value for a request that did not come from a joining machine itself.
+// JoinerOf returns the source address of a request to join, without an IPv6 zone. It returns the zero value for a
+// request that did not come from a joining machine itself.
 func JoinerOf(ctx context.Context) netip.Addr {
 	if c, ok := ctx.Value(callerKey{}).(*conn); ok && c.peer.Protocol == Join {
-		return c.from
+		return remoteAddr(c.raw).Addr().WithZone("")
 	}
 	return netip.Addr{}
 }

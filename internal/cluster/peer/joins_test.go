@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net/http"
 	"net/netip"
@@ -110,6 +111,21 @@ func TestJoinHeaderLimit(t *testing.T) {
 	if resp, err := c.Do(r); err == nil {
 		if resp.Body.Close(); resp.StatusCode == http.StatusOK {
 			t.Error("it was taken")
+		}
+	}
+}
+
+// TestJoinerOf checks that the dial-back gets the joiner's whole address, although the limits count IPv6 by /64.
+func TestJoinerOf(t *testing.T) {
+	t.Parallel()
+	for source, want := range map[string]string{
+		"2001:db8::5":      "2001:db8::5",
+		"::ffff:192.0.2.1": "192.0.2.1",
+		"fe80::5%eth0":     "fe80::5",
+	} {
+		c := newConn(nil, &fakeConn{from: source}, Peer{Protocol: Join}, &registry{})
+		if got := JoinerOf(context.WithValue(t.Context(), callerKey{}, c)); got.String() != want {
+			t.Errorf("the joiner at %s is dialled at %s, want %s", source, got, want)
 		}
 	}
 }
