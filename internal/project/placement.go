@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -86,12 +87,19 @@ func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []ap
 		}
 		holders[key{sub.Node, n.Project.Name}] = n.Project.Name != ""
 		for l, service := range s.Services(sub.SubnetKey) {
-			if k := (key{sub.Node, s.LeaseNames(l).Project}); k.project != "" {
-				p := all[k]
-				p.Running, p.Networks = append(p.Running, service.Name), append(p.Networks, n.Name)
-				if all[k] = p; k.project != n.Project.Name {
-					guests[key{sub.Node, n.Project.Name}] = true
-				}
+			names := s.LeaseNames(l)
+			if names.Project == "" {
+				continue
+			}
+			k := key{sub.Node, names.Project}
+			p := all[k]
+			p.Running, p.Networks = append(p.Running, service.Name), append(p.Networks, n.Name)
+			if !p.Recorded && !isOneOff(service.Name, cmp.Or(names.Primary, l.Hostname)) {
+				p.Services = sortedSet(append(p.Services, service.Name))
+			}
+			all[k] = p
+			if k.project != n.Project.Name {
+				guests[key{sub.Node, n.Project.Name}] = true
 			}
 		}
 	}
@@ -105,14 +113,22 @@ func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []ap
 		node, _ := s.Node(k.node)
 		p.Project, p.Node, p.Local = k.project, cmp.Or(node.Name, p.Node), k.node == self
 		p.Running, p.Networks = slices.Compact(slices.Sorted(slices.Values(p.Running))), slices.Compact(slices.Sorted(slices.Values(p.Networks)))
-		if !p.Recorded {
-			// Names that end in "-run" belong to one-off containers.
-			p.Services = slices.DeleteFunc(slices.Clone(p.Running), func(name string) bool { return strings.HasSuffix(name, "-run") })
-		}
 		list = append(list, p)
 	}
 	slices.SortFunc(list, func(a, b api.Placement) int {
 		return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Node, b.Node))
 	})
 	return list
+}
+
+// oneOffName matches the name that compose generates for a container of `compose run`.
+var oneOffName = regexp.MustCompile(`-run-[0-9a-f]{12}$`)
+
+// isOneOff reports whether a lease belongs to a container of `stellar compose run`. Such a container of the service web
+// announces the service web-run. A compose file may define that name too, so the container's name must also match.
+//
+// A container of `compose run --name` therefore counts as a service. That error is the safe one, because another
+// machine would adopt a service that is missing from the list.
+func isOneOff(service, container string) bool {
+	return strings.HasSuffix(service, "-run") && oneOffName.MatchString(container)
 }
