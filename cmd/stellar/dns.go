@@ -61,9 +61,9 @@ func (a *app) dnsLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List DNS names", Args: cobra.NoArgs,
 		Long: "STATE is \"answered\", or the reason why the address is left out of answers: \"not ready\",\n" +
-			"\"machine does not answer\" or \"hidden by local container\". The last means that a container\n" +
-			"of this machine, which may be stopped, has the name in a connected network. A shared name\n" +
-			"belongs to several containers and resolves to all of them.",
+			"\"draining\", \"machine does not answer\" or \"hidden by local container\". The last means that a\n" +
+			"container of this machine, which may be stopped, has the name in a connected network.\n" +
+			"A shared name belongs to several containers and resolves to all of them.",
 	}
 	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
 		cl, err := a.names()

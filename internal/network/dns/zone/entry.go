@@ -17,8 +17,8 @@ type Entry struct {
 	// Source is the origin of the name: "host", "service", "machine" or "record".
 	Source    string `json:"source"`
 	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
-	// State is "answered", or the reason why DNS answers omit the entry: "not ready", "machine does not answer" or
-	// StateHidden.
+	// State is "answered", or the reason why DNS answers omit the entry: "not ready", "machine does not answer",
+	// "draining" or StateHidden.
 	State string `json:"state"`
 	// Shared is true if this host name resolves to several containers.
 	Shared bool `json:"shared,omitempty"`
@@ -96,12 +96,10 @@ func omittedState(rank Rank) string {
 	switch rank {
 	case RankDead, RankUnreachable:
 		return "machine does not answer"
-	case RankUnhealthy, RankNotReady:
-		return "not ready"
+	case RankDraining:
+		return "draining"
 	default:
-		// The replica is omitted because its machine is draining. Entry.State has no value for that case, so the
-		// listing shows the replica like any healthy replica.
-		return answered
+		return "not ready"
 	}
 }
 

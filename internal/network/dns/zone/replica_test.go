@@ -26,6 +26,8 @@ func TestReplicaChoice(t *testing.T) {
 		{"unreachable", "unhealthy", second},
 		{"unreachable", "dead", first},
 		{"draining", "unhealthy", first},
+		{"draining", "healthy", second},
+		{"draining", "draining", both},
 		{"label-fails", "stopped", ""},
 		{"label-fails dead", "stopped", ""},
 		{"label-fails", "unhealthy", second},
