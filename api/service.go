@@ -86,6 +86,9 @@ type ServiceList struct {
 	// Silent lists the nodes that did not report their services, because they are unreachable or run an old release.
 	// Their services appear in Items with the state ServiceUnknown.
 	Silent []SilentNode `json:"silent,omitempty"`
+	// DockerContainers lists all of the answering node's Docker containers. Of other nodes, it lists the containers in
+	// a network whose name a Stellar network has, and the rest of their projects.
+	DockerContainers []ContainerNetworks `json:"-"`
 	// External lists the external services, sorted by name and node. It is empty if the request names a project.
 	External []ExternalService `json:"external,omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
 	return &stellarv1.ServicesListResponse{
 		Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent), External: Each(l.External, FromExternalService),
+		DockerContainers: Each(l.DockerContainers, fromContainerNetworks),
 	}
 }
 
@@ -16,6 +17,7 @@ func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
 func ToServiceList(m *stellarv1.ServicesListResponse) api.ServiceList {
 	return api.ServiceList{
 		Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent), External: Each(m.GetExternal(), ToExternalService),
+		DockerContainers: Each(m.GetDockerContainers(), toContainerNetworks),
 	}
 }
 
@@ -46,4 +48,20 @@ func toServiceInstance(m *stellarv1.ServiceInstance) api.ServiceInstance {
 		s.Problem = new(toFinding(m.GetProblem()))
 	}
 	return s
+}
+
+func fromContainerNetworks(c api.ContainerNetworks) *stellarv1.ContainerNetworks {
+	return &stellarv1.ContainerNetworks{
+		Node: text(c.Node), Local: c.Local, Name: text(c.Name), Namespace: text(c.Namespace), Container: text(c.Container),
+		Project: text(c.Project), Service: text(c.Service), Running: c.Running, OptedOut: c.OptedOut,
+		Networks: Each(c.Networks, text), PlainNetworks: Each(c.PlainNetworks, text),
+	}
+}
+
+func toContainerNetworks(m *stellarv1.ContainerNetworks) api.ContainerNetworks {
+	return api.ContainerNetworks{
+		Node: m.GetNode(), Local: m.GetLocal(), Name: m.GetName(), Namespace: m.GetNamespace(), Container: m.GetContainer(),
+		Project: m.GetProject(), Service: m.GetService(), Running: m.GetRunning(), OptedOut: m.GetOptedOut(),
+		Networks: Each(m.GetNetworks(), text), PlainNetworks: Each(m.GetPlainNetworks(), text),
+	}
 }

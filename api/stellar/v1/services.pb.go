@@ -73,9 +73,11 @@ type ServicesListResponse struct {
 	// The nodes that are unreachable or too old to report. Their services have the state unknown.
 	Silent []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
 	// Only if the request names no project.
-	External      []*ExternalService `protobuf:"bytes,3,rep,name=external,proto3" json:"external,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	External []*ExternalService `protobuf:"bytes,3,rep,name=external,proto3" json:"external,omitempty"`
+	// Docker's containers with their networks. Earlier releases omit them.
+	DockerContainers []*ContainerNetworks `protobuf:"bytes,4,rep,name=docker_containers,json=dockerContainers,proto3" json:"docker_containers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ServicesListResponse) Reset() {
@@ -129,6 +131,141 @@ func (x *ServicesListResponse) GetExternal() []*ExternalService {
 	return nil
 }
 
+func (x *ServicesListResponse) GetDockerContainers() []*ContainerNetworks {
+	if x != nil {
+		return x.DockerContainers
+	}
+	return nil
+}
+
+// ContainerNetworks describes a container by the networks that it belongs to.
+type ContainerNetworks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The container is on the node that answers.
+	Local     bool   `protobuf:"varint,2,opt,name=local,proto3" json:"local,omitempty"`
+	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Namespace string `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Container string `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`
+	Project   string `protobuf:"bytes,6,opt,name=project,proto3" json:"project,omitempty"`
+	Service   string `protobuf:"bytes,7,opt,name=service,proto3" json:"service,omitempty"`
+	Running   bool   `protobuf:"varint,8,opt,name=running,proto3" json:"running,omitempty"`
+	// A label keeps the container out of all Stellar networks.
+	OptedOut bool     `protobuf:"varint,9,opt,name=opted_out,json=optedOut,proto3" json:"opted_out,omitempty"`
+	Networks []string `protobuf:"bytes,10,rep,name=networks,proto3" json:"networks,omitempty"`
+	// Its Docker networks that are neither connected nor managed.
+	PlainNetworks []string `protobuf:"bytes,11,rep,name=plain_networks,json=plainNetworks,proto3" json:"plain_networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainerNetworks) Reset() {
+	*x = ContainerNetworks{}
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainerNetworks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainerNetworks) ProtoMessage() {}
+
+func (x *ContainerNetworks) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainerNetworks.ProtoReflect.Descriptor instead.
+func (*ContainerNetworks) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ContainerNetworks) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *ContainerNetworks) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetContainer() string {
+	if x != nil {
+		return x.Container
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *ContainerNetworks) GetOptedOut() bool {
+	if x != nil {
+		return x.OptedOut
+	}
+	return false
+}
+
+func (x *ContainerNetworks) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *ContainerNetworks) GetPlainNetworks() []string {
+	if x != nil {
+		return x.PlainNetworks
+	}
+	return nil
+}
+
 type ServicesAddExternalRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -145,7 +282,7 @@ type ServicesAddExternalRequest struct {
 
 func (x *ServicesAddExternalRequest) Reset() {
 	*x = ServicesAddExternalRequest{}
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -157,7 +294,7 @@ func (x *ServicesAddExternalRequest) String() string {
 func (*ServicesAddExternalRequest) ProtoMessage() {}
 
 func (x *ServicesAddExternalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -170,7 +307,7 @@ func (x *ServicesAddExternalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesAddExternalRequest.ProtoReflect.Descriptor instead.
 func (*ServicesAddExternalRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ServicesAddExternalRequest) GetName() string {
@@ -220,7 +357,7 @@ type ServicesAddExternalResponse struct {
 
 func (x *ServicesAddExternalResponse) Reset() {
 	*x = ServicesAddExternalResponse{}
-	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +369,7 @@ func (x *ServicesAddExternalResponse) String() string {
 func (*ServicesAddExternalResponse) ProtoMessage() {}
 
 func (x *ServicesAddExternalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +382,7 @@ func (x *ServicesAddExternalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesAddExternalResponse.ProtoReflect.Descriptor instead.
 func (*ServicesAddExternalResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{3}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ServicesAddExternalResponse) GetService() *ExternalService {
@@ -280,7 +417,7 @@ type ServicesRemoveExternalRequest struct {
 
 func (x *ServicesRemoveExternalRequest) Reset() {
 	*x = ServicesRemoveExternalRequest{}
-	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +429,7 @@ func (x *ServicesRemoveExternalRequest) String() string {
 func (*ServicesRemoveExternalRequest) ProtoMessage() {}
 
 func (x *ServicesRemoveExternalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +442,7 @@ func (x *ServicesRemoveExternalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesRemoveExternalRequest.ProtoReflect.Descriptor instead.
 func (*ServicesRemoveExternalRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{4}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ServicesRemoveExternalRequest) GetName() string {
@@ -331,7 +468,7 @@ type ServicesRemoveExternalResponse struct {
 
 func (x *ServicesRemoveExternalResponse) Reset() {
 	*x = ServicesRemoveExternalResponse{}
-	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +480,7 @@ func (x *ServicesRemoveExternalResponse) String() string {
 func (*ServicesRemoveExternalResponse) ProtoMessage() {}
 
 func (x *ServicesRemoveExternalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +493,7 @@ func (x *ServicesRemoveExternalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesRemoveExternalResponse.ProtoReflect.Descriptor instead.
 func (*ServicesRemoveExternalResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{5}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ServicesRemoveExternalResponse) GetService() *ExternalService {
@@ -391,7 +528,7 @@ type ExternalService struct {
 
 func (x *ExternalService) Reset() {
 	*x = ExternalService{}
-	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -403,7 +540,7 @@ func (x *ExternalService) String() string {
 func (*ExternalService) ProtoMessage() {}
 
 func (x *ExternalService) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -416,7 +553,7 @@ func (x *ExternalService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExternalService.ProtoReflect.Descriptor instead.
 func (*ExternalService) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{6}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExternalService) GetName() string {
@@ -525,7 +662,7 @@ type ServiceInstance struct {
 
 func (x *ServiceInstance) Reset() {
 	*x = ServiceInstance{}
-	mi := &file_stellar_v1_services_proto_msgTypes[7]
+	mi := &file_stellar_v1_services_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +674,7 @@ func (x *ServiceInstance) String() string {
 func (*ServiceInstance) ProtoMessage() {}
 
 func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[7]
+	mi := &file_stellar_v1_services_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +687,7 @@ func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceInstance.ProtoReflect.Descriptor instead.
 func (*ServiceInstance) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ServiceInstance) GetProject() string {
@@ -693,11 +830,25 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x19stellar/v1/services.proto\x12\n" +
 	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/ports.proto\"/\n" +
 	"\x13ServicesListRequest\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\tR\aproject\"\xb2\x01\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\"\xfe\x01\n" +
 	"\x14ServicesListResponse\x121\n" +
 	"\x05items\x18\x01 \x03(\v2\x1b.stellar.v1.ServiceInstanceR\x05items\x12.\n" +
 	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\x127\n" +
-	"\bexternal\x18\x03 \x03(\v2\x1b.stellar.v1.ExternalServiceR\bexternal\"\x91\x01\n" +
+	"\bexternal\x18\x03 \x03(\v2\x1b.stellar.v1.ExternalServiceR\bexternal\x12J\n" +
+	"\x11docker_containers\x18\x04 \x03(\v2\x1d.stellar.v1.ContainerNetworksR\x10dockerContainers\"\xbb\x02\n" +
+	"\x11ContainerNetworks\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05local\x18\x02 \x01(\bR\x05local\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1c\n" +
+	"\tnamespace\x18\x04 \x01(\tR\tnamespace\x12\x1c\n" +
+	"\tcontainer\x18\x05 \x01(\tR\tcontainer\x12\x18\n" +
+	"\aproject\x18\x06 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\a \x01(\tR\aservice\x12\x18\n" +
+	"\arunning\x18\b \x01(\bR\arunning\x12\x1b\n" +
+	"\topted_out\x18\t \x01(\bR\boptedOut\x12\x1a\n" +
+	"\bnetworks\x18\n" +
+	" \x03(\tR\bnetworks\x12%\n" +
+	"\x0eplain_networks\x18\v \x03(\tR\rplainNetworks\"\x91\x01\n" +
 	"\x1aServicesAddExternalRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
@@ -763,45 +914,47 @@ func file_stellar_v1_services_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_services_proto_rawDescData
 }
 
-var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_stellar_v1_services_proto_goTypes = []any{
 	(*ServicesListRequest)(nil),            // 0: stellar.v1.ServicesListRequest
 	(*ServicesListResponse)(nil),           // 1: stellar.v1.ServicesListResponse
-	(*ServicesAddExternalRequest)(nil),     // 2: stellar.v1.ServicesAddExternalRequest
-	(*ServicesAddExternalResponse)(nil),    // 3: stellar.v1.ServicesAddExternalResponse
-	(*ServicesRemoveExternalRequest)(nil),  // 4: stellar.v1.ServicesRemoveExternalRequest
-	(*ServicesRemoveExternalResponse)(nil), // 5: stellar.v1.ServicesRemoveExternalResponse
-	(*ExternalService)(nil),                // 6: stellar.v1.ExternalService
-	(*ServiceInstance)(nil),                // 7: stellar.v1.ServiceInstance
-	(*SilentNode)(nil),                     // 8: stellar.v1.SilentNode
-	(*PortForward)(nil),                    // 9: stellar.v1.PortForward
-	(*timestamppb.Timestamp)(nil),          // 10: google.protobuf.Timestamp
-	(*PublishedPort)(nil),                  // 11: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),                   // 12: stellar.v1.CheckFinding
+	(*ContainerNetworks)(nil),              // 2: stellar.v1.ContainerNetworks
+	(*ServicesAddExternalRequest)(nil),     // 3: stellar.v1.ServicesAddExternalRequest
+	(*ServicesAddExternalResponse)(nil),    // 4: stellar.v1.ServicesAddExternalResponse
+	(*ServicesRemoveExternalRequest)(nil),  // 5: stellar.v1.ServicesRemoveExternalRequest
+	(*ServicesRemoveExternalResponse)(nil), // 6: stellar.v1.ServicesRemoveExternalResponse
+	(*ExternalService)(nil),                // 7: stellar.v1.ExternalService
+	(*ServiceInstance)(nil),                // 8: stellar.v1.ServiceInstance
+	(*SilentNode)(nil),                     // 9: stellar.v1.SilentNode
+	(*PortForward)(nil),                    // 10: stellar.v1.PortForward
+	(*timestamppb.Timestamp)(nil),          // 11: google.protobuf.Timestamp
+	(*PublishedPort)(nil),                  // 12: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),                   // 13: stellar.v1.CheckFinding
 }
 var file_stellar_v1_services_proto_depIdxs = []int32{
-	7,  // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
-	8,  // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
-	6,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
-	6,  // 3: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
-	6,  // 4: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
-	6,  // 5: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
-	9,  // 6: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
-	10, // 7: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
-	11, // 8: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
-	9,  // 9: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
-	12, // 10: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
-	0,  // 11: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
-	2,  // 12: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
-	4,  // 13: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
-	1,  // 14: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
-	3,  // 15: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
-	5,  // 16: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
-	14, // [14:17] is the sub-list for method output_type
-	11, // [11:14] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	8,  // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
+	9,  // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
+	7,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
+	2,  // 3: stellar.v1.ServicesListResponse.docker_containers:type_name -> stellar.v1.ContainerNetworks
+	7,  // 4: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
+	7,  // 5: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
+	7,  // 6: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
+	10, // 7: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
+	11, // 8: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
+	12, // 9: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
+	10, // 10: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
+	13, // 11: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
+	0,  // 12: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
+	3,  // 13: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
+	5,  // 14: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
+	1,  // 15: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
+	4,  // 16: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
+	6,  // 17: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
+	15, // [15:18] is the sub-list for method output_type
+	12, // [12:15] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_services_proto_init() }
@@ -818,7 +971,7 @@ func file_stellar_v1_services_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_services_proto_rawDesc), len(file_stellar_v1_services_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,18 @@
+package api
+
+// ContainerNetworks describes a container by the networks that it belongs to, whether or not it runs.
+type ContainerNetworks struct {
+	Node      string
+	Local     bool // The container is on the node that answered the request.
+	Name      string
+	Namespace string // the containerd namespace, which is "moby" for Docker
+	Container string // the container's ID
+	// Project and Service are empty for a container that compose has not created.
+	Project, Service string
+	Running          bool
+	OptedOut         bool // A label keeps the container out of all Stellar networks.
+
+	Networks []string // its Stellar networks
+	// PlainNetworks lists its user-defined Docker networks that are neither connected nor managed, by Docker's names.
+	PlainNetworks []string
+}
