@@ -65,8 +65,8 @@ func (b *namesakeBed) sendAll(requests []namesakeRequest) plainRecord {
 	eachSender(requests, func(own []namesakeRequest) {
 		for _, r := range own {
 			timeout := answerTimeout
-			if r.entryPoint.protocol == "udp" {
-				timeout = silenceTimeout
+			if r.entryPoint.protocol == "udp" && r.entryPoint != b.hosts[r.host].udpEntryPoint {
+				timeout = silenceTimeout // This entry point has no router.
 			}
 			result := b.send(r, timeout)
 			mu.Lock()

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -22,6 +23,8 @@ const (
 	respondPort = "7000"
 	// respondControl is where `probe respond` resolves names with its container's resolver.
 	respondControl = "127.0.0.1:7099"
+	// retransmitInterval is the time after which an unanswered datagram is sent again. It equals TCP's initial timeout.
+	retransmitInterval = time.Second
 )
 
 // entryPoint is an entry point of both Traefiks. Its port is published.
@@ -154,9 +157,9 @@ func (d namespaceDialer) dial(_ context.Context, network, address string) (conn 
 	return conn, conn.SetDeadline(time.Now().Add(d.timeout))
 }
 
-// exchange sends a text, and returns the first part of the reply. The reply is empty if the server just hangs up.
-func (d namespaceDialer) exchange(network, address, text string) (string, error) {
-	conn, err := d.dial(context.Background(), network, address)
+// exchange sends a text by TCP, and returns the first part of the reply. The reply is empty if the server just hangs up.
+func (d namespaceDialer) exchange(address, text string) (string, error) {
+	conn, err := d.dial(context.Background(), "tcp", address)
 	if err != nil {
 		return "", err
 	}
@@ -164,23 +167,42 @@ func (d namespaceDialer) exchange(network, address, text string) (string, error)
 	if _, err := io.WriteString(conn, text); err != nil {
 		return "", err
 	}
-	if network == "udp" {
-		datagram := make([]byte, 512)
-		n, err := conn.Read(datagram)
-		return string(datagram[:n]), err
-	}
 	reply, err := io.ReadAll(io.LimitReader(conn, 512))
 	return string(reply), err
 }
 
+// exchangeDatagram sends a text by UDP, and returns the reply. Like TCP, it retransmits from the same port, because
+// Traefik discards the first datagram of a session if it gets no processor time for 300 ms.
+func (d namespaceDialer) exchangeDatagram(address, text string) (string, error) {
+	conn, err := d.dial(context.Background(), "udp", address)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	reply := make([]byte, 512)
+	for remaining := d.timeout; remaining > 0; remaining -= retransmitInterval {
+		if err := conn.SetDeadline(time.Now().Add(min(remaining, retransmitInterval))); err != nil {
+			return "", err
+		}
+		var n int
+		if _, err = io.WriteString(conn, text); err == nil {
+			n, err = conn.Read(reply)
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return string(reply[:n]), err
+		}
+	}
+	return "", os.ErrDeadlineExceeded
+}
+
 // callName resolves a name in a container, and connects to each address.
 func (d namespaceDialer) callName(name string) (o reachResult) {
-	addresses, err := d.exchange("tcp", respondControl, "lookup "+name+"\n")
+	addresses, err := d.exchange(respondControl, "lookup "+name+"\n")
 	if err != nil || strings.HasPrefix(addresses, "error") {
 		return reachResult{failure: fmt.Sprintf("lookup: %q, %v", addresses, err)}
 	}
 	for address := range strings.FieldsSeq(addresses) {
-		reply, err := d.exchange("tcp", net.JoinHostPort(address, respondPort), "")
+		reply, err := d.exchange(net.JoinHostPort(address, respondPort), "")
 		if id := containerIDPattern.FindString(reply); id != "" {
 			o.add(arrival{container: id})
 		} else {
@@ -210,7 +232,7 @@ func sampleServers(request func() string) []string {
 // callUDP sends datagrams to an entry point, each from a new port.
 func (d namespaceDialer) callUDP(address string) (o reachResult) {
 	ids := sampleServers(func() string {
-		reply, _ := d.exchange("udp", address, "who") // A missing route and a failure look alike.
+		reply, _ := d.exchangeDatagram(address, "who") // A missing route and a failure look alike.
 		return containerIDPattern.FindString(reply)
 	})
 	for _, id := range ids {
