@@ -83,6 +83,8 @@ type DockerNetworkOutcome struct {
 	Obstacle string `json:"obstacle,omitempty"`
 	// Blocked says why a network that needed to be replaced was left unchanged.
 	Blocked string `json:"blocked,omitempty"`
+	// BlockedHint says what the user can do about Blocked. It may be empty.
+	BlockedHint string `json:"blockedHint,omitempty"`
 	// Subnet is the network's subnet after the call. FormerSubnet is its subnet before the call. OriginalSubnet is the
 	// subnet that it had before Stellar converted it. An unknown subnet is the zero Prefix.
 	Subnet         netip.Prefix `json:"subnet,omitzero"`

@@ -25,6 +25,10 @@ const (
 	CodeExhausted      Code = "exhausted"       // addresses or subnets have run out, or a limit is reached
 )
 
+// ErrWrongCA is wrapped by the error of a join that has reached a server of another cluster. The error's code is
+// CodeUnreachable, but a retry cannot succeed.
+var ErrWrongCA = errors.New("the server's CA is not the one in the token")
+
 // Error is an error with a code for programs and a hint for people. It wraps
 // the error it was made from.
 type Error struct {

@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/testx/broken"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -140,7 +139,7 @@ func (b *brokenBed) ask(t *testing.T, o *outcome) (said string) {
 			if s.Subject != "" && found[0].Subject != s.Subject && found[0].Code == s.Code {
 				o.by["check"] = found[0].Code + " of " + found[0].Subject
 			}
-			if found[0].Message == "" || found[0].Mend == "" || found[0].Mend == servicehint.ForHost(hint.Unknown) || found[0].Node == "" {
+			if found[0].Message == "" || found[0].Mend == "" || found[0].Mend == hint.Unknown || found[0].Node == "" {
 				t.Errorf("a finding without a message or a mend: %+v", found[0])
 			}
 		}

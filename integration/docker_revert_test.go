@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -110,7 +110,7 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 	if err := errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), servicehint.ForHost("`systemctl restart docker`")); t.Log(lines.Text()) {
+	for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), hint.Restart("docker").Format(hint.AnyUser(), "`")); t.Log(lines.Text()) {
 		if !lines.Scan() {
 			t.Fatal("up has ended without the hint")
 		}

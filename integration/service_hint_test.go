@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // TestHintForDockersContainerd checks that status and check lead to the containerd that dockerd has started, with the
@@ -26,8 +26,7 @@ func TestHintForDockersContainerd(t *testing.T) {
 	config := writeConfig(t, fmt.Sprintf("[docker]\naddress = %q\n", filepath.Join(run, "docker.sock")))
 	n := startNode(t, nodeOptions{noContainerd: true, noAgent: true, flags: []string{"--config", config}})
 	n.startAgent("--init")
-	want := servicehint.ForHost("`stellar agent config set containerd.address " + socket +
-		" && stellar agent config set containerd.state-dir " + stateDir + " && systemctl restart stellar`")
+	want := hint.AsRoot("stellar agent config set containerd.address "+socket).Then(hint.SetConfig("containerd.state-dir", stateDir)).Format(hint.AnyUser(), "`")
 	n.awaitStatus(want)
 	if out, err := n.run("check"); !strings.Contains(out, want) {
 		t.Errorf("check does not advise %s: %v\n%s", want, err, out)

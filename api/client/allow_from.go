@@ -42,7 +42,7 @@ func (c *Client) requireLevel(ctx context.Context, level int32, feature string) 
 	}
 	if m.GetLevel() < level {
 		return api.Errorf(api.CodeConflict, "the agent (version %s) is too old for %s", m.GetVersion(), feature).
-			WithHint(hintOldAgent)
+			WithHint(hintOldAgent())
 	}
 	return nil
 }

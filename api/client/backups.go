@@ -52,7 +52,7 @@ func (c *Client) ResetRemoved(ctx context.Context) (bool, error) {
 func (c *Client) ResetNode(ctx context.Context) error {
 	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
 	if err == nil && !m.GetStarted() {
-		return api.Errorf(api.CodeConflict, "the running agent is too old to be reset").WithHint(hintOldAgent)
+		return api.Errorf(api.CodeConflict, "the running agent is too old to be reset").WithHint(hintOldAgent())
 	}
 	return c.fail(ctx, err)
 }

@@ -76,7 +76,7 @@ func New(address string) (*Client, error) {
 	const base = "http://stellar" // the host means nothing on a socket
 	// On a socket, compression only costs time.
 	c := newClient(&http.Client{Transport: t}, base, connect.WithAcceptCompression("gzip", nil, nil))
-	c.name, c.hint, c.close = "the agent", hintRunning, t.CloseIdleConnections
+	c.name, c.hint, c.close = "the agent", hintRunning(), t.CloseIdleConnections
 	return c, nil
 }
 
@@ -219,7 +219,7 @@ func (c *Client) AllEndpoints(ctx context.Context, namespace string) ([]api.Endp
 	m, err := c.endpoints.List(ctx, &stellarv1.EndpointsListRequest{Namespace: namespace, AllNodes: true})
 	if err == nil && !m.GetAllNodes() {
 		err = api.Errorf(api.CodeInternal, "this node's agent is too old to list the endpoints of other nodes").
-			WithHint(hintOldAgent)
+			WithHint(hintOldAgent())
 		return nil, nil, err
 	}
 	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), wire.Each(m.GetSilent(), wire.ToSilent), c.fail(ctx, err)

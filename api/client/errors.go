@@ -14,12 +14,14 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/internal/base/hint"
 )
 
-const (
-	hintRunning  = "is the agent running? `systemctl status stellar`"
-	hintOldAgent = "restart the agent after an upgrade: `systemctl restart stellar`"
-)
+func hintRunning() string { return "is the agent running? " + hint.Status(hint.Agent).Quoted() }
+
+func hintOldAgent() string {
+	return "restart the agent after an upgrade: " + hint.Restart(hint.Agent).Quoted()
+}
 
 // codes reads an RPC code when the error carries no detail of ours: it was not
 // the backend that failed then, but the way to it.
@@ -81,11 +83,11 @@ func (c *Client) fail(ctx context.Context, err error) error {
 func fromDial(d *dialError) error {
 	switch {
 	case errors.Is(d.err, fs.ErrNotExist):
-		return api.Errorf(api.CodeUnreachable, "no agent at %s: the socket does not exist", d.path).WithHint(hintRunning)
+		return api.Errorf(api.CodeUnreachable, "no agent at %s: the socket does not exist", d.path).WithHint(hintRunning())
 	case errors.Is(d.err, syscall.ECONNREFUSED):
-		return api.Errorf(api.CodeUnreachable, "no agent at %s: nothing listens on the socket", d.path).WithHint(hintRunning)
+		return api.Errorf(api.CodeUnreachable, "no agent at %s: nothing listens on the socket", d.path).WithHint(hintRunning())
 	case errors.Is(d.err, fs.ErrPermission):
-		return api.Errorf(api.CodeDenied, "no access to %s", d.path).WithHint("run as root or as a member of the group stellar; after joining the group, log in again")
+		return rpc.NeedsRoot("no access to %s", d.path).WithHint("run as root or as a member of the group stellar; after joining the group, log in again")
 	}
-	return api.Errorf(api.CodeUnreachable, "%w", d).WithHint(hintRunning)
+	return api.Errorf(api.CodeUnreachable, "%w", d).WithHint(hintRunning())
 }

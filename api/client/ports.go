@@ -40,7 +40,7 @@ func (c *Client) checkAllowList(ctx context.Context, s api.PortForwardSpec) erro
 	}
 	if m.GetPort().GetAllowFrom() == "" {
 		return api.Errorf(api.CodeConflict, "the running agent is too old for --allow-from of a port, so nothing was changed").
-			WithHint(hintOldAgent)
+			WithHint(hintOldAgent())
 	}
 	return nil
 }

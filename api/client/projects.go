@@ -52,7 +52,7 @@ func (c *Client) ChangePlacement(ctx context.Context, change api.PlacementChange
 // tooOld is the error for a feature that the agent lacks.
 func tooOld(feature string) error {
 	return api.Errorf(api.CodeConflict, "the agent is too old for %s", feature).
-		WithHint(hintOldAgent)
+		WithHint(hintOldAgent())
 }
 
 // SetDockerNetwork sets up a managed Docker network for a Stellar network on this node; see server.DockerNetworks.

@@ -40,7 +40,7 @@ type backupsHandler struct{ *Server }
 func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
 	_, forwarded := Forwarded(ctx)
 	if p := peerOf(ctx); forwarded || p.uid != 0 && p.uid != os.Geteuid() {
-		return nil, rpc.Error(api.Errorf(api.CodeDenied, "only root may save or replace this node's keys").WithHint("run it with sudo"))
+		return nil, rpc.Error(rpc.NeedsRoot("only root may save or replace this node's keys").WithHint("run it as root"))
 	}
 	b, ok := h.backend.(Backups)
 	if !ok {

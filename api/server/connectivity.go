@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 	"stellar.io/stellar/api/stellar/v1/stellarv1connect"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // Connectivity tries paths with packets. What is asked is valid (Validate). The
@@ -60,7 +61,7 @@ func streaming[M any](ctx context.Context, out *connect.ServerStream[M], call fu
 	defer context.AfterFunc(run, cancel)()
 	err := call(ctx)
 	if run.Err() != nil && (err == nil || errors.Is(err, context.Canceled)) {
-		err = api.Errorf(api.CodeUnreachable, "the agent is stopping").WithHint("check whether it restarts: `systemctl status stellar`")
+		err = api.Errorf(api.CodeUnreachable, "the agent is stopping").WithHint("check whether it restarts: " + hint.Status(hint.Agent).Quoted())
 	}
 	return rpc.Error(err)
 }

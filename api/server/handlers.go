@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/ipam"
 )
@@ -51,7 +52,7 @@ func (h agentHandler) Events(ctx context.Context, m *stellarv1.EventsRequest, ou
 	if q.Follow && (err == nil || errors.Is(err, context.Canceled)) {
 		err = ctx.Err() // why following ended
 		if run.Err() != nil {
-			err = api.Errorf(api.CodeUnreachable, "the agent is stopping").WithHint("check whether it restarts: `systemctl status stellar`")
+			err = api.Errorf(api.CodeUnreachable, "the agent is stopping").WithHint("check whether it restarts: " + hint.Status(hint.Agent).Quoted())
 		}
 	}
 	return rpc.Error(err)

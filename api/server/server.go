@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/api/stellar/v1/stellarv1connect"
@@ -104,7 +103,7 @@ func (s *Server) handler() http.Handler {
 		}
 		s.log.Warn("caller refused", "uid", p.uid, "pid", p.pid)
 		w.Header().Set("Connection", "close")
-		err := rpc.Error(api.Errorf(api.CodeDenied, "uid %d may not use the agent", p.uid).
+		err := rpc.Error(rpc.NeedsRoot("uid %d may not use the agent", p.uid).
 			WithHint("run as root or as a member of the group stellar"))
 		rpc.Refuse(w, r, err, http.StatusForbidden)
 	})

@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/runtime/cniplugin"
 )
 
@@ -12,5 +13,6 @@ import (
 var version = "dev"
 
 func main() {
+	hint.SetDefault(hint.AnyUser())
 	os.Exit(cniplugin.Main(cniplugin.Config{Name: "stellar-cni-ipam", Version: version, IPAMOnly: true}))
 }

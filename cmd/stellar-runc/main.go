@@ -9,6 +9,8 @@ package main
 import (
 	"os"
 	"runtime"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // The runtime's parent may have asked the kernel to kill the runtime when it dies
@@ -18,6 +20,7 @@ import (
 func init() { runtime.LockOSThread() }
 
 func main() {
+	hint.SetDefault(hint.AnyUser())
 	if len(os.Args) > 1 && os.Args[1] == hookVerb {
 		os.Exit(hookMain(os.Args[2:], os.Stdin, os.Stderr))
 	}

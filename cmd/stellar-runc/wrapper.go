@@ -15,7 +15,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
@@ -154,7 +153,7 @@ func reason(err error) string {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
 		text += " (hint: " + e.Hint + ")"
 	}
-	return oneLine(servicehint.ForHost(text))
+	return oneLine(text)
 }
 
 // ask asks what the container wants. For as long as grace an agent that is not

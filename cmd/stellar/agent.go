@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/node"
 	"stellar.io/stellar/ipam"
@@ -143,6 +144,7 @@ func (a *app) agentCommand() *cobra.Command {
 }
 
 func (c *agentCmd) run(ctx context.Context, _ []string, _, _ io.Writer) error {
+	hint.SetDefault(hint.AnyUser())
 	cfg, err := c.resolve(c.app)
 	if err != nil {
 		return err

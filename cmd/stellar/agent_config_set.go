@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
 )
@@ -49,7 +49,7 @@ func (a *app) configSetCommand() *cobra.Command {
 			return err
 		}
 		if warning := unitWarning(args[0], args[1]); warning != "" && flags.file == "" {
-			fmt.Fprintf(stderr, "warning: %s\n", printable(servicehint.ForHost(warning)))
+			fmt.Fprintf(stderr, "warning: %s\n", printable(warning))
 		}
 		if isTerminal(stderr) {
 			_, err = fmt.Fprintf(stderr, "%s is changed; the agent reads it when it restarts\n", printable(path))
@@ -165,7 +165,7 @@ func unitWarning(key, value string) string {
 		return ""
 	}
 	return fmt.Sprintf("under systemd the agent starts only if %s exists and its units may write there: "+
-		"add ReadWritePaths=%[1]s under [Service] with `systemctl edit stellar` and `systemctl edit stellar-dns`", path)
+		"add ReadWritePaths=%[1]s under [Service] with %s and %s", path, hint.EditUnit(hint.Agent).Quoted(), hint.EditUnit(hint.DNSServer).Quoted())
 }
 
 // lockDir creates a directory if needed, and holds an exclusive lock on it until the file is closed.

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // agentEnd is what an agent that ends with an error leaves beside its socket, for those
@@ -102,7 +103,7 @@ func (w *endWatch) look(now time.Time) error {
 		w.said = end.Error
 		fmt.Fprintf(w.out, "the agent failed and is restarting: %s\n", printable(end.Error))
 	case !end.Supervised && now.Sub(w.since) >= startPatience:
-		return api.Errorf(api.CodeUnhealthy, "the agent has failed: %s", end.Error).WithHint("fix the cause, then: `systemctl start stellar`")
+		return api.Errorf(api.CodeUnhealthy, "the agent has failed: %s", end.Error).WithHint("fix the cause, then: " + hint.Start(hint.Agent).Quoted())
 	}
 	return nil
 }

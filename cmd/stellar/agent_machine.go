@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 )
 
@@ -39,7 +39,7 @@ func (a *app) agentSameMachineCommand() *cobra.Command {
 			return err
 		}
 		if a.output == formatTable || a.output == formatWide {
-			_, err = fmt.Fprintf(stdout, "this machine is node %s: %s\n", id.Name, servicehint.ForHost("systemctl start stellar"))
+			_, err = fmt.Fprintf(stdout, "this machine is node %s: %s\n", id.Name, hint.Start(hint.Agent))
 		}
 		return err
 	})

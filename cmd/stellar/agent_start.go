@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // runningSuffix is appended to the socket's path to name a lock file. The agent holds the lock while it runs, so that
@@ -108,7 +109,7 @@ func stillStarting(ctx context.Context, cl *client.Client, socket string, need s
 	}
 	mayLackSocket := need == stageSocket || api.CodeOf(err) == api.CodeUnreachable
 	if mayLackSocket && socketPending(socket) {
-		return api.Errorf(api.CodeUnreachable, "the agent runs, but has not opened %s", socket).WithHint("`journalctl -u stellar -n 50` shows what it is doing")
+		return api.Errorf(api.CodeUnreachable, "the agent runs, but has not opened %s", socket).WithHint(hint.AgentLog().Quoted() + " shows what it is doing")
 	}
 	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/progress"
-	"stellar.io/stellar/internal/base/servicehint"
 )
 
 // Timeouts of commands unless --timeout is given.
@@ -207,7 +206,7 @@ func (a *app) debugLog() *slog.Logger {
 
 // warn prints a warning, whose text may come from a file or another program.
 func (a *app) warn(format string, args ...any) {
-	a.progress().Println("warning: " + printable(a.renderHint(servicehint.ForHost(fmt.Sprintf(format, args...)))))
+	a.progress().Println("warning: " + printable(a.renderHint(fmt.Sprintf(format, args...))))
 }
 
 // confirm asks before something is destroyed; action completes "Really …?". --yes

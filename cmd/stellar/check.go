@@ -120,7 +120,7 @@ func (c *checkCmd) check(ctx context.Context, cl *client.Client) (api.CheckRepor
 		return api.CheckReport{}, why
 	}
 	if os.Geteuid() != 0 {
-		return api.CheckReport{}, api.Errorf(api.CodeUnreachable, "%w", why).WithHint("run it as root to check the host without the agent")
+		return api.CheckReport{}, api.Errorf(api.CodeUnreachable, "%w", why).WithHint("run it as root to check the host without the agent" + c.app.repeatAsRoot())
 	}
 	cfg, err := c.resolve(c.app)
 	if err != nil {

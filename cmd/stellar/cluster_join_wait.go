@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/cluster/pki"
 )
 
 // minJoinPause and maxJoinPause bound the time between two attempts of `cluster join --wait`.
@@ -57,8 +55,7 @@ func isTemporaryJoinFailure(failure *api.Error) bool {
 		return true
 	case api.CodeUnreachable:
 		// This error code is also returned when the server belongs to another cluster, and then a retry cannot help.
-		// Detect that case by the error text, because errors.Is cannot match pki.ErrWrongCA across the agent's API.
-		return !strings.Contains(failure.Error(), pki.ErrWrongCA.Error())
+		return !errors.Is(failure, api.ErrWrongCA)
 	}
 	return false
 }

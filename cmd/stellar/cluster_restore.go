@@ -15,8 +15,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/node"
 )
@@ -80,7 +80,7 @@ func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr 
 	for _, w := range got.Warnings {
 		fmt.Fprintf(stderr, "warning: %s\n", printable(w))
 	}
-	pending := servicehint.ForHost("start the agent: `systemctl start stellar`; `stellar status` then lists the nodes that have not answered")
+	pending := "start the agent: " + hint.Start(hint.Agent).Quoted() + "; `stellar status` then lists the nodes that have not answered"
 	if running {
 		fmt.Fprintf(stderr, "node %s is restored; waiting for the other nodes\n", got.Node)
 		if pending, err = c.awaitMembers(ctx, cl, &got); err != nil {

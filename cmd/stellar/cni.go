@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/runtime/cniinstall"
 )
 
@@ -255,7 +256,7 @@ func (c *cniStatus) run(_ context.Context, _ []string, stdout, stderr io.Writer)
 	}
 	for _, f := range files {
 		if f.State != cniinstall.OK && (filepath.Base(f.Path) != cniinstall.Needed || f.State == cniinstall.Hidden) {
-			return api.Errorf(api.CodeUnhealthy, "%s is %s", f.Path, f.State).WithHint("run `stellar cni install` to repair Stellar's files")
+			return api.Errorf(api.CodeUnhealthy, "%s is %s", f.Path, f.State).WithHint("run " + hint.AsRoot("stellar cni install").Quoted() + " to repair Stellar's files")
 		}
 	}
 	return nil

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/engine"
 )
 
@@ -61,7 +61,7 @@ func (a *app) fail(err error) int {
 	if !ok {
 		code = exitError
 	}
-	message, hint := servicehint.ForHost(e.Error()), servicehint.ForHost(e.Hint)
+	message, hint := e.Error(), e.Hint
 	if a.output == formatJSON {
 		type body struct {
 			Code    api.Code `json:"code"`
@@ -77,7 +77,11 @@ func (a *app) fail(err error) int {
 	}
 	line := "stellar: " + printable(strings.ReplaceAll(message, "\n", "; "))
 	if hint != "" {
-		line += " (hint: " + printable(a.renderHint(hint)) + ")"
+		hint = a.renderHint(hint)
+		if e.Code == api.CodeDenied && errors.Is(err, fs.ErrPermission) {
+			hint += a.repeatAsRoot()
+		}
+		line += " (hint: " + printable(hint) + ")"
 	}
 	fmt.Fprintln(a.stderr, line)
 	return code

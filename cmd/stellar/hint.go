@@ -9,36 +9,41 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 var (
 	repeatHint   = regexp.MustCompile(api.HintRepeat("([^`]+)"))
-	commandStart = regexp.MustCompile("(`|&& )((?:stellar|systemctl|rc-service|timedatectl) )")
-	needsRoot    = regexp.MustCompile(`^run (it )?(as root|with sudo)`)
+	commandStart = regexp.MustCompile("(`|&& )(stellar )")
 	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )
 
-// renderHint makes the commands in a hint ready to paste. It replaces api.HintRepeat with the full command line, and
-// adds sudo if the user has used sudo.
+// renderHint adds to a hint what only this process knows. It replaces api.HintRepeat with the full command line. If the
+// user has typed sudo, it also adds sudo to Stellar's own commands, because that user may have no access to the agent.
 //
 // Hints in JSON output are not rendered. That allows `node add` to read a hint from a remote machine and render it with
 // the local command line.
-func (a *app) renderHint(hint string) string {
-	hint = repeatHint.ReplaceAllStringFunc(hint, func(match string) string {
+func (a *app) renderHint(text string) string {
+	text = repeatHint.ReplaceAllStringFunc(text, func(match string) string {
 		flags := slices.DeleteFunc(strings.Fields(repeatHint.FindStringSubmatch(match)[1]), func(word string) bool {
 			return word == "--force" && slices.Contains(a.args, word)
 		})
 		end := slices.Index(slices.Concat(a.args, []string{"--"}), "--")
 		return "`" + commandLine(slices.Concat(a.args[:end], flags, a.args[end:])) + "`"
 	})
-	switch {
-	case !isTerminal(a.stderr):
-	case a.getenv("SUDO_UID") != "":
-		hint = commandStart.ReplaceAllString(hint, "${1}sudo $2")
-	case os.Geteuid() != 0 && needsRoot.MatchString(hint):
-		hint += ": `sudo " + commandLine(a.args) + "`"
+	if isTerminal(a.stderr) && a.getenv("SUDO_UID") != "" {
+		text = commandStart.ReplaceAllString(text, "${1}sudo $2")
 	}
-	return hint
+	return text
+}
+
+// repeatAsRoot returns the ending for a hint that says to run the command as root. The ending is the command line with
+// sudo, or "" if that cannot help.
+func (a *app) repeatAsRoot() string {
+	if os.Geteuid() == 0 || hint.Default().Sudo == "" {
+		return ""
+	}
+	return ": " + hint.AsRoot(commandLine(a.args)).Quoted()
 }
 
 // commandLine returns the shell command that runs stellar with args. It replaces join tokens with a placeholder.

@@ -18,8 +18,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"stellar.io/stellar/internal/base/servicehint"
 )
 
 // computed stands for a part of a text that is known only at run time.
@@ -83,17 +81,18 @@ func TestSuggestedCommands(t *testing.T) {
 
 var systemdCommand = regexp.MustCompile(`\b(systemctl|journalctl) \S`)
 
-// checkServiceHint fails if a text has a command of systemd that package servicehint cannot replace.
+// checkServiceHint fails if a text has a command of systemd. Such a command must be a hint.Command.
 func checkServiceHint(t *testing.T, where, text string) {
 	t.Helper()
-	// These files run the commands or parse them.
-	for _, exempt := range []string{"/bugreport_host.go", "/provision/", "/servicehint/", "/packaging/"} {
+	// These files run the commands or print them.
+	for _, exempt := range []string{"/bugreport_host.go", "/provision/service.go", "/base/hint/", "/packaging/"} {
 		if strings.Contains(where, exempt) {
 			return
 		}
 	}
-	if got := servicehint.Unknown.Rewrite(strings.ReplaceAll(text, computed, "x")); systemdCommand.MatchString(got) {
-		t.Errorf("%s: a host without systemd is told: %s", where, got)
+	isHelpExample := strings.HasPrefix(text, "  ")
+	if !isHelpExample && systemdCommand.MatchString(text) {
+		t.Errorf("%s: a host without systemd is told: %s", where, text)
 	}
 }
 

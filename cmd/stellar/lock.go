@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/hint"
 	dnsserver "stellar.io/stellar/internal/network/dns/server"
 )
 
@@ -189,7 +190,7 @@ func lockIn(path string, root *os.Root) (*dataDir, error) {
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		defer f.Close()
 		return nil, api.Errorf(api.CodeConflict, "data directory %s is used by %s", path, holderOf(f)).
-			WithHint("choose another --data-dir, or stop that agent: `systemctl stop stellar`")
+			WithHint("choose another --data-dir, or stop that agent: " + hint.Stop(hint.Agent).Quoted())
 	}
 	if err == nil && !readOnly {
 		err = writePID(f)

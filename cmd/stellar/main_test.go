@@ -24,7 +24,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -67,8 +67,8 @@ func TestScripts(t *testing.T) {
 			env.Values[fakeKey{}] = f
 			env.Setenv("STELLAR_ADDRESS", "unix://"+f.path)
 			env.Setenv("SOCKET", f.path)
-			env.Setenv("STATUS_HINT", servicehint.ForHost("systemctl status stellar"))
-			env.Setenv("START_HINT", servicehint.ForHost("systemctl start stellar"))
+			env.Setenv("STATUS_HINT", hint.Status(hint.Agent).Format(hint.ThisUser(), ""))
+			env.Setenv("START_HINT", hint.Start(hint.Agent).Format(hint.ThisUser(), ""))
 			env.Setenv("TZ", "UTC")
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // with -race each process would take a second to end
 			env.Setenv("ESC", "\x1b[2Jreason")

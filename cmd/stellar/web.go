@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/observe/web"
 )
 
@@ -33,12 +33,12 @@ func (a *app) webCommand() *cobra.Command {
 		listen := cfg.Web.Listen
 		if !listen.IsValid() {
 			return api.Errorf(api.CodeNotFound, "the web page is disabled: web.listen is not set").
-				WithHint("enable it: `" + config.SetCommand("web.listen", "127.0.0.1:9643") + "`")
+				WithHint("enable it: " + hint.SetConfig("web.listen", "127.0.0.1:9643").Quoted())
 		}
 		token, err := web.ReadToken(filepath.Join(cfg.DataDir, web.TokenFile))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return api.Errorf(api.CodeUnreachable, "the agent has not created the web token yet").WithHint("restart the agent: `systemctl restart stellar`")
+			return api.Errorf(api.CodeUnreachable, "the agent has not created the web token yet").WithHint("restart the agent: " + hint.Restart(hint.Agent).Quoted())
 		case errors.Is(err, fs.ErrPermission):
 			return api.Errorf(api.CodeDenied, "%w", err).WithHint("run it as root")
 		case err != nil:
@@ -46,7 +46,7 @@ func (a *app) webCommand() *cobra.Command {
 		}
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp4", listen.String())
 		if err != nil {
-			return api.Errorf(api.CodeUnreachable, "the web page does not answer: %w", err).WithHint("`systemctl status stellar` shows whether the agent runs")
+			return api.Errorf(api.CodeUnreachable, "the web page does not answer: %w", err).WithHint(hint.Status(hint.Agent).Quoted() + " shows whether the agent runs")
 		}
 		_ = conn.Close()
 		url := web.URL(listen, token)

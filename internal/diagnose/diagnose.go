@@ -21,7 +21,7 @@ import (
 type Node interface {
 	server.Services
 	// Status is what the node says of itself, in every state.
-	RawStatus(ctx context.Context) (api.StatusReport, error)
+	Status(ctx context.Context) (api.StatusReport, error)
 	// HasCluster reports whether the data directory has a cluster.
 	HasCluster() bool
 	// EndpointsElsewhere returns the endpoints of the nodes that answer.

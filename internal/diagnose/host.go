@@ -19,8 +19,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -129,7 +129,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	b.checking.Lock()
 	defer b.checking.Unlock()
 	p, notYet := b.parts()
-	status, err := b.node.RawStatus(ctx)
+	status, err := b.node.Status(ctx)
 	if err != nil {
 		return api.CheckReport{}, err
 	}
@@ -178,7 +178,7 @@ func given(cfg config.Config) check.Given {
 	if err != nil {
 		doubts = []string{"saved subnets: " + err.Error()}
 	}
-	containerd := check.Containerd{Address: cfg.Containerd.Address, DockerFix: servicehint.DockersContainerd(cfg.Containerd.Address, cfg.Docker.Address)}
+	containerd := check.Containerd{Address: cfg.Containerd.Address, DockerFix: hint.DockersContainerd(cfg.Containerd.Address, cfg.Docker.Address)}
 	return check.Given{Facts: check.Facts{
 		Saved: saved, Doubts: doubts,
 		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, Routed: cfg.AttachMode() == ipam.ModeRouted,
@@ -194,11 +194,7 @@ func report(f check.Facts) api.CheckReport {
 		f.Doubts = append(f.Doubts, u.String())
 	}
 	findings := check.Judge(f)
-	for i := range findings {
-		finding := &findings[i]
-		finding.Message, finding.Mend = servicehint.ForHost(finding.Message), servicehint.ForHost(finding.Mend)
-	}
-	advice := append(servicehint.AllForHost(f.KernelAdvice()), f.DiscoveryAdvice()...)
+	advice := append(f.KernelAdvice(), f.DiscoveryAdvice()...)
 	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: findings, Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts, Advice: advice}
 }
 

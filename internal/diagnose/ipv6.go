@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -58,11 +59,11 @@ func usesIPv6(asked bool, ends ...string) (bool, error) {
 // hostProblem explains why the cluster's IPv6 prefix is not set up on this host. It returns zero if the prefix is set
 // up.
 func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
-	f := cause.Finding{Code: cause.IPv6Host, Mend: "journalctl -u stellar -n 50; the agent retries by itself"}
+	f := cause.Finding{Code: cause.IPv6Host, Mend: hint.AgentLog().String() + "; the agent retries by itself"}
 	switch {
 	case s.Disabled:
 		f.Message = s.Reason + ": its containers have IPv4 only"
-		f.Mend = "sysctl -w net.ipv6.conf.all.disable_ipv6=0; to keep it, remove that setting from /etc/sysctl.d"
+		f.Mend = hint.AsRoot("sysctl -w net.ipv6.conf.all.disable_ipv6=0").String() + "; to keep it, remove that setting from /etc/sysctl.d"
 		if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
 			f.Mend = enableKernelIPv6
 		}

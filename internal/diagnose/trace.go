@@ -263,7 +263,7 @@ func (w *tracing) silence(ctx context.Context, cause error) *trace.Silence {
 }
 
 func (b *Backend) hasLeader(ctx context.Context) bool {
-	status, err := b.node.RawStatus(ctx)
+	status, err := b.node.Status(ctx)
 	c, ok := status.Check(api.CheckLeader)
 	return err == nil && ok && c.State == api.OK
 }

@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
@@ -79,16 +78,11 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	counters := trace.Counters(f, place) // Read the interface counters before the DNS query increments them.
 	queryDNS(ctx, f, place, s.Probe)
 	if f.Query != nil {
-		status, err := b.node.RawStatus(ctx)
+		status, err := b.node.Status(ctx)
 		f.DNSServerFails = err == nil && check.DNSServerFails(status.Checks)
 	}
 	side := trace.Side(f)
 	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
-	for _, hops := range [][]api.TraceHop{side.Leave, side.Enter} {
-		for i := range hops {
-			hops[i].Mend = servicehint.ForHost(hops[i].Mend)
-		}
-	}
 	return *side, nil
 }
 

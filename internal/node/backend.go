@@ -8,7 +8,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/joining"
@@ -209,7 +208,6 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 			out.Network, out.Subnet, out.Follows = p.Network.Prefix, p.Subnet.Prefix, p.Follows()
 			out.Warnings = append(out.Warnings, p.Ways.JoinWarnings()...)
 		}
-		out.Warnings = servicehint.AllForHost(out.Warnings)
 		return out, err
 	}
 	server, bad := netip.ParseAddrPort(s.Address)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -12,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/feature"
@@ -49,7 +51,7 @@ func (n *Node) requireKernel(subnetBits int) error {
 	remedy := feature.Remedy(result.InContainer, result.Missing...)
 	worksRouted := !slices.ContainsFunc(result.Missing, func(m feature.Missing) bool { return m.Need == feature.Always })
 	if worksRouted {
-		remedy += "; or run this node without a bridge: `" + config.SetCommand("mode", config.ModeRouted) + "`"
+		remedy += "; or run this node without a bridge: " + hint.SetConfig("mode", config.ModeRouted).Quoted()
 	}
 	return api.Errorf(api.CodeUnhealthy, "%s", strings.Join(problems, "; ")).WithHint(remedy)
 }
@@ -68,14 +70,16 @@ func newKernelRefusal(member *cluster.Member, err error) *kernelRefusal {
 	if missing, ok := errors.AsType[feature.Missing](err); ok {
 		return &kernelRefusal{member, consequence + missing.Error(), feature.Remedy(feature.InContainer(), missing) + retries}
 	}
-	if errors.Is(err, rules.ErrRefused) {
-		firstError, _, _ := strings.Cut(err.Error(), "\n")
-		if problem, tooLarge := strings.CutSuffix(firstError, "; "+rules.FixSendBuffer); tooLarge {
-			return &kernelRefusal{member, consequence + problem, rules.FixSendBuffer + retries}
-		}
-		return &kernelRefusal{member, consequence + firstError, "`nft list ruleset` shows whether another program owns that table; if none does, go back to a kernel that has worked" + retries}
+	if !errors.Is(err, rules.ErrRefused) {
+		return nil
 	}
-	return nil
+	if errors.Is(err, syscall.EMSGSIZE) {
+		const problem = "its nftables rules are too large for the send buffer of an unprivileged container"
+		return &kernelRefusal{member, consequence + problem, rules.FixSendBuffer + retries}
+	}
+	firstError, _, _ := strings.Cut(err.Error(), "\n") // errors.Join puts each error on its own line.
+	remedy := hint.AsRoot("nft list ruleset").Quoted() + " shows whether another program owns that table; if none does, go back to a kernel that has worked"
+	return &kernelRefusal{member, consequence + firstError, remedy + retries}
 }
 
 // awaitKernel handles an error from setUpHost. If the kernel refused a rule or an interface, it retries setUpHost until

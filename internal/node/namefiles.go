@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/resolvconf"
@@ -129,7 +130,7 @@ func (f nameFiles) Withdraw(ctx context.Context, n agent.Named, unmount bool) er
 func unreadDocker(d *dockerstate.Container) agent.ResolvConf {
 	return agent.ResolvConf{
 		State: agent.ResolvConfFailed, Reason: "cannot read the container's Docker settings: " + d.Err.Error(),
-		Remedy: "if Docker's data-root is under /home or /root, set ProtectHome=read-only with `systemctl edit stellar`, and restart stellar",
+		Remedy: "if Docker's data-root is under /home or /root, set ProtectHome=read-only with " + hint.EditUnit(hint.Agent).Quoted() + ", and restart stellar",
 	}
 }
 

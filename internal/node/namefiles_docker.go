@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
@@ -52,7 +53,7 @@ func (f nameFiles) setRelay(ctx context.Context, config control.Relay, n agent.N
 
 func relayFailure(err error) (agent.ResolvConf, error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "the DNS server does not answer", Remedy: "systemctl restart stellar-dns"}, context.DeadlineExceeded
+		return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "the DNS server does not answer", Remedy: hint.Restart(hint.DNSServer).String()}, context.DeadlineExceeded
 	}
 	return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "cannot redirect its DNS queries: " + err.Error()}, err
 }

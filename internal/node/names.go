@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -161,6 +162,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		unfetched = p.names.Load().Unfetched()
 	}
 	out.State = api.Warn
+	restart := cause.FixSeparator + hint.Restart(hint.DNSServer).String()
 	switch {
 	case err != nil:
 		out.Reason = dnsServerSilent + err.Error()
@@ -168,13 +170,13 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "cannot serve DNS: " + s.Problem
 	case s.Protocol == 0:
 		out.State = api.Err
-		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`"
+		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks" + restart
 	case s.Protocol < control.ProtocolIPv6:
-		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`"
+		out.Reason = "the DNS server is of an earlier version and has no IPv6 records" + restart
 	case s.Protocol < control.ProtocolPlaced:
-		out.Reason = "the DNS server is of an earlier version and hides unhealthy services: `systemctl restart stellar-dns`"
+		out.Reason = "the DNS server is of an earlier version and hides unhealthy services" + restart
 	case s.Protocol < control.ProtocolLocal:
-		out.Reason = "the DNS server is of an earlier version and mixes up containers of one name on different machines: `systemctl restart stellar-dns`"
+		out.Reason = "the DNS server is of an earlier version and mixes up containers of one name on different machines" + restart
 	case len(s.Silent) > 0:
 		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":

@@ -26,6 +26,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -343,7 +344,8 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 	}
 	for _, e := range endpoints {
 		if e.Node != n.id.ID.Short() && !n.id.Was(e.Node) {
-			return fmt.Errorf("the kernel has an endpoint of another node identity (%s, of %s): disconnect its containers with `stellar agent cleanup && systemctl restart stellar`", e.HostIfname, e.Node)
+			return fmt.Errorf("the kernel has an endpoint of another node identity (%s, of %s): disconnect its containers with %s",
+				e.HostIfname, e.Node, hint.AsRoot("stellar agent cleanup").Then(hint.Restart(hint.Agent)).Quoted())
 		}
 	}
 	failpoint.Hit(failpoint.NodePrepared)

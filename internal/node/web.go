@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 	"stellar.io/stellar/ipam"
@@ -26,14 +26,14 @@ func (n *Node) Names(ctx context.Context) ([]zone.Entry, error) {
 	}
 	if !n.opts.Config.DNS.Enabled {
 		return nil, api.Errorf(api.CodeNotFound, "DNS is disabled on this node").
-			WithHint("open the page of another node, or: `" + config.SetCommand("dns.enabled", "true") + "`")
+			WithHint("open the page of another node, or: " + hint.SetConfig("dns.enabled", "true").Quoted())
 	}
 	cl := n.dnsClient()
 	defer cl.Close()
 	entries, err := cl.Entries(ctx)
 	if err != nil {
 		return nil, api.Errorf(api.CodeUnreachable, "list names: the DNS server of this node does not answer: %w", err).
-			WithHint("systemctl status stellar-dns")
+			WithHint(hint.Status(hint.DNSServer).String())
 	}
 	return entries, nil
 }

@@ -127,7 +127,7 @@ func Error(err error) error {
 		code = connect.CodeUnknown
 	}
 	out := connect.NewError(code, e)
-	detail, derr := connect.NewErrorDetail(&stellarv1.ErrorDetail{Code: string(e.Code), Hint: e.Hint})
+	detail, derr := connect.NewErrorDetail(&stellarv1.ErrorDetail{Code: string(e.Code), Hint: e.Hint, Reason: reasonOf(e)})
 	if derr != nil {
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("%w (and its detail cannot be sent: %w)", err, derr))
 	}
@@ -148,7 +148,7 @@ func Detail(err error) (*api.Error, bool) {
 			continue
 		}
 		if m, ok := v.(*stellarv1.ErrorDetail); ok && m.GetCode() != "" {
-			return &api.Error{Code: api.Code(m.GetCode()), Hint: m.GetHint(), Err: errors.New(ce.Message())}, true
+			return &api.Error{Code: api.Code(m.GetCode()), Hint: m.GetHint(), Err: &reasonError{ce.Message(), reasons[m.GetReason()]}}, true
 		}
 	}
 	return nil, false

@@ -27,7 +27,9 @@ type ErrorDetail struct {
 	// One of the codes of package api, e.g. "not_found"; finer than the RPC code.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// What the operator can type next; may be empty.
-	Hint          string `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"`
+	Hint string `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"`
+	// Names a cause that is finer than the code: "wrong_ca" or "needs_root". It is usually empty.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,15 +78,23 @@ func (x *ErrorDetail) GetHint() string {
 	return ""
 }
 
+func (x *ErrorDetail) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_stellar_v1_error_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_error_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/error.proto\x12\n" +
-	"stellar.v1\"5\n" +
+	"stellar.v1\"M\n" +
 	"\vErrorDetail\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
-	"\x04hint\x18\x02 \x01(\tR\x04hintB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x04hint\x18\x02 \x01(\tR\x04hint\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reasonB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_error_proto_rawDescOnce sync.Once

@@ -2224,6 +2224,8 @@ type DockerNetworkOutcome struct {
 	FirewallRules []string `protobuf:"bytes,12,rep,name=firewall_rules,json=firewallRules,proto3" json:"firewall_rules,omitempty"`
 	// By container name, the fixed MAC addresses in a blocked managed network that Docker may have picked.
 	UncertainMacs map[string]string `protobuf:"bytes,13,rep,name=uncertain_macs,json=uncertainMacs,proto3" json:"uncertain_macs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// What the user can do about blocked; may be empty.
+	BlockedHint   string `protobuf:"bytes,14,opt,name=blocked_hint,json=blockedHint,proto3" json:"blocked_hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2349,13 @@ func (x *DockerNetworkOutcome) GetUncertainMacs() map[string]string {
 		return x.UncertainMacs
 	}
 	return nil
+}
+
+func (x *DockerNetworkOutcome) GetBlockedHint() string {
+	if x != nil {
+		return x.BlockedHint
+	}
+	return ""
 }
 
 type DockerContainer struct {
@@ -3201,7 +3210,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
 	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
 	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
-	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xb2\x04\n" +
+	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xd5\x04\n" +
 	"\x14DockerNetworkOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amanaged\x18\x02 \x01(\bR\amanaged\x12\x18\n" +
@@ -3216,7 +3225,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	" \x01(\tR\boldRange\x12\x1b\n" +
 	"\tnew_range\x18\v \x01(\tR\bnewRange\x12%\n" +
 	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\x12Z\n" +
-	"\x0euncertain_macs\x18\r \x03(\v23.stellar.v1.DockerNetworkOutcome.UncertainMacsEntryR\runcertainMacs\x1a@\n" +
+	"\x0euncertain_macs\x18\r \x03(\v23.stellar.v1.DockerNetworkOutcome.UncertainMacsEntryR\runcertainMacs\x12!\n" +
+	"\fblocked_hint\x18\x0e \x01(\tR\vblockedHint\x1a@\n" +
 	"\x12UncertainMacsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +

@@ -3,16 +3,15 @@ package cause
 import (
 	"fmt"
 	"net/netip"
+	"strconv"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // This file holds the suggested fixes that `stellar check` and `stellar trace` have in common. The fixes for packet
 // filters are in package firewall, and the fixes for tunnels are in package reach.
 
 const (
-	// FixRestart restarts the agent, which then restores its interfaces, routes and rules.
-	FixRestart = "systemctl restart stellar"
-	// FixRecover makes this server the only voter.
-	FixRecover = "systemctl stop stellar && stellar raft recover && systemctl start stellar"
 	// FirstStep is the prefix of a hint whose commands must all be run in order.
 	FirstStep = "first, on "
 	// FixSeparator separates the problem from the suggested fix in the message of a status check.
@@ -21,11 +20,23 @@ const (
 	FixRoutes = "stellar route sync"
 	// FixOverlap is the fix for the cause RangeOverlap.
 	FixOverlap = "move the host's own interface or route to another range; ip route show table all lists the routes"
-	// fixDNSServer restarts the DNS server.
-	fixDNSServer = "systemctl restart stellar-dns"
-	// FixDefaultRoute is the fix for a host that has no default route.
-	FixDefaultRoute = "ip route add default via ROUTER"
 )
+
+// FixRestart returns the command that restarts the agent, which then restores its interfaces, routes and rules.
+func FixRestart() string { return hint.Restart(hint.Agent).String() }
+
+// FixRecover returns the command that makes a server the only voter.
+func FixRecover() hint.Command {
+	return hint.Stop(hint.Agent).Then(hint.AsRoot("stellar raft recover")).Then(hint.Start(hint.Agent))
+}
+
+// FixDefaultRoute returns the fix for a host that has no default route.
+func FixDefaultRoute() string { return asRoot("ip route add default via ROUTER") }
+
+// asRoot formats a command that needs root privileges.
+func asRoot(format string, args ...any) string {
+	return hint.AsRoot(fmt.Sprintf(format, args...)).String()
+}
 
 // FixEndpoint returns the command that repairs a container's link. The command also restores the addresses, routes and
 // neighbour entries at both ends of the link.
@@ -36,7 +47,7 @@ func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 func FixUnattached(code string) string {
 	switch code {
 	case "":
-		return "journalctl -u stellar -n 50 shows the attempts"
+		return hint.AgentLog().String() + " shows the attempts"
 	case "subnet-full", "node-full":
 		return "delete containers that you do not need on this node"
 	case "address-taken", "address-reserved", "address":
@@ -61,7 +72,7 @@ func FixUnattached(code string) string {
 }
 
 // FixLinkDown returns the command that brings up a bridge or an uplink.
-func FixLinkDown(link string) string { return "ip link set " + link + " up" }
+func FixLinkDown(link string) string { return asRoot("ip link set %s up", link) }
 
 // FixCarrier returns the fix for an uplink that has no carrier.
 func FixCarrier(link string) string {
@@ -69,35 +80,35 @@ func FixCarrier(link string) string {
 }
 
 // FixEnslaved returns the fix for a routed container whose host interface was added to a bridge.
-func FixEnslaved(link string) string { return "ip link set " + link + " nomaster" }
+func FixEnslaved(link string) string { return asRoot("ip link set %s nomaster", link) }
 
 // FixForwarding returns the command that enables forwarding on a link. For an uplink, the command sets the sysctl to 2
 // instead of 1. The agent filters an uplink's forwarded packets only if the value is 2.
 func FixForwarding(link string, uplink bool) string {
 	if uplink {
-		return "sysctl -w " + Sysctl(link, "forwarding") + "=2"
+		return asRoot("sysctl -w %s=2", Sysctl(link, "forwarding"))
 	}
-	return "sysctl -w " + Sysctl(link, "forwarding") + "=1"
+	return asRoot("sysctl -w %s=1", Sysctl(link, "forwarding"))
 }
 
 // FixRPFilter makes the reverse path filter loose.
-func FixRPFilter(link string) string { return "sysctl -w " + Sysctl(link, "rp_filter") + "=2" }
+func FixRPFilter(link string) string { return asRoot("sysctl -w %s=2", Sysctl(link, "rp_filter")) }
 
 // FixFDB returns the command that deletes a bridge's forwarding entry. Use it if the entry maps a MAC address to the
 // wrong port.
 func FixFDB(mac, port string) string {
-	return fmt.Sprintf("bridge fdb del %s dev %s master", mac, port)
+	return asRoot("bridge fdb del %s dev %s master", mac, port)
 }
 
 // FixNeighbour deletes a wrong neighbour entry.
 func FixNeighbour(a netip.Addr, link string) string {
-	return fmt.Sprintf("ip neigh del %s dev %s", a, link)
+	return asRoot("ip neigh del %s dev %s", a, link)
 }
 
 // FixHostRoute returns the command that restores the host's route to a routed container. The command replaces any
 // conflicting route.
 func FixHostRoute(a netip.Addr, link string) string {
-	return fmt.Sprintf("ip route replace %s dev %s proto 147", a, link)
+	return asRoot("ip route replace %s dev %s proto 147", a, link)
 }
 
 // FixForeignRoute returns the fix for another program's route that overrides Stellar's route to a subnet.
@@ -116,7 +127,7 @@ func FixRuleFrom(containers netip.Prefix, first uint32) string {
 
 func fixRule(direction string, containers netip.Prefix, first uint32) string {
 	const usual = 10
-	return fmt.Sprintf("ip rule add %s %s lookup main pref %d; repeat that at each boot", direction, containers, min(usual, max(first, 1)-1))
+	return asRoot("ip rule add %s %s lookup main pref %d", direction, containers, min(usual, max(first, 1)-1)) + "; repeat that at each boot"
 }
 
 // FixNotAdjacent returns the fix for a node that is behind a router. The argument is that node's IP address. Pass the
@@ -125,7 +136,7 @@ func FixNotAdjacent(node netip.Addr) string {
 	if !node.IsValid() {
 		return "stellar check --all-nodes shows which node lacks an address or WireGuard"
 	}
-	return fmt.Sprintf("replace %s with an address on a common link, on that node: stellar agent config set advertise ADDRESS && %s", node, FixRestart)
+	return fmt.Sprintf("replace %s with an address on a common link, %s", node, hint.SetConfig("advertise", "ADDRESS").On("that node"))
 }
 
 // FixRouterNotAdjacent returns the fix for an infrastructure router that shares no link with this node.
@@ -135,7 +146,7 @@ func FixRouterNotAdjacent(router netip.Addr) string {
 
 // FixDuplicate returns the fix for an IP address that is in use on more than one machine.
 func FixDuplicate(a netip.Addr, link string) string {
-	return fmt.Sprintf("find the other machine by its MAC address and give it another IP address: arping -D -I %s %s", link, a)
+	return "find the other machine by its MAC address and give it another IP address: " + asRoot("arping -D -I %s %s", link, a)
 }
 
 // FixPeer returns the fix for a node that does not answer at all.
@@ -145,17 +156,17 @@ func FixPeer(node string) string {
 
 // FixPeerAgent returns the fix for a node whose machine is reachable but whose agent does not answer.
 func FixPeerAgent(node string) string {
-	return fmt.Sprintf("on node %s: %s", node, FixRestart)
+	return hint.Restart(hint.Agent).On("node " + node).String()
 }
 
 // FixUplinkMTU returns the fix for a container whose MTU exceeds the MTU of the host's uplink.
 func FixUplinkMTU(uplink string, mtu int) string {
-	return fmt.Sprintf("if the network supports it: ip link set %s mtu %d", uplink, mtu)
+	return "if the network supports it: " + asRoot("ip link set %s mtu %d", uplink, mtu)
 }
 
 // FixPathMTU returns the fix for a network path that drops packets larger than mtu between two nodes.
 func FixPathMTU(mtu int) string {
-	return fmt.Sprintf("on every node: stellar agent config set mtu %d && %s, and restart the containers", mtu, FixRestart)
+	return hint.SetConfig("mtu", strconv.Itoa(mtu)).On("every node").String() + ", and restart the containers"
 }
 
 // FixPacketsLost returns the fix for unanswered probes to another node, when no local cause was found.
@@ -172,9 +183,9 @@ func FixNotProbed(node string) string {
 // the agent's status contains a warning about the DNS server.
 func FixDNS(serverFails bool) string {
 	if serverFails {
-		return fixDNSServer
+		return hint.Restart(hint.DNSServer).String()
 	}
-	return "look for a rule that drops or redirects port 53: nft list ruleset"
+	return "look for a rule that drops or redirects port 53: " + asRoot("nft list ruleset")
 }
 
 // FixDockerNames returns the fix for a Docker container that cannot resolve the cluster's DNS names. serverFails says
@@ -182,7 +193,7 @@ func FixDNS(serverFails bool) string {
 // nftables rules that redirect its queries. Restarting the container restores these rules.
 func FixDockerNames(container string, serverFails bool) string {
 	if serverFails {
-		return fixDNSServer
+		return hint.Restart(hint.DNSServer).String()
 	}
 	return "docker restart " + container
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 )
@@ -21,7 +22,7 @@ import (
 const DefaultPath = "/etc/stellar/config.toml"
 
 // WatchDockerHint tells the user how to make the agent attach Docker's containers.
-const WatchDockerHint = "stellar agent config set containerd.ignore-namespaces k8s.io,buildkit && systemctl restart stellar"
+var WatchDockerHint = hint.SetConfig("containerd.ignore-namespaces", "k8s.io,buildkit")
 
 // DefaultPort is the node-to-node port.
 const DefaultPort = 9640

@@ -12,12 +12,6 @@ import (
 	"stellar.io/stellar/internal/base/input"
 )
 
-// SetCommand returns a shell command that sets a configuration key and restarts the agent. The command is meant to be
-// shown to the user in a hint.
-func SetCommand(key, value string) string {
-	return "stellar agent config set " + key + " " + value + " && systemctl restart stellar"
-}
-
 // Set changes one key in the text of a configuration file, and preserves the other lines. key includes its table, as in
 // "web.listen". A list value is separated by commas. If text is empty, Set starts from DefaultFile. It fails unless the
 // result is a valid configuration.

@@ -1,5 +1,11 @@
-// Package hint prevents Stellar from suggesting a command with a missing argument. The agent and the CLI pass every
-// suggested fix and every error hint through Checked. Start reading there, in hint.go.
+// Package hint builds the commands that Stellar suggests, so that they work as printed.
+//
+// A hint that is the same everywhere is a plain string. A hint that depends on the init system, on the need for root or
+// on the machine is a Command, and Command.Format prints it for a Reader. The process that builds a hint also prints
+// it. So the API carries finished text, which a program of any version can show.
+//
+// Every suggested fix and every error hint also passes through Checked, which drops a command with a missing argument.
+// Start reading in command.go.
 package hint
 
 import (
@@ -9,7 +15,7 @@ import (
 )
 
 // Unknown is the text that users see instead of a suggested command with a missing argument.
-const Unknown = "the exact command is not known; `stellar status` and `journalctl -u stellar -n 50` show more"
+const Unknown = "the exact command is not known; `stellar status` and the agent's log show more"
 
 // alternative separates the alternatives within one suggested fix.
 const alternative = "; or "

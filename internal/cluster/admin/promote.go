@@ -8,7 +8,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -124,7 +124,7 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 }
 
 var (
-	dialHint        = "choose another node, or forward the node-to-node port (TCP and UDP) to this one, and type there: `" + config.SetCommand("advertise", "ADDRESS") + "`"
+	dialHint        = "choose another node, or forward the node-to-node port (TCP and UDP) to this one; then, " + hint.SetConfig("advertise", "ADDRESS").On("that node").Quoted()
 	secondVoterHint = "a server needs no vote to take over, and a third server makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -24,7 +25,7 @@ func (a Backend) LeaveCluster(ctx context.Context, force bool) (api.Removal, err
 		n.SetFence(membership.ErrRemoved, membership.Incarnation{})
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeNoLeader {
-		err = api.Errorf(e.Code, "%w", err).WithHint("`stellar check` names the cause; if the cluster is gone for good: `stellar agent reset`")
+		err = api.Errorf(e.Code, "%w", err).WithHint("`stellar check` names the cause; if the cluster is gone for good: " + hint.AsRoot("stellar agent reset").Quoted())
 	}
 	return out, err
 }
@@ -99,7 +100,8 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 // join tokens. If the server is distrusted, it also returns commands that revoke the tokens. Otherwise the tokens stay
 // valid, so that waiting machines can still join.
 func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Command, warnings []string) {
-	warnings = []string{m.Name + " was a server and may have the cluster's CA key: delete it there with `stellar agent reset`; if the machine was compromised, create a new cluster"}
+	warnings = []string{m.Name + " was a server and may have the cluster's CA key: delete it there: " + hint.AsRoot("stellar agent reset").Elsewhere().Quoted() +
+		"; if the machine was compromised, create a new cluster"}
 	var ids []string
 	now := time.Now().Unix()
 	n.Store.View(func(s *ipam.State) {

@@ -161,7 +161,7 @@ func (n *Parts) releaseHint(ctx context.Context, m ipam.Node, leases []ipam.Leas
 	quarantine := "; to remove the node anyway and put its subnet in quarantine: " + api.HintRepeat("--force")
 	switch {
 	case n.Alone() && others > 0:
-		return membership.ResetHint
+		return membership.ResetHint()
 	case n.Alone():
 		return advice
 	case advice == "":

@@ -8,7 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
@@ -95,7 +95,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 // when two machines share a host name.
 func errNameTaken(name string) error {
 	return api.Errorf(api.CodeConflict, "%s: %w", name, ipam.ErrNodeExists).WithHint("if this machine takes its place: " + api.HintRepeat("--replace "+name) +
-		"; otherwise give it another name: `" + config.SetCommand("node-name", "NAME") + "`")
+		"; otherwise give it another name: " + hint.SetConfig("node-name", "NAME").Elsewhere().Quoted())
 }
 
 // mayReplace checks that a joining machine may replace the member j.gone. The cluster must keep its quorum without that

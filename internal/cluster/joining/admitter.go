@@ -78,7 +78,7 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	}
 	now := time.Now()
 	if skew := now.Sub(r.Time).Abs(); skew > joinClockSkew {
-		return peerapi.JoinAnswer{}, api.Errorf(api.CodeInvalid, "the joining node's clock is off by %s", skew.Round(time.Second)).WithHint("certificates depend on the time, so set the clock of the machine that is wrong: `timedatectl set-ntp true`")
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeInvalid, "the joining node's clock is off by %s", skew.Round(time.Second)).WithHint("certificates depend on the time, so set the clock of the machine that is wrong: " + enableNTP.Quoted())
 	}
 	req, err := pki.ParseRequest(r.CSR)
 	if err != nil {

@@ -11,11 +11,15 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
+
+// enableNTP is suggested to a machine that tries to join.
+var enableNTP = hint.AsRoot("timedatectl set-ntp true").Elsewhere()
 
 const (
 	// caKeyInterval is how often a voter without the CA's key asks for it.
@@ -152,7 +156,7 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 		return peerapi.JoinAnswer{}, ipam.ErrTokenInvalid
 	}
 	if leaf, err := x509.ParseCertificate(r.Certificate); err != nil || !time.Now().Before(leaf.NotBefore) {
-		return peerapi.JoinAnswer{}, api.Errorf(api.CodeDenied, "the certificate of %s is already valid by this server's clock", id.Name).WithHint("on both machines: `timedatectl set-ntp true`")
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeDenied, "the certificate of %s is already valid by this server's clock", id.Name).WithHint("on both machines: " + enableNTP.Quoted())
 	}
 	chain, err := a.RenewCertificate(ctx, peerapi.Caller{Node: id.Node, Name: id.Name, Raft: id.Raft}, r.CSR)
 	answer := peerapi.JoinAnswer{Cluster: id.Cluster, Chain: chain, CA: a.member.TLS.Roots()[0].Raw, Role: id.Role.String()}

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
@@ -172,7 +173,8 @@ func (j *Joiner) explainRefusal(refusal error, server *pki.Identity) error {
 	if p := inuse.Free(hostRanges(j.host, j.log), j.host.InUse(netip.Prefix{})); p.IsValid() {
 		free = p.String()
 	}
+	recreate := hint.AsRoot("stellar agent reset", fmt.Sprintf("stellar cluster init --network %s", free))
 	return api.Errorf(api.CodeOf(refusal), "%w", refusal).WithHint(fmt.Sprintf(
-		"%s is on the interface %s: remove that network or give it another range, and join again; or create the cluster anew, on %s: `stellar agent reset && stellar cluster init --network %s`",
-		ranges[i].Prefix, ranges[i].Device, server.Name, free))
+		"%s is on the interface %s: remove that network or give it another range, and join again; or create the cluster anew, %s",
+		ranges[i].Prefix, ranges[i].Device, recreate.On(server.Name).Quoted()))
 }

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
@@ -61,7 +62,7 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 	}
 	at := j.self.ListenAddress()
 	if !at.IsValid() {
-		return api.Joined{}, api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint)
+		return api.Joined{}, api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
 	}
 	if at.Addr().Is6() && !hostaddr.Outward().IsValid() {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "this machine has no routable IPv4 address, which its containers need for egress").
@@ -135,7 +136,7 @@ func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec)
 	was, _ := tls.Identity()
 	if was.Cluster != token.Cluster {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "the token is for cluster %s, but this node belongs to cluster %s", token.Cluster, was.Cluster).
-			WithHint("to join another cluster, first: `stellar agent reset`")
+			WithHint("to join another cluster, first: " + hint.AsRoot("stellar agent reset").Quoted())
 	}
 	s.Follow = !was.Raft
 	answer, err := j.requestJoin(ctx, tls, tls.Request, token, s, nil)

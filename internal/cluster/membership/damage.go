@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -104,7 +105,8 @@ func (n *Self) Lost() error {
 	switch {
 	case n.broken != nil:
 		return api.Errorf(api.CodeConflict, "%v", n.broken).
-			WithHint("restore a backup: `stellar cluster restore FILE`; if there is none, start anew: `stellar agent reset && stellar cluster init`")
+			WithHint("restore a backup: " + hint.AsRoot("stellar cluster restore FILE").Quoted() +
+				"; if there is none, start anew: " + hint.AsRoot("stellar agent reset", "stellar cluster init").Quoted())
 	case n.id.Damaged != nil && !n.HasCluster():
 		return api.Errorf(api.CodeConflict, "the store was damaged and set aside as raft.damaged-%s (%s)", n.id.Damaged.Suffix, n.id.Damaged.Reason).
 			WithHint(n.ReplaceHint())
@@ -121,7 +123,7 @@ func (n *Self) ReplaceHint() string {
 	const rejoin = "rejoin with a new token: `stellar cluster join %s --token-file FILE --replace %s`"
 	var s standbyRecord
 	if err := atomicfile.ReadJSON(n.Path(standbyFile), &s); err == nil && s.Name != "" {
-		takeover := fmt.Sprintf("%s%s: `%s`, unless it has taken over already; on %[2]s: `stellar cluster end-reclaim`", cause.FirstStep, s.Name, cause.FixRecover)
+		takeover := fmt.Sprintf("%s%s: %s, unless it has taken over already; on %[2]s: `stellar cluster end-reclaim`", cause.FirstStep, s.Name, cause.FixRecover().Elsewhere().Quoted())
 		return takeover + "; then here, " + fmt.Sprintf(rejoin, cmp.Or(s.Address, "HOST:PORT"), n.id.Name)
 	}
 	at := "HOST:PORT"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/raftstore"
 )
 
@@ -41,11 +41,13 @@ func HintOf(err error) string {
 	return ""
 }
 
-// ListenHint is for a host without an address that other nodes can dial.
-var ListenHint = "add a default route, or name the address: `" + config.SetCommand("listen", "IP:9640") + "`"
+// ListenHint returns the hint for a host without an address that other nodes can dial.
+func ListenHint() string {
+	return "add a default route, or name the address: " + hint.SetConfig("listen", "IP:9640").Quoted()
+}
 
 // PortTakenHint is for a node-to-node port that cannot be opened.
 func PortTakenHint(at netip.AddrPort) string {
-	return fmt.Sprintf("`ss -ltnp sport = :%d` names the program that has the port; to use another: `%s`",
-		at.Port(), config.SetCommand("listen", netip.AddrPortFrom(at.Addr(), at.Port()+10).String()))
+	return fmt.Sprintf("%s names the program that has the port; to use another: %s",
+		hint.AsRoot(fmt.Sprintf("ss -ltnp sport = :%d", at.Port())).Quoted(), hint.SetConfig("listen", netip.AddrPortFrom(at.Addr(), at.Port()+10).String()).Quoted())
 }

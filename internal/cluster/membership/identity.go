@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 )
 
@@ -91,7 +92,7 @@ func LoadIdentity(dir, name string) (Identity, error) {
 		return makeIdentity(dir, name)
 	case renamed && !id.Restored && !wasRemoved(dir):
 		return Identity{}, fmt.Errorf("%w: node-name is %q, but this node joined as %q and cannot be renamed while it is a member; omit --node-name, or type: %s",
-			ErrNameChanged, name, id.Name, config.SetCommand("node-name", id.Name))
+			ErrNameChanged, name, id.Name, hint.SetConfig("node-name", id.Name).String())
 	}
 	return id, nil
 }
@@ -180,7 +181,7 @@ func makeIdentity(dir, name string) (Identity, error) {
 			return Identity{}, fmt.Errorf("node name: %w", err)
 		}
 		if err := config.ValidateNodeName(host); err != nil {
-			return Identity{}, fmt.Errorf("the host name is not a valid node name: %w; pass --node-name, or type: %s", err, config.SetCommand("node-name", "NAME"))
+			return Identity{}, fmt.Errorf("the host name is not a valid node name: %w; pass --node-name, or type: %s", err, hint.SetConfig("node-name", "NAME").String())
 		}
 		name = host
 	}

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 )
 
@@ -26,7 +27,7 @@ func CheckMode(m ipam.Mode, bits int) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "mode %s supports only subnets of /22 or smaller, but this cluster's are /%d: a bridge has too few ports", m, bits).
-		WithHint("use routed mode: `" + config.SetCommand("mode", config.ModeRouted) + "`")
+		WithHint("use routed mode: " + hint.SetConfig("mode", config.ModeRouted).Quoted())
 }
 
 // ModeToJoin is the mode that a joining node asks for; implied: the cluster chooses. A

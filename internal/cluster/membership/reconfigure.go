@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/raftstore"
 )
 
@@ -50,10 +51,10 @@ func wasRemoved(dir string) bool {
 func renameHint(dir, name, newName string) string {
 	leave := "`stellar cluster leave`"
 	if _, err := os.Lstat(filepath.Join(dir, routerFile)); !errors.Is(err, fs.ErrNotExist) {
-		leave = fmt.Sprintf("on a server: `stellar node rm %s`; here: `stellar agent reset`", name)
+		leave = fmt.Sprintf("on a server: `stellar node rm %s`; here: %s", name, hint.AsRoot("stellar agent reset").Quoted())
 	}
-	return fmt.Sprintf("to join again as %s: %s, then `%s`, then `stellar cluster join --ssh USER@SERVER`, or `stellar cluster init` if this was the only member",
-		newName, leave, config.SetCommand("node-name", newName))
+	return fmt.Sprintf("to join again as %s: %s, then %s, then `stellar cluster join --ssh USER@SERVER`, or `stellar cluster init` if this was the only member",
+		newName, leave, hint.SetConfig("node-name", newName).Quoted())
 }
 
 // checkMoved returns an error unless the new data directory contains the member's identity. Without that identity, the
@@ -62,8 +63,9 @@ func checkMoved(id Identity, from, to string) error {
 	if moved, err := parseIdentity(to); err == nil && moved.ID == id.ID {
 		return nil
 	}
+	copyData := hint.Stop(hint.Agent).Then(hint.AsRoot("cp -aT " + from + " " + to))
 	return api.Errorf(api.CodeConflict, "the member %s has its data in %s, and not in %s", id.Name, from, to).
-		WithHint(fmt.Sprintf("copy the data first: `systemctl stop stellar && cp -aT %s %s`, then repeat the command", from, to))
+		WithHint("copy the data first: " + copyData.Quoted() + ", then repeat the command")
 }
 
 // checkNoStore returns an error if the data directory contains a Raft store. A node must pass this check before it

@@ -25,6 +25,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/pki"
@@ -58,7 +59,9 @@ type Options struct {
 
 // ResetHint tells the operator how to disconnect running containers from their old cluster. It is shown when their
 // addresses block an operation, such as joining another cluster.
-const ResetHint = "disconnect them with `stellar agent reset`: they keep running, and get new addresses in the next cluster"
+func ResetHint() string {
+	return "disconnect them with " + hint.AsRoot("stellar agent reset").Quoted() + ": they keep running, and get new addresses in the next cluster"
+}
 
 // Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
 type Leftover struct {
@@ -70,7 +73,7 @@ type Leftover struct {
 // Refusal returns the error for a join or restore that is blocked by this interface.
 func (l Leftover) Refusal() error {
 	return api.Errorf(api.CodeConflict, "containers still run here with addresses of a former cluster, such as on %s", l.Interface).
-		WithHint(ResetHint)
+		WithHint(ResetHint())
 }
 
 // Meters records metrics for proposals and node-to-node requests.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -95,7 +96,7 @@ func (n *Member) Voters() (names []string) {
 // stoppedHint says what to do about a state that has stopped.
 func stoppedHint(err error) string {
 	if errors.Is(err, raftstore.ErrCorrupt) {
-		return "restart the agent, which sets the damaged store aside and says how to join again: `systemctl restart stellar`"
+		return "restart the agent, which sets the damaged store aside and says how to join again: " + hint.Restart(hint.Agent).Quoted()
 	}
 	if errors.Is(err, ipam.ErrUnknownCommand) || errors.Is(err, ipam.ErrSnapshotVersion) {
 		return "upgrade this node: the cluster uses features that its version lacks; its containers keep their networks"

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -87,13 +88,13 @@ func (n *Member) TakeoverHint() string {
 	voters, votes := n.Voters(), n.Votes(n.id.ID)
 	switch standbys := n.Standbys(); {
 	case len(voters) > 1 && votes:
-		return "only if most voters are lost for good, on one that is left: `" + cause.FixRecover + "`"
+		return "only if most voters are lost for good, " + cause.FixRecover().On("one that is left").Quoted()
 	case len(voters) != 1 || votes:
 		return ""
 	case len(standbys) > 0:
-		return "only if " + voters[0] + " is lost for good, on " + standbys[0].Name + ": `" + cause.FixRecover + "`"
+		return "only if " + voters[0] + " is lost for good, " + cause.FixRecover().On(standbys[0].Name).Quoted()
 	}
-	return "only if " + voters[0] + " is lost for good, on a new machine with its backup: `stellar cluster restore FILE`"
+	return "only if " + voters[0] + " is lost for good, on a new machine with its backup: " + hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()
 }
 
 // outcome is like Outcome, but adds a recovery hint if the cluster has no leader.

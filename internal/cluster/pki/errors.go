@@ -1,6 +1,10 @@
 package pki
 
-import "errors"
+import (
+	"errors"
+
+	"stellar.io/stellar/api"
+)
 
 // What makes a certificate unacceptable. Compare with errors.Is.
 var (
@@ -31,7 +35,7 @@ var (
 	ErrBadToken = errors.New("not a join token")
 	// ErrWrongCA is returned when the server that was called does not have the CA
 	// that the token names: the address is wrong, or somebody is in between.
-	ErrWrongCA = errors.New("the server's CA is not the one in the token")
+	ErrWrongCA = api.ErrWrongCA
 	// ErrMismatch is returned when a certificate does not fit the key, the CA or
 	// the identity that it should fit.
 	ErrMismatch = errors.New("certificate does not match")

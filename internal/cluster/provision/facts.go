@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 )
@@ -151,11 +152,12 @@ func (f Facts) CheckCluster(cluster string) error {
 	if f.Cluster == "" || f.Cluster == cluster || f.Fenced {
 		return nil
 	}
-	hint := "on " + f.Name + ": `stellar cluster leave`"
+	fix := "on " + f.Name + ": `stellar cluster leave`"
 	if !f.Running {
-		hint = "on " + f.Name + ": `systemctl start stellar && stellar cluster leave`; if that cluster is gone, on " + f.Name + ": `stellar agent reset`"
+		fix = hint.Start(hint.Agent).Then(hint.Run("stellar cluster leave")).On(f.Name).Quoted() +
+			"; if that cluster is gone, " + hint.AsRoot("stellar agent reset").On(f.Name).Quoted()
 	}
-	return api.Errorf(api.CodeConflict, "%s is a member of another cluster, %s", f.Host, f.Cluster).WithHint(hint)
+	return api.Errorf(api.CodeConflict, "%s is a member of another cluster, %s", f.Host, f.Cluster).WithHint(fix)
 }
 
 // CheckName checks that the machine can join under the given name. An empty name means the machine's current name.

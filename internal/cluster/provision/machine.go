@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/cluster/ssh"
 )
 
@@ -92,12 +91,6 @@ func (m Machine) decode(stdout string, err error, result any) error {
 	last := exit.Stderr[strings.LastIndex(exit.Stderr, "\n")+1:] // warnings come first
 	if json.Unmarshal([]byte(last), &reply) != nil || reply.Error.Message == "" {
 		return fmt.Errorf("%s: %w", m.Destination(), err)
-	}
-	if servicehint.Detect("/") != servicehint.Systemd {
-		// Before printing a hint, the CLI translates its systemctl commands for the local service manager. That would
-		// be wrong for a hint about the remote machine. Replace the commands with neutral wording now, so that nothing
-		// is left to translate.
-		reply.Error.Hint = servicehint.Unknown.Rewrite(reply.Error.Hint)
 	}
 	return api.Errorf(reply.Error.Code, "%s: %s", m.Destination(), reply.Error.Message).WithHint(reply.Error.Hint)
 }

@@ -14,12 +14,15 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/backup"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
+
+var backupCommand = hint.AsRoot("stellar cluster backup FILE")
 
 // backupSyncTimeout is how long a backup waits for a leader. After that, it uses this node's possibly stale replica.
 const backupSyncTimeout = 3 * time.Second
@@ -31,12 +34,12 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	if err := n.CutOff(); err != nil {
-		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint("on a voting server: `stellar cluster backup FILE`")
+		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint(backupCommand.On("a voting server").Quoted())
 	}
 	ca, err := n.TLS.CA()
 	if errors.Is(err, pki.ErrNoCA) {
 		return api.Errorf(api.CodeConflict, "%w, which a backup needs", err).
-			WithHint("on " + strings.Join(n.Voters(), " or ") + ": `stellar cluster backup FILE`")
+			WithHint(backupCommand.On(strings.Join(n.Voters(), " or ")).Quoted())
 	}
 	if err != nil {
 		return err
@@ -76,7 +79,7 @@ func CheckBackup(n *membership.Member, add membership.AddCheck) {
 		return
 	}
 	if _, err := os.Stat(n.Path(backupRecordFile)); errors.Is(err, fs.ErrNotExist) {
-		add(api.CheckBackup, api.OK, fmt.Sprintf("%s is the only voter and has no backup on record; on %[1]s: `stellar cluster backup FILE`", n.Identity().Name))
+		add(api.CheckBackup, api.OK, fmt.Sprintf("%s is the only voter and has no backup on record; on %[1]s: %s", n.Identity().Name, backupCommand.Quoted()))
 	}
 }
 
@@ -123,7 +126,7 @@ func ReadBackup(r io.Reader) (*Backup, error) {
 	case errors.Is(err, backup.ErrVersion):
 		return nil, invalid.WithHint("install the version that the cluster runs")
 	case errors.Is(err, backup.ErrFormat):
-		return nil, invalid.WithHint("create a backup with `stellar cluster backup FILE`; to restore a snapshot: stellar raft snapshot restore FILE")
+		return nil, invalid.WithHint("create a backup with " + backupCommand.Quoted() + "; to restore a snapshot: stellar raft snapshot restore FILE")
 	}
 	return nil, invalid.WithHint("copy the file again, or use an older backup")
 }

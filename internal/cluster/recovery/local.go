@@ -89,7 +89,7 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 	}
 	if slices.ContainsFunc(left, func(l membership.Leftover) bool { return !l.Connected }) {
 		return false, api.Errorf(api.CodeConflict, "containers still run here with addresses of the cluster that this node has left").
-			WithHint(membership.ResetHint)
+			WithHint(membership.ResetHint())
 	}
 	return true, l.ForceReset(nil)
 }

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 )
@@ -47,8 +48,8 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 			m, _ := s.Node(id)
 			switch {
 			case c.err != nil:
-				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v (remove one of the two nodes: `stellar node rm --force NAME`, or on the claimant: `stellar agent reset`)",
-					c.name, id.Short(), subnetText(c.Subnet), c.err))
+				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v (remove one of the two nodes: `stellar node rm --force NAME`, or %s)",
+					c.name, id.Short(), subnetText(c.Subnet), c.err, hint.AsRoot("stellar agent reset").On("the claimant").Quoted()))
 			case c.Problem != "" && p.Active && !m.Removed:
 				p.Refused = append(p.Refused, c.name+" "+c.Problem)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/raftstore"
@@ -62,7 +63,7 @@ func (l *Local) canLead() error {
 	switch _, err := tls.CA(); {
 	case errors.Is(err, pki.ErrNoCA):
 		return api.Errorf(api.CodeConflict, "node %s cannot take over: %w, which new nodes need to join", l.self.Identity().Name, err).
-			WithHint("recover a former voter instead; if none is left, on a fresh machine: `stellar cluster restore FILE`")
+			WithHint("recover a former voter instead; if none is left, on a fresh machine: " + hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted())
 	default:
 		return recoverError(err)
 	}
@@ -94,7 +95,7 @@ func recoverError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, raftstore.ErrLocked):
-		return api.Errorf(api.CodeConflict, "%w", err).WithHint("stop this node's agent first: `systemctl stop stellar`")
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("stop this node's agent first: " + hint.Stop(hint.Agent).Quoted())
 	case errors.Is(err, raftstore.ErrNotFound):
 		return api.Errorf(api.CodeNotFound, "%w", err)
 	case errors.Is(err, raftstore.ErrForeign), errors.Is(err, raftstore.ErrVersion), errors.Is(err, raftstore.ErrRefused):

@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
@@ -80,12 +81,12 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	case used && !same:
 		return api.Errorf(api.CodeConflict, "%s is in use by node %s%s; the backup is from server %s of cluster %s",
 			l.self.Config().DataDir, l.self.Identity().Name, l.clusterSuffix(), b.Server.Name, b.Info.Cluster).
-			WithHint("restore on a fresh machine, or reset this one: `stellar agent reset`")
+			WithHint("restore on a fresh machine, or reset this one: " + hint.AsRoot("stellar agent reset").Quoted())
 	case l.self.HasCluster():
 		return api.Errorf(api.CodeConflict, "this machine already is server %s, and its store is intact", l.self.Identity().Name).
 			WithHint("`stellar status` shows the progress of a restore; to undo changes made since the backup: stellar raft snapshot restore FILE")
 	case !l.self.ListenAddress().IsValid():
-		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint)
+		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
 	}
 	left, err := l.host.Leftovers(ctx)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/linux/firewall"
 )
@@ -60,13 +61,13 @@ func (j *judgement) docker() {
 	for _, c := range d.Containers {
 		if d.Ignored && c.Asks {
 			j.warn(cause.DockerIgnored, c.Who,
-				fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name), config.WatchDockerHint)
+				fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name), config.WatchDockerHint.String())
 		}
 	}
 	j.unconnectedNetworks()
 	if i := slices.IndexFunc(d.Containers, func(c DockerContainer) bool { return c.Unreadable != "" }); i >= 0 && !d.Ignored {
 		j.warn(cause.DockerUnreadable, j.f.Node, "the agent cannot read the labels of Docker's containers: "+d.Containers[i].Unreadable,
-			"if Docker's data-root is under /home or /root, set ProtectHome=read-only with `systemctl edit stellar`, and restart stellar")
+			"if Docker's data-root is under /home or /root, set ProtectHome=read-only with "+hint.EditUnit(hint.Agent).Quoted()+", and restart stellar")
 	}
 }
 

@@ -38,7 +38,7 @@ func TestJudgeGuard(t *testing.T) {
 			{Subject: "table arp stellar", Message: "containers can spoof source addresses: the nftables source filter lacks table arp stellar, chain ip stellar input"},
 		} {
 			got := found[i]
-			if got.Severity != api.SeverityError || got.Subject != want.Subject || got.Message != want.Message || got.Mend != cause.FixRestart {
+			if got.Severity != api.SeverityError || got.Subject != want.Subject || got.Message != want.Message || got.Mend != cause.FixRestart() {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 		}

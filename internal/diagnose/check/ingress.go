@@ -49,7 +49,7 @@ func (c *collector) ingress(ctx context.Context) error {
 // network that accepts any source.
 func (j *judgement) ingress() {
 	if missing := j.f.IngressMissing; len(missing) > 0 {
-		j.error(cause.Guard, missing[0], "--allow-from is not enforced: any machine with a route reaches the containers; missing: "+strings.Join(missing, ", "), cause.FixRestart)
+		j.error(cause.Guard, missing[0], "--allow-from is not enforced: any machine with a route reaches the containers; missing: "+strings.Join(missing, ", "), cause.FixRestart())
 	}
 	public := j.f.publicAddress()
 	if !public.IsValid() {

@@ -76,7 +76,7 @@ func (j *judgement) kernel6() {
 	guests := f.guests6()
 	for _, name := range f.forwarders6(guests) {
 		if on, known := v.Forwarding[name]; known && !on {
-			j.error(cause.Forwarding, name, "IPv6 forwarding is off on "+name, cause.FixRestart)
+			j.error(cause.Forwarding, name, "IPv6 forwarding is off on "+name, cause.FixRestart())
 			break // One restart fixes all interfaces.
 		}
 	}
@@ -219,6 +219,6 @@ func (j *judgement) egress6(g guest6, uplink string) {
 		}
 	}
 	if packet.In = ""; len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError(ownTable) {
-		j.error(cause.Masquerade, ownTable, "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart)
+		j.error(cause.Masquerade, ownTable, "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart())
 	}
 }

@@ -65,7 +65,7 @@ func TestJudgeIPv6(t *testing.T) {
 		{"a disabled host explains its containers", func(f *Facts) {
 			f.IPv6.Host, f.IPv6.Lacking = cause.Finding{Code: cause.IPv6Host, Mend: "enable it"}, []NoIPv6{{Who: "default/a1"}}
 		}, cause.IPv6Host, "enable it"},
-		{"tunnel does not forward", func(f *Facts) { f.IPv6.Forwarding["wg"] = false }, cause.Forwarding, cause.FixRestart},
+		{"tunnel does not forward", func(f *Facts) { f.IPv6.Forwarding["wg"] = false }, cause.Forwarding, cause.FixRestart()},
 		{"no neighbour entry", func(f *Facts) { f.IPv6.Neighbours = nil }, cause.Neighbour, "repair default/a1"},
 		{"a container that has just ended", func(f *Facts) {
 			f.IPv6.Neighbours = nil
@@ -76,9 +76,9 @@ func TestJudgeIPv6(t *testing.T) {
 			f.IPv6.Published, f.IPv6.IPv4Only = []Published{f.IPv6.IPv4Only[0].Published}, nil
 		}, cause.PortOpen, "need no published port"},
 		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[f.IPv6.Peers[0].sample()] = "eth0" }, cause.RouteMissing, cause.FixRoutes},
-		{"no masquerade", func(f *Facts) { f.IPv6.Filters = firewall.Ruleset{} }, cause.Masquerade, cause.FixRestart},
+		{"no masquerade", func(f *Facts) { f.IPv6.Filters = firewall.Ruleset{} }, cause.Masquerade, cause.FixRestart()},
 		{"no path", noPath, cause.IPv6Peer, "open it"},
-		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixRestart},
+		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixRestart()},
 		{"everything dropped", ip6tables("-A FORWARD -j DROP"), cause.ForwardDrop, "-i wg -o stellar0 -s fd12::/96 -d fd12::/96 -j ACCEPT"},
 		{"egress dropped", ip6tables("-A FORWARD -o eth0 -j DROP"), cause.ForwardDrop, "-i eth0 -o stellar0 -d fd12::/96 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"},
 		{"egress limited on purpose", ip6tables("-A FORWARD -p tcp -m tcp --dport 443 -j ACCEPT\n-A FORWARD -o eth0 -j DROP"), "", ""},

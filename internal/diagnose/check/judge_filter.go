@@ -248,7 +248,7 @@ func (j *judgement) others() {
 		}
 	}
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {
-		j.error(cause.Masquerade, ownTable, "the masquerade rule is missing from nftables table "+ownTable+": containers reach nothing outside the cluster", cause.FixRestart)
+		j.error(cause.Masquerade, ownTable, "the masquerade rule is missing from nftables table "+ownTable+": containers reach nothing outside the cluster", cause.FixRestart())
 	}
 }
 

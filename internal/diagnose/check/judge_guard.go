@@ -12,10 +12,10 @@ import (
 func (j *judgement) guard() {
 	f := j.f
 	if missing := f.Guard.Missing; len(missing) > 0 {
-		j.error(cause.Guard, missing[0], "containers can spoof source addresses: the nftables source filter lacks "+strings.Join(missing, ", "), cause.FixRestart)
+		j.error(cause.Guard, missing[0], "containers can spoof source addresses: the nftables source filter lacks "+strings.Join(missing, ", "), cause.FixRestart())
 	}
 	for _, e := range f.Guard.Dropped {
 		who := e.Owner.Namespace + "/" + e.Owner.ID
-		j.error(cause.Guard, who, fmt.Sprintf("everything that %s sends is dropped: the nftables set endpoints in table stellar lacks %s with %s", who, e.HostIfname, e.Addr), cause.FixRestart)
+		j.error(cause.Guard, who, fmt.Sprintf("everything that %s sends is dropped: the nftables set endpoints in table stellar lacks %s with %s", who, e.HostIfname, e.Addr), cause.FixRestart())
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
@@ -17,7 +17,7 @@ import (
 // repair returns the fix for something that the agent maintains. If the agent is down, starting it restores everything.
 func (f Facts) repair(fix string) string {
 	if f.AgentDown != "" {
-		return cause.FixRestart
+		return cause.FixRestart()
 	}
 	return fix
 }
@@ -36,11 +36,11 @@ func (j *judgement) links() {
 	}
 	// The snapshot has IPv4 addresses only.
 	if a := f.Address.Addr(); a.Is4() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
-		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, the address that this node advertises", a), "advertise an address that this host has: "+config.SetCommand("advertise", "ADDRESS"))
+		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, the address that this node advertises", a), "advertise an address that this host has: "+hint.SetConfig("advertise", "ADDRESS").String())
 	}
 	if a, at := f.Advertised.Addr(), f.Listen.Addr(); at.IsValid() && !at.IsUnspecified() && at != a && slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
 		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("this node advertises %s, an address of its own, but listens only at %s", f.Advertised, f.Listen),
-			config.SetCommand("listen", f.Advertised.String()))
+			hint.SetConfig("listen", f.Advertised.String()).String())
 	}
 	if !f.Subnet.IsValid() || f.Links == nil {
 		return
@@ -48,17 +48,17 @@ func (j *judgement) links() {
 	switch b, ok := f.Link(f.Bridge); {
 	case f.Routed:
 		if !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == netsetup.RoutedGateway }) {
-			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), cause.FixRestart)
+			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), cause.FixRestart())
 		}
 	case !ok:
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), cause.FixRestart)
+		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), cause.FixRestart())
 	case b.Kind != "bridge":
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "choose another name for the bridge: "+config.SetCommand("bridge", "NAME"))
+		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "choose another name for the bridge: "+hint.SetConfig("bridge", "NAME").String())
 	case !b.Up():
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair(cause.FixLinkDown(f.Bridge)))
 	case !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Index == b.Index && a.Prefix.Addr() == f.Gateway }):
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s lacks the gateway's address %s", f.Bridge, f.Gateway),
-			cause.FixRestart)
+			cause.FixRestart())
 	}
 }
 

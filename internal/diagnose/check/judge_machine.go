@@ -10,7 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 const (
@@ -50,7 +50,7 @@ func (j *judgement) machine() {
 	}
 	for _, n := range m.Managers {
 		name := map[string]string{cause.Networkd: "systemd-networkd", cause.NetworkManager: "NetworkManager"}[n.Code]
-		j.warn(n.Code, name, name+" runs and "+n.Does, fmt.Sprintf("install %s (it is in packaging/systemd); then: systemctl reload-or-restart %s", n.DropIn, name))
+		j.warn(n.Code, name, name+" runs and "+n.Does, fmt.Sprintf("install %s (it is in packaging/systemd); then: %s", n.DropIn, hint.Reload(name)))
 	}
 	j.connections()
 	need := len(j.f.Endpoints) + len(j.f.Peers)
@@ -66,10 +66,11 @@ func (j *judgement) machine() {
 func (j *judgement) disk() {
 	m := j.f.Machine
 	const effect = "once it is full, new containers get no address"
-	switch largest := fmt.Sprintf("du -xh --max-depth=3 %s | sort -h | tail", m.Mount); {
+	switch largest := hint.AsRoot("du -xh --max-depth=3 "+m.Mount).String() + " | sort -h | tail"; {
 	case m.ReadOnly:
+		remount := hint.AsRoot("mount -o remount,rw " + m.Mount).Then(hint.Restart(hint.Agent)).Then(hint.Restart(hint.DNSServer))
 		j.error(cause.DataDir, m.DataDir, fmt.Sprintf("the file system of %s is read-only: new containers get no address", m.DataDir),
-			fmt.Sprintf("dmesg | tail shows whether the disk has failed; if it is sound: mount -o remount,rw %s; systemctl restart stellar stellar-dns", m.Mount))
+			fmt.Sprintf("%s | tail shows whether the disk has failed; if it is sound: %s", hint.AsRoot("dmesg"), remount))
 	case m.FreeKnown && m.Free < leastFree:
 		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has %d MiB left, %d are needed; %s", m.DataDir, m.Free>>20, leastFree>>20, effect),
 			"make room, and the agent goes on by itself; the largest directories: "+largest)
@@ -99,7 +100,7 @@ func (j *judgement) daemons() {
 	m := j.f.Machine
 	c := m.Containerd
 	if c.Down != "" {
-		fix := cmp.Or(c.DockerFix, "systemctl restart containerd")
+		fix := cmp.Or(c.DockerFix, hint.Restart("containerd").String())
 		j.warn(cause.ContainerdDown, c.Address, fmt.Sprintf("containerd does not answer at %s: %s; running containers keep their networks", c.Address, c.Down), fix)
 	}
 	if major, minor, ok := version(c.Version); ok && older(major, minor, oldestContainerdMajor, oldestContainerdMinor) {
@@ -120,7 +121,7 @@ func (j *judgement) daemons() {
 // agent takes over what the agent says of itself and nothing else here judges.
 func (j *judgement) agent() {
 	if j.f.AgentDown != "" && j.f.Member {
-		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), cause.FixRestart)
+		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), cause.FixRestart())
 	}
 	m := j.f.Machine
 	badDisk := m.ReadOnly || m.NoInodes || m.FreeKnown && m.Free < leastFree
@@ -135,13 +136,13 @@ func (j *judgement) agent() {
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
 		case c.Name == api.CheckIPv6: // Facts.IPv6 has each cause
 		case c.Name == api.CheckNetworkFailed:
-			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and journalctl -u stellar -n 50 shows what the kernel refuses")
+			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and "+hint.AgentLog().String()+" shows what the kernel refuses")
 		case c.Name == cause.NetworkFull:
 			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
 		case c.Name == cause.NetworkOverlap:
 			j.warn(c.Name, j.f.Node, c.Reason, "remove that interface, and the agent adds the network by itself; for Docker's br-ID: docker network rm ID")
 		case c.Name == cause.DockerHealth:
-			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+config.SetCommand("docker.address", "SOCKET"))
+			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+hint.SetConfig("docker.address", "SOCKET").String())
 		case c.Name == cause.DockerNetwork:
 			problem, fix := splitReason(c.Reason)
 			j.warn(c.Name, j.f.Node, problem, fix)
@@ -158,9 +159,9 @@ func (j *judgement) agent() {
 			j.refusedSetup(c)
 		case c.Name == cause.FastPath && j.has([]string{cause.FastPath}, ""): // The probe has found the cause.
 		case c.Name == cause.FastPath && c.State != api.OK:
-			j.warn(c.Name, j.f.Node, c.Reason, "if this lasts, switch the fast path off: "+config.SetCommand("fast-path", "false"))
+			j.warn(c.Name, j.f.Node, c.Reason, "if this lasts, switch the fast path off: "+hint.SetConfig("fast-path", "false").String())
 		case c.Name == cause.HostNames:
-			j.warn(c.Name, j.f.Node, c.Reason, "if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: systemctl restart systemd-resolved")
+			j.warn(c.Name, j.f.Node, c.Reason, "if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: "+hint.Restart("systemd-resolved").String())
 		case c.State == api.Err:
 			problem, fix := splitReason(c.Reason)
 			j.error(c.Name, c.Name, problem, fix)
@@ -178,9 +179,13 @@ func (f Facts) DiscoveryAdvice() (advice []string) {
 	return advice
 }
 
-// splitReason divides the reason of a failed status check into the problem and the fix. The fix begins with the first
-// step of a procedure, or else with the first clause that names a command.
+// splitReason divides the reason of a failed status check into the problem and the fix. The fix follows
+// cause.FixSeparator. Without one, it begins with the first step of a procedure, or else with the first clause that
+// names a command.
 func splitReason(reason string) (problem, fix string) {
+	if problem, fix, ok := strings.Cut(reason, cause.FixSeparator); ok {
+		return problem, fix
+	}
 	if i := strings.LastIndex(reason, cause.FirstStep); i > 0 {
 		return strings.TrimRight(reason[:i], ";:,. "), reason[i:]
 	}
@@ -193,7 +198,7 @@ func splitReason(reason string) (problem, fix string) {
 		start = strings.LastIndex(before, ": ")
 	}
 	if !hasCommand || start < 0 {
-		return reason, "journalctl -u stellar -n 50"
+		return reason, hint.AgentLog().String()
 	}
 	problem, fix = reason[:start], reason[start+len("; "):]
 	if command := onlyCommand.FindStringSubmatch(fix); command != nil {

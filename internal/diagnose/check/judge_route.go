@@ -185,7 +185,7 @@ func (j *judgement) wayOut() {
 	switch onlyIPv6 := f.Address.Addr().Is6(); {
 	case routed:
 	case !onlyIPv6:
-		j.warn(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster", cause.FixDefaultRoute)
+		j.warn(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster", cause.FixDefaultRoute())
 	case !f.IPv6.Prefix.IsValid():
 		j.warn(cause.DefaultRoute, f.Node, "this host has only IPv6, and its containers only IPv4: they reach nothing outside of the cluster", "stellar cluster set ipv6=on")
 	}

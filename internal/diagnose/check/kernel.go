@@ -5,7 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/feature"
 )
 
@@ -44,7 +44,7 @@ func (j *judgement) kernelFeatures() {
 		switch {
 		case j.f.isAdvisory(m):
 		case m.Feature == feature.BPF:
-			j.warn(cause.FastPath, j.f.Node, "all traffic takes the ordinary path: "+m.Error(), "switch the fast path off: "+config.SetCommand("fast-path", "false"))
+			j.warn(cause.FastPath, j.f.Node, "all traffic takes the ordinary path: "+m.Error(), "switch the fast path off: "+hint.SetConfig("fast-path", "false").String())
 		case m.Essential(j.f.Routed):
 			j.error(cause.Kernel, m.Name, m.Error(), remedy)
 		default:

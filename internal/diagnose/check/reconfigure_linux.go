@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/routes"
 )
@@ -111,7 +112,8 @@ func bridgeRenamable(from, to string) error {
 	}
 	if _, ours := lookUp(from); ours {
 		return api.Errorf(api.CodeConflict, "the bridge %s exists, and would keep this node's subnet", from).
-			WithHint("remove it first: `systemctl stop stellar && stellar agent cleanup`, then repeat the command; containers have no network until the agent starts")
+			WithHint("remove it first: " + hint.Stop(hint.Agent).Then(hint.AsRoot("stellar agent cleanup")).Quoted() +
+				", then repeat the command; containers have no network until the agent starts")
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (j *judgement) sourceRouting() {
 			if s.Reply.Err == nil {
 				how = "leave by " + f.LinkName(s.Reply.Index)
 			}
-			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", cause.FixRestart
+			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", cause.FixRestart()
 			if !s.Copyable {
 				why, fix = "Stellar follows only rules that select by addresses alone", fmt.Sprintf("ip rule add from %s lookup %d", s.Addr, s.Table)
 			}

@@ -20,7 +20,7 @@ func (p *path) client() {
 	v := fine("connected by WireGuard, %s", f.Local.Address)
 	switch {
 	case !f.Host.HostEnd.Up:
-		v = broken(cause.WireGuard, cause.FixRestart, "%s is missing or down", f.Host.HostEnd.Name)
+		v = broken(cause.WireGuard, cause.FixRestart(), "%s is missing or down", f.Host.HostEnd.Name)
 	case c.Closed.Code != "":
 		v = broken(c.Closed.Code, c.Closed.Mend, "%s", c.Closed.Message)
 	case c.Handshake.IsZero():

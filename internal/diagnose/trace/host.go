@@ -66,13 +66,13 @@ func (p *path) bridge() bool {
 	var v verdict
 	switch has := slices.ContainsFunc(l.Addrs, func(a prefix) bool { return a.Addr() == f.Gateway }); {
 	case !l.Exists:
-		v = broken(cause.BridgeMissing, cause.FixRestart, "%s does not exist", f.BridgeName)
+		v = broken(cause.BridgeMissing, cause.FixRestart(), "%s does not exist", f.BridgeName)
 	case !l.Up:
 		v = broken(cause.BridgeDown, cause.FixLinkDown(f.BridgeName), "%s is down", f.BridgeName)
 	case f.IPv6: // no interface has the gateway's address
 		v = fine("up")
 	case !has && !f.Switched:
-		v = broken(cause.BridgeDown, cause.FixRestart, "%s lacks the gateway's address %s", f.BridgeName, f.Gateway)
+		v = broken(cause.BridgeDown, cause.FixRestart(), "%s lacks the gateway's address %s", f.BridgeName, f.Gateway)
 	default:
 		v = fine("up, %s", f.Gateway)
 	}
@@ -253,7 +253,7 @@ func (p *path) source() {
 	case !f.Masquerade:
 		v = fine("unchanged: masquerade is off in the configuration")
 	default:
-		v = broken(cause.Masquerade, cause.FixRestart, "the masquerade rule is missing: packets leave the cluster with the source address %s", f.Local.Address)
+		v = broken(cause.Masquerade, cause.FixRestart(), "the masquerade rule is missing: packets leave the cluster with the source address %s", f.Local.Address)
 	}
 	p.add(whatSource, f.Local.String(), v)
 }

@@ -58,7 +58,7 @@ func (p *path) forwardingIPv6(dev string) verdict {
 	case !known:
 		return unknown("net.ipv6.conf.all.forwarding cannot be read")
 	case on != "1":
-		return broken(cause.Forwarding, "systemctl restart stellar", "IPv6 forwarding is off on %s", dev)
+		return broken(cause.Forwarding, cause.FixRestart(), "IPv6 forwarding is off on %s", dev)
 	}
 	return fine("on")
 }

@@ -8,7 +8,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/base/servicehint"
 )
 
 // Silence is why the other node has not told its part.
@@ -133,7 +132,7 @@ func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []a
 func conclude(t *api.Trace) {
 	seen := map[string]bool{}
 	for i := range t.Hops {
-		t.Hops[i].Mend = servicehint.ForOtherNodes(hint.Checked(t.Hops[i].Mend))
+		t.Hops[i].Mend = hint.Checked(t.Hops[i].Mend)
 		h := t.Hops[i]
 		if h.State == api.TraceUnknown && t.Unjudged == "" {
 			t.Unjudged = fmt.Sprintf("hop %d, %s %s: %s", h.Hop, h.What, h.Subject, h.Detail)

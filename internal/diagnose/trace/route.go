@@ -176,7 +176,7 @@ func (p *path) outsideRoute(r Route) verdict {
 		return broken(cause.DefaultRoute, "stellar check tells whether the host has lost its default route",
 			"the host has no IPv6 uplink: no route to %s", f.Remote.Address)
 	}
-	return broken(cause.DefaultRoute, cause.FixDefaultRoute, "the host has no route to %s: %s", f.Remote.Address, r.Err)
+	return broken(cause.DefaultRoute, cause.FixDefaultRoute(), "the host has no route to %s: %s", f.Remote.Address, r.Err)
 }
 
 // linkGone reports whether a host end that is down has taken its route with it.
@@ -222,9 +222,9 @@ func (p *path) toEndpoint(r Route, want string, end api.TraceEnd) verdict {
 	case r.Err == "" && r.Dst.Bits() > 0 && !r.Ours:
 		return broken(cause.RangeOverlap, cause.FixOverlap, "the route %s captures packets meant for %s", r, want)
 	case r.Err == "":
-		return broken(cause.RouteMissing, cause.FixRestart, "the route %s does not lead to %s", r, want)
+		return broken(cause.RouteMissing, cause.FixRestart(), "the route %s does not lead to %s", r, want)
 	}
-	return broken(cause.RouteMissing, cause.FixRestart, "no route to %s: %s", f.Subnet, r.Err)
+	return broken(cause.RouteMissing, cause.FixRestart(), "no route to %s: %s", f.Subnet, r.Err)
 }
 
 // reverse is the host's route to the local end, as a packet from the wire meets it.

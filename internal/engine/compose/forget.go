@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -55,7 +56,7 @@ func Forget(ctx context.Context, env *engine.Env, cl *client.Client, name string
 		return err
 	}
 	if all, err = cl.Placements(ctx); err == nil && project.Local(name, all).Recorded {
-		return api.Errorf(api.CodeConflict, "the running agent is too old to forget a project").WithHint("systemctl restart stellar")
+		return api.Errorf(api.CodeConflict, "the running agent is too old to forget a project").WithHint(hint.Restart(hint.Agent).String())
 	}
 	return err
 }

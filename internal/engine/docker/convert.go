@@ -58,19 +58,6 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	return result, err
 }
 
-// blockedHint returns the hint for a conversion that the agent has blocked for the given reason.
-func blockedHint(reason string) string {
-	switch {
-	case strings.Contains(reason, "has a fixed"):
-		return "remove that container, repeat this command, and then create the container again"
-	case strings.Contains(reason, "--rm"), strings.Contains(reason, "one-off"):
-		return "repeat this command when that container has ended"
-	case strings.Contains(reason, "is stopped"):
-		return "start the stopped container, and repeat this command"
-	}
-	return ""
-}
-
 // convertNetworks sends the approved conversion to the agent, and tells the user about each changed network. If Docker
 // rejects a network's conversion, the network is added to j.connection, to be connected in place instead.
 func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joining) error {
@@ -85,7 +72,7 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joi
 	c.updateManaged(call, result)
 	for _, n := range result.Networks {
 		if n.Blocked != "" {
-			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint(n.Blocked))
+			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(n.BlockedHint)
 		}
 		if _, isPlanned := j.causes[n.Name]; !n.Managed && !isPlanned {
 			j.connect(n.Name, cmp.Or(n.Obstacle, "its conversion has failed"))

@@ -99,7 +99,7 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 			j.conversion.Networks, j.spared = withoutSpec(j.conversion.Networks, n.Name), append(j.spared, n)
 			j.connect(n.Name, loss)
 		case n.Blocked != "":
-			hint := blockedHint(n.Blocked)
+			hint := n.BlockedHint
 			if c.convertsPlainNetwork(n) {
 				hint = "first type `" + c.connectCommand(n.Name) + "`, which restarts nothing"
 			}

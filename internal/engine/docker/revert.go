@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -183,15 +184,17 @@ func (r Reversion) Describe(say func(format string, args ...any)) {
 // Err describes the networks that were not reverted, and the containers that did not start again.
 func (r Reversion) Err() error {
 	var blocked []string
+	var fix string
 	for _, n := range r.Networks {
 		if n.Managed {
 			blocked = append(blocked, "network "+n.Name+" keeps Stellar's addresses, because "+n.Blocked)
+			fix = cmp.Or(fix, n.BlockedHint)
 		}
 	}
 	problems := strings.Join(slices.Concat(blocked, r.Failures), "; ")
 	switch {
 	case len(blocked) > 0:
-		return api.Errorf(api.CodeConflict, "%s", problems).WithHint(blockedHint(blocked[0]))
+		return api.Errorf(api.CodeConflict, "%s", problems).WithHint(fix)
 	case len(r.Failures) > 0:
 		return api.Errorf(api.CodeInternal, "%s", problems)
 	}

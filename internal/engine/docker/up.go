@@ -76,7 +76,7 @@ func RefuseIgnored(status api.StatusReport) error {
 	if !slices.Contains(status.IgnoredNamespaces, dockerstate.Namespace) {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
+	return api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint.String())
 }
 
 // matchExternal decides which Stellar network to use for each `external` network of the compose file. It updates the

@@ -2,7 +2,6 @@ package dockernet
 
 import (
 	"context"
-	"fmt"
 
 	"stellar.io/stellar/api"
 )
@@ -89,17 +88,17 @@ func (all connections) markRestoredAsAutomatic(cluster Cluster, h host) {
 }
 
 // maintainAutomatic updates the Docker networks of all automatic connections, and returns the problems by network name.
-func (k *Keeper) maintainAutomatic(ctx context.Context, cluster Cluster, h host) map[string]string {
-	problems := map[string]string{}
+func (k *Keeper) maintainAutomatic(ctx context.Context, cluster Cluster, h host) problems {
+	found := problems{}
 	for name, c := range k.connections.all() {
 		if !c.Automatic {
 			continue
 		}
 		if err := k.updateAutomatic(ctx, name, c, cluster, h); err != nil {
-			problems[name] = fmt.Sprintf("the agent cannot update Docker's network %s: %v", name, err)
+			found[name] = problemf("the agent cannot update Docker's network %s: %v", name, err)
 		}
 	}
-	return problems
+	return found
 }
 
 // updateAutomatic creates, replaces or removes the Docker network of an automatic connection. It leaves a network alone

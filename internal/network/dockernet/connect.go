@@ -160,7 +160,7 @@ func (k *Keeper) changeConnections(change func(connections)) error {
 // observeForConnect reads the state of the cluster and of Docker. It fails if the agent could not attach Docker's containers.
 func (k *Keeper) observeForConnect(ctx context.Context, call api.DockerConnection) (cluster Cluster, h host, err error) {
 	if slices.Contains(k.cfg.IgnoredNamespaces, dockerstate.Namespace) {
-		return cluster, h, api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint)
+		return cluster, h, api.Errorf(api.CodeConflict, "the agent ignores Docker's containers (the containerd namespace moby)").WithHint(config.WatchDockerHint.String())
 	}
 	for _, s := range call.Networks {
 		if err := k.stalled.Load().refuse(s.Name, nil); err != nil {

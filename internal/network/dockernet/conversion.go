@@ -146,7 +146,7 @@ func (c *conversion) addMembers(h host) {
 			continue
 		}
 		current := h.networks[r.From.Name]
-		obstacle := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, r.target(), r.ReplaceableMACs))
+		obstacle := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, r.target(), r.ReplaceableMACs)).reason
 		mustBeEmpty := r.Automatic || len(r.Targets) == 0
 		if mustBeEmpty && len(h.members(current)) > 0 {
 			obstacle = "a container uses it"

@@ -27,7 +27,7 @@ type decision struct {
 	// replacement is nil if the Docker network stays as it is.
 	replacement *replacement
 	// blocked says why a required replacement cannot happen now.
-	blocked string
+	blocked blocker
 }
 
 // revertedObstacle is the reason saved in record.Obstacle when the user takes a Docker network out of Stellar.
@@ -55,7 +55,7 @@ func decide(q request, all records, c Cluster, h host) decision {
 		return d
 	}
 	d.replacement.ReplaceableMACs = q.replaceableMACs
-	if blocked := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, d.replacement.target(), q.replaceableMACs)); blocked != "" {
+	if blocked := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, d.replacement.target(), q.replaceableMACs)); blocked.reason != "" {
 		return decision{record: all[q.spec.Name], blocked: blocked}
 	}
 	return d
@@ -77,7 +77,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	}
 	isPlain := current.exists() && !current.isManaged()
 	if r.Obstacle == "" && isPlain {
-		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar), nil))
+		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar), nil).reason)
 	}
 	if r.Obstacle == "" {
 		r.Obstacle = addressObstacle(h, c, stellar, current)
@@ -139,7 +139,7 @@ func decideLeave(q request, r record, c Cluster, h host, current network) decisi
 	}
 	release := q.action == api.DockerRelease
 	if members := h.members(current); release && len(members) > 0 {
-		return decision{record: r, blocked: "the container " + members[0].name + " uses it"}
+		return decision{record: r, blocked: blocker{reason: "the container " + members[0].name + " uses it"}}
 	}
 	r.Name, r.Network, r.Obstacle = current.Name, current.Labels[managedLabel], revertedObstacle
 	if release && !r.outlastsStellar() && !q.spec.External {

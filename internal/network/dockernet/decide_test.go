@@ -62,8 +62,8 @@ func (s *situation) decide() decision {
 
 // summary formats the decision's first target and the decision's obstacle as one line.
 func (d decision) summary() string {
-	if d.blocked != "" {
-		return "blocked: " + d.blocked
+	if d.blocked.reason != "" {
+		return "blocked: " + d.blocked.reason
 	}
 	text := "keep"
 	if d.replacement != nil {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
@@ -57,10 +57,10 @@ func (e *execution) run(ctx context.Context) (host, error) {
 	}
 }
 
-const restartHint = "if this lasts, type `systemctl restart docker`"
+func restartHint() string { return "if this lasts: " + hint.Restart("docker").Quoted() }
 
 func retryNotice(reason string) string {
-	return "waiting to retry, because " + reason + "; " + servicehint.ForHost(restartHint)
+	return "waiting to retry, because " + reason + "; " + restartHint()
 }
 
 // awaitProcess waits until dockerd runs. It returns false if ctx ends first.

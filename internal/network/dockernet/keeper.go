@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 )
@@ -47,18 +47,17 @@ type Keeper struct {
 	wake   chan struct{}
 	jobs   chan func(context.Context)
 
-	problems   atomic.Pointer[map[string]string] // the last round's problems, by network name or container ID
-	converting atomic.Pointer[string]            // describes the conversion in progress, if it restarts containers
-	stalled    atomic.Pointer[stall]             // nil unless a conversion is stalled
+	problems   atomic.Pointer[problems] // the last round's problems
+	converting atomic.Pointer[string]   // describes the conversion in progress, if it restarts containers
+	stalled    atomic.Pointer[stall]    // nil unless a conversion is stalled
 
 	connections         connectionStore
 	onConnectionsChange atomic.Pointer[func()]
 	notified            atomic.Pointer[map[string]string] // the result of Connections at the last notification
 
 	unfinished *conversion // the conversion that the previous agent process did not complete, if any
-	// networkProblems maps network names to problem messages. It comes from the last maintenance round that reached
-	// dockerd.
-	networkProblems map[string]string
+	// networkProblems comes from the last maintenance round that reached dockerd.
+	networkProblems problems
 	atStart         map[string]StellarNetwork // the Stellar networks of the first maintenance round
 
 	confirmed confirmedNetworks // has its own lock
@@ -67,7 +66,7 @@ type Keeper struct {
 // New returns a Keeper with its saved state loaded. Call Run to start it.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, daemon: daemon{cfg.Docker}, store: store{dir: cfg.DataDir}, wake: make(chan struct{}, 1), jobs: make(chan func(context.Context))}
-	k.problems.Store(&map[string]string{})
+	k.problems.Store(&problems{})
 	var err error
 	if k.unfinished, err = k.store.load(); err != nil {
 		cfg.Logger.Warn("cannot read the saved state of Docker's networks; type `stellar compose up -d` in each project", "err", err)
@@ -240,7 +239,7 @@ func (k *Keeper) announce(c *conversion) {
 	}
 	if len(c.Members) > 0 {
 		k.converting.Store(new("the agent is converting Docker's networks (" + strings.Join(names, ", ") +
-			"), and starts their containers again afterwards; " + restartHint))
+			"), and starts their containers again afterwards; " + restartHint()))
 	}
 }
 
@@ -260,24 +259,24 @@ func (k *Keeper) Problems() []string {
 	if converting := k.converting.Load(); converting != nil {
 		return []string{*converting}
 	}
-	problems := mergeProblems(*k.problems.Load())
+	messages := k.problems.Load().messages()
 	if s := k.stalled.Load(); s != nil {
-		return slices.Insert(problems, 0, s.problem()+"; "+restartHint)
+		return slices.Insert(messages, 0, s.problem()+cause.FixSeparator+restartHint())
 	}
-	return problems
+	return messages
 }
 
 // Await runs a maintenance round, and returns the remaining problem of the named Docker network. It returns "" if there
 // is no problem, or if ctx ends first.
 func (k *Keeper) Await(ctx context.Context, name string) string {
-	problem, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
+	message, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
 		if !k.round(ctx) {
 			k.Changed() // The round has left work undone. Wake Run, which keeps retrying.
 		}
 		if s := k.stalled.Load(); s.includes(name) {
-			return s.problem() + "; " + restartHint, nil
+			return s.problem() + "; " + restartHint(), nil
 		}
-		return (*k.problems.Load())[name], nil
+		return (*k.problems.Load())[name].message, nil
 	})
-	return servicehint.Unknown.Rewrite(problem) // The user may read the problem on another node.
+	return message
 }

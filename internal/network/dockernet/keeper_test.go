@@ -16,7 +16,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -126,7 +125,7 @@ func (b *keeperBed) stall(k *Keeper) <-chan string {
 	hinted, result := make(chan struct{}, 1), make(chan string, 1)
 	go func() {
 		result <- fmt.Sprint(b.manage(k, "shop", false, func(message string) {
-			if strings.Contains(message, servicehint.ForHost(restartHint)) {
+			if strings.Contains(message, restartHint()) {
 				hinted <- struct{}{}
 			}
 		}))

@@ -20,7 +20,7 @@ func (k *Keeper) List(ctx context.Context, hostNetworkID string) (list []api.Doc
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		n := h.describe(name)
-		n.Problem = (*k.problems.Load())[name]
+		n.Problem = (*k.problems.Load())[name].message
 		if c, connected := all[name]; connected {
 			c.Seen = h.networks[name].isolation()
 			n.State, n.Network, n.Problem = api.DockerConnected, c.Network, c.problem(name, cluster)

@@ -121,48 +121,58 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 	return ""
 }
 
+// blocker says why a container prevents the replacement of a network, and what the user can do about it. The zero value
+// means that no container does.
+type blocker struct{ reason, hint string }
+
+const (
+	hintAwaitEnd   = "repeat this command when that container has ended"
+	hintRecreate   = "remove that container, repeat this command, and then create the container again"
+	hintStartOwner = "start the stopped container, and repeat this command"
+)
+
 // containerObstacle checks whether replacing the current network with target would remove a container or lose one of
 // its settings. If so, it returns a description of the problem.
 //
 // replaceableMACs lists the containers that are allowed to lose their MAC address. This exception applies only to
 // addresses that Docker could have generated.
-func containerObstacle(h host, current, target network, replaceableMACs []string) string {
+func containerObstacle(h host, current, target network, replaceableMACs []string) blocker {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]
 		mayLoseMAC := slices.Contains(replaceableMACs, c.name) && h.couldHavePicked(e.fixedMAC, current)
 		switch {
 		case c.running && c.autoRemove && !c.isOneOff():
-			return fmt.Sprintf("the container %s was started with --rm, so a restart would remove it", c.name)
+			return blocker{fmt.Sprintf("the container %s was started with --rm, so a restart would remove it", c.name), hintAwaitEnd}
 		case c.unreadable != nil:
-			return fmt.Sprintf("the agent cannot read the settings of the container %s: %v", c.name, c.unreadable)
+			return blocker{reason: fmt.Sprintf("the agent cannot read the settings of the container %s: %v", c.name, c.unreadable)}
 		case e.fixedAddress.IsValid() && !target.subnet().Contains(e.fixedAddress):
-			return fmt.Sprintf("the container %s has a fixed address in it", c.name)
+			return blocker{fmt.Sprintf("the container %s has a fixed address in it", c.name), hintRecreate}
 		case e.fixedMAC != "" && !mayLoseMAC: // Docker ignores the MAC address when it connects an existing container.
-			return fmt.Sprintf("the container %s has a fixed MAC address in it, which you chose or an updater copied", c.name)
+			return blocker{fmt.Sprintf("the container %s has a fixed MAC address in it, which you chose or an updater copied", c.name), hintRecreate}
 		}
 	}
-	return ""
+	return blocker{}
 }
 
-// temporaryObstacle says why one of the network's running containers cannot be restarted right now, or returns "". An
+// temporaryObstacle says why one of the network's running containers cannot be restarted right now, if that is so. An
 // example is an unfinished `compose run --rm`.
 //
 // After a permanent obstacle, `stellar compose up` can fall back to connecting the network without converting it. A
 // temporary obstacle makes the conversion fail instead, so that the user can retry later. The fallback would be wrong
 // here, because it would stay in effect after the obstacle has gone.
-func temporaryObstacle(h host, current network) string {
+func temporaryObstacle(h host, current network) blocker {
 	for _, c := range h.affected(current) {
 		if !c.running {
 			continue
 		}
 		if c.autoRemove && c.isOneOff() {
-			return fmt.Sprintf("the one-off container %s is still running", c.name)
+			return blocker{fmt.Sprintf("the one-off container %s is still running", c.name), hintAwaitEnd}
 		}
 		for _, owner := range h.containers {
 			if c.sharesNamespaceOf(owner) && !owner.running {
-				return fmt.Sprintf("the container %s could not start again while %s is stopped", c.name, owner.name)
+				return blocker{fmt.Sprintf("the container %s could not start again while %s is stopped", c.name, owner.name), hintStartOwner}
 			}
 		}
 	}
-	return ""
+	return blocker{}
 }

@@ -22,7 +22,8 @@ func predicted(decisions []decision, h host) host {
 // outcomeOf describes what a decision has done to a network. saved is the network's record before the decision.
 func outcomeOf(name string, d decision, saved record, before, after host) api.DockerNetworkOutcome {
 	was, now := before.networks[name], after.networks[name]
-	o := api.DockerNetworkOutcome{Name: name, Managed: now.isManaged(), Blocked: d.blocked, FormerSubnet: was.subnet(), OriginalSubnet: d.record.Original.subnet()}
+	o := api.DockerNetworkOutcome{Name: name, Managed: now.isManaged(), FormerSubnet: was.subnet(), OriginalSubnet: d.record.Original.subnet()}
+	o.Blocked, o.BlockedHint = d.blocked.reason, d.blocked.hint
 	if now.subnet() != unassigned {
 		o.Subnet = now.subnet()
 	}
@@ -43,7 +44,7 @@ func outcomeOf(name string, d decision, saved record, before, after host) api.Do
 	if !o.Managed {
 		o.Obstacle = r.Obstacle
 	}
-	if d.blocked != "" && was.isManaged() {
+	if d.blocked.reason != "" && was.isManaged() {
 		o.UncertainMACs = before.uncertainMACs(was)
 	}
 	hasNewObstacle := o.Obstacle != saved.Obstacle && o.Obstacle != connectedObstacle

@@ -40,7 +40,7 @@ func (k *Keeper) Pending(ctx context.Context, names []string) error {
 			k.confirmed.add(existing[i])
 			continue
 		}
-		if problem := (*k.problems.Load())[name]; problem != "" {
+		if problem := (*k.problems.Load())[name].message; problem != "" {
 			return errors.New(problem)
 		}
 		k.Changed()

@@ -30,7 +30,7 @@ func TestPending(t *testing.T) {
 		{name: "ignored", pid: running, answer: `[]`, ignored: dockerstate.Namespace, want: none},
 	} {
 		k, _ := keeperWithDockerd(t, tt.pid, tt.answer, tt.ignored)
-		k.problems.Store(&map[string]string{"public": tt.problem})
+		k.problems.Store(&problems{"public": {message: tt.problem}})
 		// Pending is made for polling: it gives up on a slow answer.
 		wait.Until(t, tt.name, func() error {
 			if got := fmt.Sprint(k.Pending(t.Context(), []string{"public"})); !strings.Contains(got, tt.want) {

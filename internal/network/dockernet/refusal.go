@@ -5,16 +5,16 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // errDaemon wraps the error of a Docker API call in a message and a hint for the user.
 func (k *Keeper) errDaemon(err error) error {
-	hint := "check that dockerd is running"
+	fix := "check that dockerd is running"
 	if _, statErr := os.Stat(k.daemon.Socket()); statErr != nil {
-		hint = "the agent needs the socket of a Docker that runs as root: `stellar agent config set docker.address PATH && systemctl restart stellar`"
+		fix = "the agent needs the socket of a Docker that runs as root: " + hint.SetConfig("docker.address", "PATH").Quoted()
 	}
-	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(hint)
+	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(fix)
 }
 
 // refuseOtherDaemon returns an error if the caller's docker command and the agent talk to different daemons.
@@ -38,7 +38,7 @@ func refuseOtherContainerd(dockerSocket, agentSocket string) error {
 		return nil
 	}
 	return api.Errorf(api.CodeInvalid, "Docker uses the containerd at %s, and the agent watches the one at %s", dockerSocket, agentSocket).
-		WithHint("to watch Docker's containerd instead, type as root: `" + servicehint.WatchContainerd(dockerSocket) + "`")
+		WithHint("to watch Docker's containerd instead: " + hint.WatchContainerd(dockerSocket).Quoted())
 }
 
 // refuseUnreadableDataRoot returns an error if the agent cannot read the containers in Docker's data-root. The agent
@@ -49,6 +49,6 @@ func refuseUnreadableDataRoot(dataRoot string) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "the agent cannot read Docker's data-root %s: %w", dataRoot, err).
-		WithHint("if that directory is under /home or /root, set ProtectHome=read-only in the section [Service] with `systemctl edit stellar`, " +
-			"and type `systemctl restart stellar`")
+		WithHint("if that directory is under /home or /root, set ProtectHome=read-only in the section [Service] with " +
+			hint.EditUnit(hint.Agent).Quoted() + "; then " + hint.Restart(hint.Agent).Quoted())
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
@@ -21,23 +23,23 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	if err != nil {
 		return true // No retry is needed: once the node has started, it triggers a round by calling Changed.
 	}
-	problems := map[string]string{}
+	found := problems{}
 	defer func() {
 		// The connections are reviewed even if dockerd is down, because their Stellar networks may have changed.
-		maps.Copy(problems, k.reviewConnections(cluster))
-		maps.Copy(problems, k.unconnectedProblems(ctx, cluster))
+		found.addMessages(k.reviewConnections(cluster))
+		maps.Copy(found, k.unconnectedProblems(ctx, cluster))
 		for _, r := range k.store.records() {
-			maps.Copy(problems, r.FailedStarts)
+			found.addMessages(r.FailedStarts)
 		}
-		k.problems.Store(&problems)
-		done = done && len(problems) == 0
+		k.problems.Store(&found)
+		done = done && len(found) == 0
 	}()
 	wanted := k.store.records().wanted(cluster)
 	if len(wanted)+len(cluster.Bridges)+len(k.store.records())+len(cluster.Connected) == 0 {
 		return true
 	}
 	if k.daemon.DaemonPID() == "" {
-		problems = k.problemsWithoutDaemon(wanted, cluster, "dockerd does not run; type `systemctl start docker`")
+		found = k.problemsWithoutDaemon(wanted, cluster, "dockerd does not run"+cause.FixSeparator+hint.Start("docker").String())
 		return false
 	}
 	h, err := k.daemon.observe(ctx)
@@ -45,24 +47,24 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 		err = k.daemon.readInfo(ctx, &h)
 	}
 	if err != nil {
-		problems = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v); %s", err, restartHint))
+		found = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v)", err)+cause.FixSeparator+restartHint())
 		return false // dockerd is starting or stopping.
 	}
 	seenErr := k.saveSeen(cluster, h)
-	problems = k.maintainAutomatic(ctx, cluster, h)
+	found = k.maintainAutomatic(ctx, cluster, h)
 	for _, q := range dueRequests(wanted, cluster, h) {
 		if k.stalled.Load().includes(q.spec.Name) {
 			continue
 		}
-		problem, err := k.maintain(ctx, q, cluster)
+		remaining, err := k.maintain(ctx, q, cluster)
 		if err != nil {
-			problem = fmt.Sprintf("the agent cannot update Docker's network %s: %v", q.spec.Name, err)
+			remaining = problemf("the agent cannot update Docker's network %s: %v", q.spec.Name, err)
 		}
-		if problem != "" {
-			problems[q.spec.Name] = problem
+		if remaining.message != "" {
+			found[q.spec.Name] = remaining
 		}
 	}
-	k.networkProblems = maps.Clone(problems)
+	k.networkProblems = maps.Clone(found)
 	k.removeUnusedPlaceholders(ctx, h)
 	err = k.store.update(func(all records) { all.prune(cluster, h, k.stalled.Load()) })
 	return seenErr == nil && err == nil
@@ -71,23 +73,23 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 // problemsWithoutDaemon returns the problems to report while dockerd is unavailable. There are two kinds:
 //   - An earlier problem is repeated if its network is still wanted or still has a bridge.
 //   - A wanted network without a bridge is reported as missing, provided that Docker is installed.
-func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason string) map[string]string {
-	problems := map[string]string{}
+func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason string) problems {
+	found := problems{}
 	_, err := os.Stat(k.daemon.Socket())
 	isInstalled := err == nil
 	for name := range wanted {
 		if isInstalled && c.Bridges[dockerstate.BridgeName(name)] == "" {
-			problems[name] = cannotCreate(name) + reason
+			found[name] = uncreatedProblem(name, reason)
 		}
 	}
-	for name, problem := range k.networkProblems {
+	for name, earlier := range k.networkProblems {
 		_, isWanted := wanted[name]
 		_, hasBridge := c.Bridges[dockerstate.BridgeName(name)]
 		if isWanted || hasBridge {
-			problems[name] = problem
+			found[name] = earlier
 		}
 	}
-	return problems
+	return found
 }
 
 func (m *member) failureText() string {
@@ -117,13 +119,13 @@ func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (du
 }
 
 // maintain carries out one request of a maintenance round, and describes the problem that remains, if any.
-func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (problem string, err error) {
+func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (problem, error) {
 	h, err := k.daemon.observe(ctx)
 	if err == nil {
 		err = k.daemon.readInfo(ctx, &h)
 	}
 	if err != nil {
-		return "", err
+		return problem{}, err
 	}
 	name, current := q.spec.Name, h.networks[q.spec.Name]
 	isPlainOrInUse := !current.isManaged() || len(h.members(current)) > 0
@@ -132,22 +134,22 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	cannotBeManaged := q.action == api.DockerManage && daemonObstacle(h) != ""
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
-		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
+		return problemf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
 			"type `stellar compose up -d` in their project", name, q.spec.Network), nil
 	case needsCommand && canConnect:
 		return unconnectedProblem(name, q.spec.Network), nil
 	case needsCommand && cannotBeManaged && current.isManaged():
-		return fmt.Sprintf("other machines do not reach Docker's managed network %s, because %s; "+
+		return problemf("other machines do not reach Docker's managed network %s, because %s; "+
 			"type `stellar compose up -d` in a project that uses it", name, daemonObstacle(h)), nil
 	case needsCommand:
-		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
+		return problemf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
 			"type `stellar compose up -d` in a project that uses it", name, q.spec.Network), nil
 	case cannotBeManaged && cluster.Networks[q.spec.Network].Everywhere:
-		return "", k.connectAutomatically(ctx, q.spec, cluster, h)
+		return problem{}, k.connectAutomatically(ctx, q.spec, cluster, h)
 	}
 	decisions, err := k.decideAll(ctx, []request{q}, cluster, &h)
 	if err != nil {
-		return "", err
+		return problem{}, err
 	}
 	d, obstacle := decisions[0], ""
 	if q.action == api.DockerManage {
@@ -155,20 +157,20 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	}
 	if obstacle == "" && d.replacement != nil {
 		if err := k.stalled.Load().refuse(name, d.replacement); err != nil {
-			return "", err
+			return problem{}, err
 		}
 		d.replacement.Automatic = true
 		if _, h, err = k.apply(ctx, []decision{{replacement: d.replacement}}, h, func(string) {}); err != nil {
-			return "", err
+			return problem{}, err
 		}
 		if d.replacement.Abandoned || h.networks[name].isManaged() != (q.action == api.DockerManage) {
 			obstacle = cmp.Or(d.replacement.Failure, "another program has changed it")
 		}
 	}
 	if obstacle != "" {
-		return fmt.Sprintf("Docker's network %s does not reach other machines: %s", name, obstacle), nil
+		return problemf("Docker's network %s does not reach other machines: %s", name, obstacle), nil
 	}
-	return "", nil
+	return problem{}, nil
 }
 
 func (k *Keeper) removeUnusedPlaceholders(ctx context.Context, h host) {

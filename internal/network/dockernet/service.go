@@ -90,8 +90,8 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			return api.DockerNetworkStatus{}, err
 		}
 		d := decisions[0]
-		if d.blocked != "" {
-			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
+		if d.blocked.reason != "" {
+			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked.reason).WithHint(d.blocked.hint)
 		}
 		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
 		// Create the network only if it is missing and Stellar can manage it. The client handles the other cases: it

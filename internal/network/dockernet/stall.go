@@ -61,7 +61,7 @@ func (s *stall) refuse(name string, r *replacement) error {
 	if !s.includes(name) && !recreates {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "network %s cannot be changed now: %s", name, s.problem()).WithHint(restartHint)
+	return api.Errorf(api.CodeConflict, "network %s cannot be changed now: %s", name, s.problem()).WithHint(restartHint())
 }
 
 // refuseCall returns an error if an API call cannot run while an earlier conversion is stuck. That is the case if the

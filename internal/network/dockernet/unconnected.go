@@ -2,7 +2,6 @@ package dockernet
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -34,7 +33,7 @@ func (k *Keeper) unusedNetworks(cluster Cluster) (names []string) {
 
 // unconnectedProblems returns a problem for each plain Docker network whose name corresponds to one of unusedNetworks,
 // unless the user has disconnected that network. It returns none while dockerd is unavailable.
-func (k *Keeper) unconnectedProblems(ctx context.Context, cluster Cluster) map[string]string {
+func (k *Keeper) unconnectedProblems(ctx context.Context, cluster Cluster) problems {
 	unused := k.unusedNetworks(cluster)
 	if len(unused) == 0 || k.daemon.DaemonPID() == "" {
 		return nil
@@ -43,18 +42,14 @@ func (k *Keeper) unconnectedProblems(ctx context.Context, cluster Cluster) map[s
 	if err != nil {
 		return nil
 	}
-	problems := map[string]string{}
+	found := problems{}
 	for name, n := range h.networks {
 		network := strings.ReplaceAll(name, "_", "-") // This misses the rare names whose translation has a hash.
 		isRefused := n.isolation().UnknownOption != "" || n.isolation().mismatchWith(cluster.Networks[network]).found()
 		canConnect := !n.isManaged() && !isRefused
 		if slices.Contains(unused, network) && canConnect && !k.connections.mayBeDisconnected(name) {
-			problems[name] = unconnectedProblem(name, network)
+			found[name] = unconnectedProblem(name, network)
 		}
 	}
-	return problems
-}
-
-func unconnectedProblem(name, network string) string {
-	return fmt.Sprintf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s", name, network) + connectHint(name)
+	return found
 }

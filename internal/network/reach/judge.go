@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/ipam"
@@ -101,7 +102,7 @@ func connected(a netip.Addr) bool {
 // judge returns the problems with this node's tunnels and with the enforcement of encryption. It has no side effects.
 func (k known) judge() (out []cause.Finding) {
 	if k.enforceErr != nil {
-		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: "journalctl -u stellar -n 50; the agent retries automatically"})
+		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: hint.AgentLog().String() + "; the agent retries automatically"})
 	}
 	if k.encrypt && k.saveErr != nil {
 		out = append(out, cause.Finding{
@@ -114,7 +115,7 @@ func (k known) judge() (out []cause.Finding) {
 
 // wireGuardRemedy is the fix for tunnel.ErrUnsupported on this node.
 func wireGuardRemedy() string {
-	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart
+	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart()
 }
 
 // JoinWarnings returns the warnings to show after this node has joined a cluster. It warns if the node needs a tunnel
@@ -218,7 +219,7 @@ func (k known) localTunnelFindings(beyond []string) (out []cause.Finding) {
 	if err := cmp.Or(k.lack, k.trouble); err != nil {
 		f := cause.Finding{Code: cause.WireGuard, Subject: k.self, Message: fmt.Sprintf("no tunnel to %s: %v", strings.Join(beyond, ", "), err), Mend: wireGuardRemedy()}
 		if !errors.Is(err, tunnel.ErrUnsupported) {
-			f.Mend = cause.FixRestart
+			f.Mend = cause.FixRestart()
 		}
 		if errors.Is(err, tunnel.ErrPortTaken) {
 			f.Code, f.Mend = cause.PortTaken, fmt.Sprintf("ss -lnup sport %d names the other program", k.port)
@@ -228,7 +229,7 @@ func (k known) localTunnelFindings(beyond []string) (out []cause.Finding) {
 	if errors.Is(k.unknown, ipam.ErrInvalid) {
 		out = append(out, cause.Finding{
 			Code: cause.TunnelKey, Subject: k.self, Message: "the cluster rejects this node's tunnel key: " + k.unknown.Error(),
-			Mend: "on the cloned machine: rm /var/lib/stellar/" + KeyFile + ", then systemctl restart stellar",
+			Mend: hint.AsRoot("rm /var/lib/stellar/" + KeyFile).Then(hint.Restart(hint.Agent)).On("the cloned machine").String(),
 		})
 	}
 	return out

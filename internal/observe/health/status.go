@@ -14,8 +14,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/plural"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/netsetup"
@@ -67,16 +67,6 @@ type addCheck = func(name string, state api.CheckState, reason string)
 
 // Status implements server.Agent.
 func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
-	r, err := b.RawStatus(ctx)
-	for i := range r.Checks {
-		r.Checks[i].Reason = servicehint.ForHost(r.Checks[i].Reason)
-	}
-	return r, err
-}
-
-// RawStatus is like Status, but does not adapt the hints to the host's service manager. `stellar check` extracts its
-// suggested commands from these hints.
-func (b *Backend) RawStatus(ctx context.Context) (api.StatusReport, error) {
 	r := api.StatusReport{Node: b.Node, IgnoredNamespaces: b.Config.Containerd.IgnoreNamespaces}
 	add := func(name string, state api.CheckState, reason string) {
 		if reason == "" && state != api.OK {
@@ -127,7 +117,7 @@ func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	since := time.Since(changed).Round(time.Second)
 	var fix string
 	if !up {
-		fix = cmp.Or(servicehint.DockersContainerd(b.Config.Containerd.Address, b.Config.Docker.Address), "is it running? systemctl status containerd")
+		fix = cmp.Or(hint.DockersContainerd(b.Config.Containerd.Address, b.Config.Docker.Address), "is it running? "+hint.Status("containerd").String())
 	}
 	switch {
 	case chans.Closed(p.Agent.Settled()):

@@ -12,7 +12,6 @@ import (
 	"strconv"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
 )
 
 // statusOf says how a refusal is told to a browser.
@@ -42,7 +41,7 @@ func problemOf(err error) *problem {
 		p.Code = api.CodeTimeout
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		p.Code, p.Hint = e.Code, servicehint.ForHost(e.Hint)
+		p.Code, p.Hint = e.Code, e.Hint
 	}
 	return p
 }

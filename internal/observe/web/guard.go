@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/httpd"
 )
 
@@ -70,7 +71,7 @@ func (s *Server) authorized(next http.Handler) http.Handler {
 		if subtle.ConstantTimeCompare(got[:], want[:]) != 1 || !ok || s.token == "" {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="stellar"`)
 			refuse(w, http.StatusUnauthorized, api.Errorf(api.CodeDenied, "the page needs its token").
-				WithHint("`stellar web` on the node prints the page's address with it"))
+				WithHint(hint.AsRoot("stellar web").Quoted()+" on the node prints the page's address with it"))
 			return
 		}
 		next.ServeHTTP(w, r)

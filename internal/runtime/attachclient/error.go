@@ -14,9 +14,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 )
 
-const hintRunning = "is the agent running? `systemctl status stellar`"
+func hintRunning() string { return "is the agent running? " + hint.Status(hint.Agent).Quoted() }
 
 // dialError tells a failed connection from a failed call.
 type dialError struct {
@@ -40,15 +41,15 @@ func (c *Client) fail(ctx context.Context, err error) error {
 	d, ok := errors.AsType[*dialError](err)
 	switch {
 	case !ok:
-		return api.Errorf(api.CodeUnreachable, "connection to the agent lost: %w", err).WithHint(hintRunning)
+		return api.Errorf(api.CodeUnreachable, "connection to the agent lost: %w", err).WithHint(hintRunning())
 	case errors.Is(d.err, fs.ErrNotExist):
-		return api.Errorf(api.CodeUnreachable, "no agent at %s: the socket does not exist", d.path).WithHint(hintRunning)
+		return api.Errorf(api.CodeUnreachable, "no agent at %s: the socket does not exist", d.path).WithHint(hintRunning())
 	case errors.Is(d.err, syscall.ECONNREFUSED):
-		return api.Errorf(api.CodeUnreachable, "no agent at %s: nothing listens on the socket", d.path).WithHint(hintRunning)
+		return api.Errorf(api.CodeUnreachable, "no agent at %s: nothing listens on the socket", d.path).WithHint(hintRunning())
 	case errors.Is(d.err, fs.ErrPermission):
 		return api.Errorf(api.CodeDenied, "no access to %s", d.path).WithHint("run as root or as a member of the group stellar")
 	}
-	return api.Errorf(api.CodeUnreachable, "%w", d).WithHint(hintRunning)
+	return api.Errorf(api.CodeUnreachable, "%w", d).WithHint(hintRunning())
 }
 
 // connectError is an error on Connect's wire.
@@ -93,7 +94,7 @@ func refusal(got answer) error {
 	switch code, ok := codes[e.Code]; {
 	case e.Code == "unimplemented":
 		return api.Errorf(api.CodeInternal, "the agent does not support this request").
-			WithHint("the running agent is older than this program: `systemctl restart stellar`")
+			WithHint("the running agent is older than this program: " + hint.Restart(hint.Agent).Quoted())
 	case ok:
 		return api.Errorf(code, "%s", e.Message)
 	}

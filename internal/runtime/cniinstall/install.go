@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/ident"
 )
 
@@ -340,7 +341,7 @@ func pluginState(path, from string) (File, error) {
 		return f, err
 	}
 	if !bytes.Equal(have, want) {
-		f.State, f.Reason = Outdated, "differs from "+from+": `stellar cni install` replaces it"
+		f.State, f.Reason = Outdated, "differs from "+from+": "+hint.AsRoot("stellar cni install").Quoted()+" replaces it"
 	}
 	return f, nil
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/servicehint"
 )
 
 // Codes of our own; CNI leaves those from 100 to plugins. docs/internals/containers.md lists them.
@@ -43,7 +42,7 @@ func fromAgent(err error) *types.Error {
 	}
 	hint := ""
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		hint = servicehint.ForHost(e.Hint)
+		hint = e.Hint
 	}
 	return types.NewError(code, err.Error(), hint)
 }

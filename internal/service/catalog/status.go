@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
@@ -58,11 +59,11 @@ func dockerProblems(local *inventory.Snapshot, own *report) []string {
 	}
 	switch isStopped := errors.Is(local.DockerErr, inventory.ErrDockerStopped); {
 	case isStopped && needsDocker:
-		return []string{problem("systemctl start docker", text, local.DockerErr)}
+		return []string{problem(hint.Start("docker").String(), text, local.DockerErr)}
 	case !isStopped && local.DockerErr != nil:
-		return []string{problem("systemctl status docker", text, local.DockerErr)}
+		return []string{problem(hint.Status("docker").String(), text, local.DockerErr)}
 	case local.DockerMayStart && listsDocker:
-		return []string{problem("systemctl start docker", text, "dockerd has not started")}
+		return []string{problem(hint.Start("docker").String(), text, "dockerd has not started")}
 	}
 	return nil
 }

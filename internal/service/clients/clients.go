@@ -20,7 +20,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
@@ -172,7 +172,7 @@ func choose(s *ipam.State, self, asked ipam.NodeID) (ipam.Node, error) {
 	}
 	if len(able) == 0 {
 		return ipam.Node{}, api.Errorf(api.CodeConflict, "no node can accept clients: each is behind a NAT, has no WireGuard or is drained").
-			WithHint("forward a UDP port to a node, and type there: `" + config.SetCommand("advertise", "IP:PORT") + "`; `stellar check` shows WireGuard problems")
+			WithHint("forward a UDP port to a node; then, " + hint.SetConfig("advertise", "IP:PORT").On("that node").Quoted() + "; `stellar check` shows WireGuard problems")
 	}
 	rank := func(n ipam.Node) int {
 		at, _ := netip.ParseAddrPort(n.Address)

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/base/servicehint"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
@@ -145,5 +144,5 @@ func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFind
 	if found.Code == "" {
 		return nil
 	}
-	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: servicehint.ForHost(hint.Checked(found.Mend))}
+	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: hint.Checked(found.Mend)}
 }

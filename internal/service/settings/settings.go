@@ -12,7 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -124,7 +124,7 @@ func setRouter(ctx context.Context, n Cluster, id ipam.NodeID, value string) err
 		return api.Errorf(api.CodeNotFound, "no node %q", id).WithHint("`stellar node ls` lists the nodes")
 	case configured && at != was:
 		return api.Errorf(api.CodeConflict, "the configuration file of node %s sets its router to %s", m.Name, was).
-			WithHint("on that node: `" + config.SetCommand("routes.router", "ADDRESS") + "`")
+			WithHint(hint.SetConfig("routes.router", "ADDRESS").On("that node").Quoted())
 	case at == was:
 		return nil
 	}

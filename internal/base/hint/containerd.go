@@ -1,4 +1,4 @@
-package servicehint
+package hint
 
 import (
 	"path/filepath"
@@ -15,10 +15,10 @@ func DockersContainerd(watched, docker string) string {
 	for _, execRoot := range []string{"/docker", "/snap.docker"} {
 		suffix := execRoot + "/containerd/containerd.sock"
 		if strings.HasSuffix(watched, suffix) {
-			return "dockerd starts that containerd: `systemctl restart " + dockerService(execRoot) + "`"
+			return "dockerd starts that containerd: " + Restart(dockerService(execRoot)).Quoted()
 		}
 		if socket := filepath.Join(filepath.Dir(docker), suffix); exists(socket) {
-			return "Docker runs its own containerd, so point the agent at it: `" + WatchContainerd(socket) + "`"
+			return "Docker runs its own containerd, so point the agent at it: " + WatchContainerd(socket).Quoted()
 		}
 	}
 	return ""
@@ -32,12 +32,11 @@ func dockerService(execRoot string) string {
 }
 
 // WatchContainerd returns the commands that make the agent watch the containerd at the socket.
-func WatchContainerd(socket string) string {
+func WatchContainerd(socket string) Command {
 	// A containerd that dockerd has started keeps its state in the subdirectory "daemon" beside its socket.
 	stateDir := filepath.Join(filepath.Dir(socket), "daemon")
 	if !exists(stateDir) {
 		stateDir = filepath.Dir(socket)
 	}
-	return "stellar agent config set containerd.address " + socket +
-		" && stellar agent config set containerd.state-dir " + stateDir + " && systemctl restart stellar"
+	return AsRoot("stellar agent config set containerd.address " + socket).Then(SetConfig("containerd.state-dir", stateDir))
 }
