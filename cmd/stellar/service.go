@@ -16,21 +16,25 @@ import (
 )
 
 func (a *app) serviceCommand() *cobra.Command {
-	return group("service", "Show the services of compose projects on all nodes", "", a.serviceLsCommand(), a.serviceForgetCommand())
+	return group("service", "Show the services of all nodes, and add LAN devices and host programs", "",
+		a.serviceLsCommand(), a.serviceAddCommand(), a.serviceRmCommand(), a.serviceForgetCommand())
 }
 
 func (a *app) serviceLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose services with their node, state and ports",
+		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose services and external services with their node, state and ports",
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeProjects,
 		Long: "Lists one line for each container of a service, also if the container does not run.\n\n" +
 			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +
 			"crashed, absent (no container on its node) or unknown. A failed program's exit code follows\n" +
 			"in parentheses. COPY marks a container whose service belongs to another node: a replica\n" +
 			"shares the service's clients, and a stray copy gets no clients because its data is separate.\n\n" +
+			"Without PROJECT, a second table lists the external services of `stellar service add`. Their\n" +
+			"STATE is answering, refusing, silent, detached (nothing reaches the service) or unknown. TCP\n" +
+			"ports are probed, in a way that their programs do not see, and UDP ports are not.\n\n" +
 			"If a node does not report, its services are unknown and the command warns. The exit code is 0\n" +
 			"whatever the services' states are; `stellar check` fails for a service that is broken.\n" +
-			"-o name prints each service once, as PROJECT/SERVICE.",
+			"-o name prints each service once, as PROJECT/SERVICE, or as NAME for an external service.",
 		Example: "  stellar service ls\n  stellar service ls shop -o wide",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -67,7 +71,7 @@ func serviceList(now time.Time) listing[api.ServiceInstance] {
 			{head: "HEALTH", cell: func(s api.ServiceInstance) string { return string(s.Health) }},
 			{head: "COPY", cell: func(s api.ServiceInstance) string { return string(s.Copy) }},
 			{head: "PUBLISHED", cell: func(s api.ServiceInstance) string { return portsCell(s.PublishedPorts) }},
-			{head: "FORWARDED", cell: forwardedPortsCell},
+			{head: "FORWARDED", cell: func(s api.ServiceInstance) string { return forwardedPortsCell(s.ForwardedPorts) }},
 			{head: "EXPOSED", wide: true, cell: func(s api.ServiceInstance) string { return strings.Join(s.ExposedPorts, ",") }},
 			{head: "NAME", wide: true, cell: func(s api.ServiceInstance) string { return s.Name }},
 			{head: "CONTAINER", wide: true, cell: func(s api.ServiceInstance) string { return idCell(s.Container) }},
@@ -89,9 +93,9 @@ func serviceStateCell(s api.ServiceInstance) string {
 
 // forwardedPortsCell formats the FORWARDED column. It prefixes each port with the listening node, as in
 // "server:80/tcp".
-func forwardedPortsCell(s api.ServiceInstance) string {
+func forwardedPortsCell(forwarded []api.PortForward) string {
 	var ports []string
-	for _, f := range s.ForwardedPorts {
+	for _, f := range forwarded {
 		ports = append(ports, f.Node+":"+f.Listen())
 	}
 	return strings.Join(ports, ", ")
@@ -100,13 +104,29 @@ func forwardedPortsCell(s api.ServiceInstance) string {
 func (a *app) printServices(w io.Writer, list api.ServiceList) error {
 	table := serviceList(time.Now())
 	items := nonNil(list.Items)
+	var external []api.ExternalService
+	for _, s := range list.External {
+		external = append(external, withEmptyLists(s))
+	}
 	switch a.output {
 	case formatJSON:
-		return printJSON(w, "ServiceList", api.ServiceList{Items: items, Silent: list.Silent})
+		return printJSON(w, "ServiceList", api.ServiceList{Items: items, Silent: list.Silent, External: external})
 	case formatName:
 		items = slices.CompactFunc(items, func(x, y api.ServiceInstance) bool { return table.name(x) == table.name(y) })
+		external = slices.CompactFunc(external, func(x, y api.ExternalService) bool { return x.Name == y.Name })
 	}
-	return table.print(a, w, items)
+	if len(external) == 0 {
+		return table.print(a, w, items)
+	}
+	if len(items) > 0 {
+		if err := table.print(a, w, items); err != nil {
+			return err
+		}
+		if a.output != formatName {
+			fmt.Fprintln(w)
+		}
+	}
+	return externalList().print(a, w, external)
 }
 
 // warnOfServices prints a warning for each node that did not report its services. If the output format is a table, it
@@ -126,6 +146,9 @@ func (a *app) warnOfServices(stderr io.Writer, list api.ServiceList) {
 		}
 	}
 	a.printProblems(stderr, problems)
+	for _, s := range list.External {
+		a.warnOfExternal(stderr, s)
+	}
 }
 
 // noteUnknownProject tells the user on stderr that no node knows the project, and suggests a similar name. `stellar

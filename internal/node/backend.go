@@ -24,6 +24,7 @@ import (
 	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/internal/service/endpoints"
+	"stellar.io/stellar/internal/service/externaladmin"
 	"stellar.io/stellar/internal/service/feed"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/leases"
@@ -50,6 +51,7 @@ type (
 	networkBackend   = networks.Backend
 	attachBackend    = attachments.Backend
 	portBackend      = portadmin.Backend
+	externalBackend  = externaladmin.Backend
 	inventoryBackend = inventory.Inventory
 )
 
@@ -70,15 +72,17 @@ type backends struct {
 	*networkBackend
 	*attachBackend
 	*portBackend
+	*externalBackend
 	*inventoryBackend
 }
 
 var (
-	_ server.Backend     = (*Node)(nil)
-	_ server.Ports       = (*Node)(nil)
-	_ server.PortChecker = (*Node)(nil)
-	_ server.Services    = (*Node)(nil)
-	_ web.Source         = (*Node)(nil)
+	_ server.Backend          = (*Node)(nil)
+	_ server.Ports            = (*Node)(nil)
+	_ server.PortChecker      = (*Node)(nil)
+	_ server.Services         = (*Node)(nil)
+	_ server.ExternalServices = (*Node)(nil)
+	_ web.Source              = (*Node)(nil)
 )
 
 // newBackends gives each backend a function that returns the parts once the node has them.
@@ -104,6 +108,7 @@ func (n *Node) newBackends() backends {
 		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall},
+		externalBackend: &externaladmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{
 			Node: n.id.Name, Parts: ready, Phase: n.currentPhase, Config: n.opts.Config, Early: n.reportEarly, Router: n.router.Load,

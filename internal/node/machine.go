@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/internal/linux/resolved"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -57,6 +58,9 @@ func (h machine) Leftovers(ctx context.Context) (out []membership.Leftover, err 
 	}
 	connected, err := net.ListConnected()
 	for _, e := range endpoints {
+		if external.IsOwner(e.Owner) {
+			continue // It has no container that the user could stop, and cleanFormerCluster removes it.
+		}
 		isConnected := slices.ContainsFunc(connected, func(c netsetup.Endpoint) bool { return c.Owner == e.Owner })
 		out = append(out, membership.Leftover{Interface: e.HostIfname, Node: e.Node, Connected: isConnected})
 	}
@@ -81,15 +85,16 @@ func (n *Node) reportEarly(add func(name string, state api.CheckState, reason st
 	}
 }
 
-// CleanHost removes Stellar's links, routes and rules from the network namespace that it runs in. It
-// goes on past failures and may be repeated.
+// CleanHost removes Stellar's links, routes and rules from the network namespace that it runs in, and the namespaces of
+// the external services. It goes on past failures and may be repeated.
 func CleanHost(ctx context.Context, cfg config.Config) error {
 	net, err := netsetup.New(netsetup.Config{Bridge: cfg.Bridge})
 	if err != nil {
 		return err
 	}
 	return inuse.WithoutStaleFlows(func() error {
-		return errors.Join(net.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(), net.Close())
+		return errors.Join(net.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(),
+			external.Mounts(cfg.RunDir).Clean(), net.Close())
 	})
 }
 

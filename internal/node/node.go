@@ -264,6 +264,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Retention:        retention{p},
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,
 	})
+	p.External = n.newExternal(p)
 	if f := p.names.Load(); f != nil {
 		g.Go(func() error { return f.Run(ctx) })
 		g.Go(func() error { return p.relays.Run(ctx) })
@@ -296,6 +297,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
 	p.Networks.OnChange(func() {
 		p.Agent.NetworksChanged()
+		p.External.Changed()
 		n.ContainersChanged()
 		p.Routes.Changed() // a network may have become available, or unavailable
 	})
@@ -315,6 +317,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return n.connectCatalog(ctx, p) })
 	runHold(ctx, g, p.Hold)
 	g.Go(func() error { return p.Agent.Run(ctx) })
+	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })
 	g.Go(func() error { return p.DockerHealth.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })

@@ -111,6 +111,7 @@ func (n *Node) selfOptions() membership.Options {
 		Fenced: func(reason error) {
 			if p := n.current(); p != nil {
 				p.catalog.Changed()
+				p.External.Changed()
 				p.Agent.Record("fenced", n.id.Name, reason.Error())
 			}
 		},

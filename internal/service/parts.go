@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/network/reach"
@@ -33,6 +34,7 @@ type Parts struct {
 	Routes     *routes.Manager
 	Ways       *reach.Ways
 	Forwards   *forwards.Keeper
+	External   *external.Keeper
 
 	DockerHealth *dockerstate.HealthWatcher
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.

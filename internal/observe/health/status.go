@@ -98,7 +98,7 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	if r.IPv6Prefix = p.Networks.IPv6(); r.IPv6Prefix.IsValid() {
 		checkIPv6(r.IPv6Prefix, p.Net.IPv6(), p.Routes.Status(), add)
 	}
-	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames(), b.Docker(), b.Discovery())
+	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames(), b.Docker(), b.Discovery(), p.External.Checks())
 	if b.Config.DNS.Enabled {
 		r.DNSAddress = p.Gateway()
 	}

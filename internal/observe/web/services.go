@@ -11,11 +11,30 @@ import (
 
 // servicePage is one page of the paginated services table. Its rows are grouped by project.
 type servicePage struct {
-	page[api.ServiceInstance]
+	page[serviceRow]
 	coverage
 	// Problems holds up to maxProblemsListed problems, and ProblemCount is the total. The query's filters affect neither.
 	Problems     []api.CheckFinding `json:"problems"`
 	ProblemCount int                `json:"problemCount"`
+}
+
+// serviceRow is a row of the services table. For an external service, External is set, the project is empty, and the
+// instance has only the fields that both kinds of service share.
+type serviceRow struct {
+	api.ServiceInstance
+	External *api.ExternalService `json:"external,omitempty"`
+}
+
+func serviceRows(list api.ServiceList) (rows []serviceRow) {
+	for _, instance := range list.Items {
+		rows = append(rows, serviceRow{ServiceInstance: instance})
+	}
+	for _, s := range list.External {
+		rows = append(rows, serviceRow{External: &s, ServiceInstance: api.ServiceInstance{
+			Service: s.Name, Node: s.Node, State: api.ServiceState(s.State), Reason: s.Reason, Networks: []string{s.Network}, ForwardedPorts: s.ForwardedPorts,
+		}})
+	}
+	return rows
 }
 
 // maxProblemsListed is the maximum number of problems shown above the services table.
@@ -47,36 +66,39 @@ func (s *Server) services(ctx context.Context, query url.Values) (servicePage, e
 			out.Problems = append(out.Problems, *instance.Problem)
 		}
 	}
-	out.page, err = serviceListing.of(list.Items, query)
+	out.page, err = serviceListing.of(serviceRows(list), query)
 	return out, err
 }
 
-var serviceListing = listing[api.ServiceInstance]{
+var serviceListing = listing[serviceRow]{
 	text:  serviceText,
-	state: func(s api.ServiceInstance) string { return string(s.State) },
+	state: func(s serviceRow) string { return string(s.State) },
 	first: "service",
-	less: map[string]func(a, b api.ServiceInstance) int{
-		"service": withinProject(func(s api.ServiceInstance) string { return s.Service }),
-		"node":    withinProject(func(s api.ServiceInstance) string { return s.Node }),
-		"state":   withinProject(func(s api.ServiceInstance) string { return string(s.State) }),
+	less: map[string]func(a, b serviceRow) int{
+		"service": withinProject(func(s serviceRow) string { return s.Service }),
+		"node":    withinProject(func(s serviceRow) string { return s.Node }),
+		"state":   withinProject(func(s serviceRow) string { return string(s.State) }),
 	},
 }
 
 // withinProject orders instances by project, and then by a key.
-func withinProject(key func(api.ServiceInstance) string) func(a, b api.ServiceInstance) int {
-	return func(a, b api.ServiceInstance) int {
+func withinProject(key func(serviceRow) string) func(a, b serviceRow) int {
+	return func(a, b serviceRow) int {
 		return cmp.Or(cmp.Compare(a.Project, b.Project), natural(key(a), key(b)))
 	}
 }
 
 // serviceText returns the texts by which a search finds an instance.
-func serviceText(s api.ServiceInstance) []string {
+func serviceText(s serviceRow) []string {
 	text := slices.Concat([]string{s.Project, s.Service, s.Node, s.Name, string(s.State), string(s.Health), string(s.Copy)}, s.Networks)
 	for _, p := range s.PublishedPorts {
 		text = append(text, p.String())
 	}
 	for _, f := range s.ForwardedPorts {
 		text = append(text, f.Listen())
+	}
+	if s.External != nil {
+		text = slices.Concat(text, []string{"external", s.External.Target}, s.External.Ports)
 	}
 	return text
 }

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/ipam"
@@ -67,6 +68,10 @@ func (b *Backend) Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint
 	all := endpoints.FindAll(p.Agent, ref)
 	if len(all) == 0 {
 		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
+	}
+	if external.IsOwner(all[0].Owner) {
+		name := all[0].Owner.ID
+		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s is an external service", name).WithHint("stellar service rm " + name)
 	}
 	if slices.ContainsFunc(all, func(e agent.Endpoint) bool { return e.Source == agent.SourceCNI }) {
 		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s was attached through CNI, and only its CNI client can detach it", ref).
@@ -129,8 +134,13 @@ func checkAttachment(a api.Attachment) error {
 			return api.Errorf(api.CodeInvalid, "the attachment has no %s", part.what)
 		}
 	}
-	if a.Network == ProbeNetwork {
-		return api.Errorf(api.CodeInvalid, "the network name %s is reserved for the agent", ProbeNetwork).WithHint("give the CNI network another name")
+	return checkNetworkName(a.Network)
+}
+
+// checkNetworkName refuses the names of CNI networks under which the agent keeps its own endpoints.
+func checkNetworkName(name string) error {
+	if name == ProbeNetwork || name == external.Namespace {
+		return api.Errorf(api.CodeInvalid, "the network name %s is reserved for the agent", name).WithHint("give the CNI network another name")
 	}
 	return nil
 }
@@ -185,6 +195,9 @@ func (b *Backend) CollectAttachments(ctx context.Context, network string, ipamOn
 	p, err := b.Parts()
 	if err != nil {
 		return nil, err
+	}
+	if network == external.Namespace {
+		return nil, checkNetworkName(network)
 	}
 	type name struct{ id, ifname string }
 	known := make(map[name]bool, len(valid))

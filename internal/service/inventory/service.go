@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/externaladmin"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
@@ -38,8 +39,9 @@ var _ server.Services = (*Inventory)(nil)
 
 // report is one node's list of its own services.
 type report struct {
-	items []api.ServiceInstance
-	err   error
+	items    []api.ServiceInstance
+	external []api.ExternalService
+	err      error
 }
 
 // Services implements server.Services.
@@ -53,19 +55,32 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 		return name != "" && isRequested
 	}
 	placements := slices.DeleteFunc(p.Networks.Placements(), func(pl api.Placement) bool { return !match(pl.Project) })
+	ownReport := func() (r report) {
+		var probing sync.WaitGroup
+		if project == "" {
+			probing.Go(func() { r.external = externaladmin.List(ctx, p, inv.node) })
+		}
+		r.items = inv.ownServices(ctx, p, match, placements)
+		probing.Wait()
+		return r
+	}
 	if _, forwarded := server.Forwarded(ctx); forwarded {
-		return api.ServiceList{Items: inv.ownServices(ctx, p, match, placements)}, nil
+		own := ownReport()
+		return api.ServiceList{Items: own.items, External: own.external}, nil
 	}
 	if p.Removed() != nil {
 		// This node is no longer a member. Ignore the former peers, which its outdated replica may still list.
 		placements = slices.DeleteFunc(placements, func(pl api.Placement) bool { return !pl.Local })
-		return joinReports(inv.ownServices(ctx, p, match, placements), nil, placements), nil
+		return joinReports(ownReport(), nil, placements), nil
 	}
-	var own []api.ServiceInstance
+	var own report
 	var collecting sync.WaitGroup
-	collecting.Go(func() { own = inv.ownServices(ctx, p, match, placements) })
+	collecting.Go(func() { own = ownReport() })
 	reports := askPeers(ctx, p, project, placements)
 	collecting.Wait()
+	if project == "" {
+		p.View(func(s *ipam.State) { addUnreported(s, reports) })
+	}
 	return joinReports(own, reports, placements), nil
 }
 
@@ -161,7 +176,7 @@ func askPeers(ctx context.Context, p *service.Parts, project string, placements 
 		hasPlacement := slices.ContainsFunc(placements, func(pl api.Placement) bool { return pl.Node == node.Name })
 		r := report{err: errNoAnswer}
 		if hasPlacement || !monitored.Of(node.ID).Down() {
-			r.items, r.err = askPeer(ctx, p, node, project)
+			r = askPeer(ctx, p, node, project)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -170,21 +185,21 @@ func askPeers(ctx context.Context, p *service.Parts, project string, placements 
 	return reports
 }
 
-func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project string) ([]api.ServiceInstance, error) {
+func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project string) report {
 	if node.Version.Level() < reportLevel {
-		return nil, errTooOld
+		return report{err: errTooOld}
 	}
 	c, err := p.Relay(ctx, node.ID, node.Address)
 	if err != nil {
-		return nil, errNoAnswer
+		return report{err: errNoAnswer}
 	}
 	list, err := c.Services(ctx, project)
-	return list.Items, err
+	return report{items: list.Items, external: list.External, err: err}
 }
 
 // joinReports merges this node's services and the peers' reports into one sorted list. It has no side effects.
-func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
-	list := api.ServiceList{Items: own}
+func joinReports(own report, reports map[string]report, placements []api.Placement) api.ServiceList {
+	list := api.ServiceList{Items: own.items, External: own.external}
 	for node, r := range reports {
 		if r.err != nil {
 			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
@@ -193,6 +208,10 @@ func joinReports(own []api.ServiceInstance, reports map[string]report, placement
 			// Overwrite the node name, because a peer could forge it.
 			item.Node, item.Local = node, false
 			list.Items = append(list.Items, item)
+		}
+		for _, s := range r.external {
+			s.Node, s.Local = node, false
+			list.External = append(list.External, s)
 		}
 	}
 	for _, p := range placements {
@@ -209,6 +228,9 @@ func joinReports(own []api.ServiceInstance, reports map[string]report, placement
 		list.Items[i].Problem = problemOf(item, placements)
 	}
 	slices.SortFunc(list.Silent, func(a, b api.SilentNode) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(list.External, func(a, b api.ExternalService) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
+	})
 	slices.SortFunc(list.Items, func(a, b api.ServiceInstance) int {
 		return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
 	})

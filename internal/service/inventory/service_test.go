@@ -21,7 +21,7 @@ func TestJoinReports(t *testing.T) {
 		Project: "shop", Service: "db", Node: "another", Namespace: "moby", Name: "a b", State: api.ServiceCrashed, ExitCode: 3,
 		Problem: &api.CheckFinding{Mend: "the peer's own text"},
 	}
-	list := joinReports(nil,
+	list := joinReports(report{},
 		map[string]report{"home": {items: []api.ServiceInstance{crashed}}, "old": {err: errTooOld}},
 		[]api.Placement{placed("home", "db"), placed("old", "jobs"), placed("unlisted", "web")})
 	var got []string

@@ -91,9 +91,9 @@ export function clock(when) {
 
 // grades of the words that the API has for states. Not colour alone: each has a sign.
 const grades = {
-  ok: ['OK', 'alive', 'answered', 'ok', 'attached', 'ready', 'held', 'leader', 'follower', 'attach', 'free', 'bound', 'shared', 'unreachable', 'running', 'healthy'],
+  ok: ['OK', 'alive', 'answered', 'ok', 'attached', 'ready', 'held', 'leader', 'follower', 'attach', 'free', 'bound', 'shared', 'unreachable', 'running', 'healthy', 'answering'],
   warn: ['WARN', 'not ready', 'provisional', 'pending', 'retrying', 'joining', 'unknown', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair', 'starting', 'paused'],
-  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'regressed', 'conflict', 'crashed', 'restarting', 'unhealthy'],
+  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'regressed', 'conflict', 'crashed', 'restarting', 'unhealthy', 'refusing', 'detached'],
 };
 const calm = new Set(['bound', 'free', 'shared', 'follower', 'unreachable', 'detach']);
 

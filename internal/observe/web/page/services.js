@@ -1,9 +1,12 @@
-// This module renders the Services view: a table of the services of all compose projects, and a list of their problems.
+// This module renders the Services view: a table of the services of all compose projects and the external services, and a list of their problems.
 import { h, text, number, tag, chip, age, href, command, card, coverage, note } from './dom.js';
 import { Table } from './table.js';
 import { mapping, hostPort } from './ports.js';
 
 const lines = (items) => (items.length ? items.map((item) => h('div', {}, text(item))) : '');
+
+// target describes an external service. A node that does not answer reports only the service's network.
+const target = (e) => (e.target ? `${e.target} ${e.ports.join(', ')} in ${e.network}` : `in ${e.network}`);
 
 function service(s) {
   return [
@@ -11,6 +14,7 @@ function service(s) {
     s.copy ? tag(s.copy, s.copy === 'stray' ? 'warn' : '') : null,
     s.plainEngine ? tag('not on Stellar', 'warn') : null,
     s.name ? h('span', { class: 'sub' }, text(s.name)) : null,
+    s.external ? h('span', { class: 'sub' }, text(target(s.external))) : null,
   ];
 }
 
@@ -46,7 +50,7 @@ export function servicesView() {
   const notices = h('div', { class: 'gaps' });
   const table = new Table({
     url: '/api/services', what: ['service', 'services'], hint: 'project, service, node, port',
-    key: (s) => `${s.project} ${s.service} ${s.node} ${s.container}`, group: (s) => s.project,
+    key: (s) => `${s.project} ${s.service} ${s.node} ${s.container}`, group: (s) => (s.external ? 'External services' : s.project),
     shown: (data) => notices.replaceChildren(...coverage(data, 'the state of the services there is unknown'), ...problems(data)),
     empty: () => note('empty', 'No compose projects yet', 'In the directory of a compose file, type:', command('sudo stellar compose up -d')),
     columns: [

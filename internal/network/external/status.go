@@ -1,0 +1,218 @@
+package external
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/api"
+)
+
+const (
+	// ProbeTimeout is how long Probe waits for a reply. It covers one retransmission of the SYN.
+	ProbeTimeout = 2 * time.Second
+	// maxProbes limits the concurrent probes of a listing, because each occupies a thread.
+	maxProbes = 256
+
+	checkName = "external-services"
+)
+
+// Services returns the node's services, sorted by name. The caller must not change them.
+func (k *Keeper) Services() []Service {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.services
+}
+
+// Lookup returns the service with a name.
+func (k *Keeper) Lookup(name string) (Service, bool) {
+	services := k.Services()
+	i := slices.IndexFunc(services, func(s Service) bool { return s.Name == name })
+	if i < 0 {
+		return Service{}, false
+	}
+	return services[i], true
+}
+
+// Damage returns why the record cannot be read, or nil. With a damaged record, the Keeper lists no services, and leaves
+// those in the kernel alone.
+func (k *Keeper) Damage() error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.damage
+}
+
+// Checks returns a failed check for `stellar status` if the record is damaged.
+func (k *Keeper) Checks() []api.Check {
+	damage, isDamaged := errors.AsType[*api.Error](k.Damage())
+	if !isDamaged {
+		return nil
+	}
+	return []api.Check{{Name: checkName, State: api.Err, Reason: damage.Error() + "; " + damage.Hint}}
+}
+
+// Status is the state of a service on its node.
+type Status struct {
+	Lease       netip.Addr // zero if the service has none
+	HostIfname  string
+	Destination netip.Addr // the device, or the host's address in the service's network
+	// Problem says why the service's ports lead nowhere. It is nil if they lead to Destination. It may be an *api.Error
+	// with a hint.
+	Problem error
+}
+
+// Status returns the state of one of the node's services. It sends no packets.
+func (k *Keeper) Status(s Service) Status {
+	e := k.endpoint(s.Name)
+	status := Status{Lease: e.Address, HostIfname: e.HostIfname, Destination: k.cfg.View().destination(s)}
+	k.mu.Lock()
+	status.Problem = k.problems[s.Name]
+	k.mu.Unlock()
+	if status.Problem == nil && !isUp(e) {
+		status.Problem = errors.New("the agent has not attached the service yet")
+	}
+	return status
+}
+
+// Answer is the result of a probe.
+type Answer uint8
+
+// The results of a probe.
+const (
+	Silent   Answer = iota // There is no reply, or a router reports that the target is unreachable.
+	Refused                // The target, or a firewall, refuses the connection.
+	Accepted               // The target accepts the connection.
+)
+
+// Probe connects to a TCP port of a service's target, in a way that its program does not see. The probe starts in the
+// service's namespace, so it passes the host's firewall as the service's traffic does. It takes at most ProbeTimeout.
+// An error means that no probe was sent.
+func (k *Keeper) Probe(ctx context.Context, s Service, tcpPort uint16) (Answer, error) {
+	ns, err := k.cfg.Mounts.Open(s.Name)
+	if err != nil {
+		return Silent, err
+	}
+	defer ns.Close()
+	timeout := ProbeTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2) // A caller in a hurry, such as shell completion, still gets its answer.
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err = ns.Probe(ctx, netip.AddrPortFrom(k.cfg.View().destination(s), tcpPort))
+	switch {
+	case err == nil:
+		return Accepted, nil
+	case errors.Is(err, unix.ECONNREFUSED):
+		return Refused, nil
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+		return Silent, nil
+	case errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.ENETUNREACH):
+		return Silent, nil
+	}
+	return Silent, err
+}
+
+// Settings returns the fields of an api.ExternalService that the record determines.
+func (s Service) Settings() api.ExternalService {
+	return api.ExternalService{Name: s.Name, Network: s.Network, Target: s.Target(), Ports: s.Ports.Strings(), State: api.ExternalUnknown}
+}
+
+// Describe returns all of the node's services with their states, but without Node, Local and ForwardedPorts. It probes
+// the services concurrently, and takes at most ProbeTimeout.
+func (k *Keeper) Describe(ctx context.Context) []api.ExternalService {
+	services := k.Services()
+	list := make([]api.ExternalService, len(services))
+	slots := semaphore.NewWeighted(maxProbes)
+	var probing sync.WaitGroup
+	for i, s := range services {
+		probing.Go(func() { list[i] = k.describe(ctx, s, slots) })
+	}
+	probing.Wait()
+	return list
+}
+
+// DescribeOne is Describe for one service.
+func (k *Keeper) DescribeOne(ctx context.Context, s Service) api.ExternalService {
+	return k.describe(ctx, s, semaphore.NewWeighted(maxProbes))
+}
+
+func (k *Keeper) describe(ctx context.Context, s Service, slots *semaphore.Weighted) api.ExternalService {
+	out, status := s.Settings(), k.Status(s)
+	out.Address = status.Lease
+	if status.Problem != nil {
+		out.State, out.Reason = api.ExternalDetached, status.Problem.Error()
+		return out
+	}
+	tcp := slices.DeleteFunc(slices.Clone(s.Ports), func(r PortRange) bool { return r.Protocol != unix.IPPROTO_TCP })
+	results := make([]probeResult, len(tcp))
+	var probing sync.WaitGroup
+	for i, r := range tcp {
+		results[i].port = r.First
+		if !slots.TryAcquire(1) {
+			results[i].err = errors.New("the node has too many ports to probe them all")
+			continue
+		}
+		probing.Go(func() {
+			defer slots.Release(1)
+			results[i].answer, results[i].err = k.Probe(ctx, s, r.First)
+		})
+	}
+	probing.Wait()
+	out.State, out.Reason = summarize(results)
+	return out
+}
+
+type probeResult struct {
+	port   uint16
+	answer Answer
+	err    error
+}
+
+// summarize derives a service's state from the probes of its ports. The reason names the ports that do not answer.
+func summarize(results []probeResult) (state api.ExternalState, reason string) {
+	if len(results) == 0 {
+		return api.ExternalUnknown, "UDP ports are not probed"
+	}
+	ports := map[Answer][]string{}
+	var failure error
+	for _, r := range results {
+		if r.err != nil {
+			failure = r.err
+			continue
+		}
+		ports[r.answer] = append(ports[r.answer], strconv.Itoa(int(r.port)))
+	}
+	var reasons []string
+	if failure != nil {
+		state = api.ExternalUnknown
+		reasons = append(reasons, "cannot probe: "+failure.Error())
+	}
+	if list := ports[Silent]; len(list) > 0 {
+		state = api.ExternalSilent
+		reasons = append(reasons, "no reply at TCP port "+strings.Join(list, ", "))
+	}
+	if list := ports[Refused]; len(list) > 0 {
+		state = api.ExternalRefusing
+		reasons = append(reasons, "connections are refused at TCP port "+strings.Join(list, ", "))
+	}
+	if len(ports[Accepted]) > 0 {
+		state = api.ExternalAnswering
+	}
+	return state, strings.Join(reasons, "; ")
+}

@@ -1,0 +1,70 @@
+package external
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/linux/natns"
+)
+
+// File is the name of the record in the data directory.
+const File = "external-services.json"
+
+// Mounts returns the directory in which the services' namespaces are mounted.
+func Mounts(runDir string) natns.Dir { return natns.NewDir(runDir, "external") }
+
+// record is the content of File.
+type record struct {
+	Services []Service `json:"services"` // sorted by name
+}
+
+// loadRecord reads the services. A missing file has none. Each service must pass Parse, because its name becomes a path
+// and its ports become rules.
+func loadRecord(path string) ([]Service, error) {
+	var r record
+	err := atomicfile.ReadJSON(path, &r)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, damagedRecord(path, err)
+	}
+	var services []Service
+	for _, stored := range r.Services {
+		s, err := Parse(api.ExternalServiceSpec{Name: stored.Name, Target: stored.Target(), Network: stored.Network, Ports: stored.Ports.Strings()})
+		if err != nil {
+			return nil, damagedRecord(path, err)
+		}
+		services = with(services, s)
+	}
+	return services, nil
+}
+
+func damagedRecord(path string, cause error) error {
+	return api.Errorf(api.CodeConflict, "cannot read the external services: %s", cause.Error()).
+		WithHint("correct " + path + ", or delete it and add the services again")
+}
+
+func saveRecord(path string, services []Service) error {
+	if err := atomicfile.WriteJSON(path, record{services}); err != nil {
+		return fmt.Errorf("save the external services: %w", err)
+	}
+	return nil
+}
+
+// with returns a sorted copy of the list in which s replaces the service of its name.
+func with(list []Service, s Service) []Service {
+	list = append(without(list, s.Name), s)
+	slices.SortFunc(list, func(a, b Service) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+// without returns a copy of the list that lacks the named service.
+func without(list []Service, name string) []Service {
+	return slices.DeleteFunc(slices.Clone(list), func(s Service) bool { return s.Name == name })
+}
