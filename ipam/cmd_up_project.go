@@ -120,6 +120,12 @@ func (t *tx) claimFormer(k SubnetKey, node Node) {
 	}
 }
 
+// Check returns the error with which the command would be refused in s. It does not change s.
+func (c UpProject) Check(s *State) error {
+	_, err := c.plan(&tx{State: s, level: Level})
+	return err
+}
+
 // plan validates the command and computes a step for each network, without changing the state.
 func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 	if err := c.validate(); err != nil {

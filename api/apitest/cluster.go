@@ -299,6 +299,21 @@ func (b *Backend) RemoveNode(_ context.Context, r api.NodeRemoval) (api.Removal,
 	return b.remove(r)
 }
 
+// CheckRemoval implements server.RemovalChecker.
+func (b *Backend) CheckRemoval(_ context.Context, r api.NodeRemoval) error {
+	unlock, err := b.begin("CheckRemoval")
+	defer unlock()
+	if err != nil || r.Force {
+		return err
+	}
+	for s := range b.state.SubnetsOf(ipam.NodeID(r.Node)) {
+		if s.State == ipam.Held && b.state.UsedByContainers(s.SubnetKey) > 0 {
+			return ipam.ErrNodeInUse
+		}
+	}
+	return nil
+}
+
 func (b *Backend) remove(r api.NodeRemoval) (api.Removal, error) {
 	id := ipam.NodeID(r.Node)
 	n, _ := b.state.Node(id)

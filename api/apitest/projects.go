@@ -16,17 +16,38 @@ func (b *Backend) UpProject(_ context.Context, s api.ProjectSpec) (up api.Projec
 	if err != nil {
 		return up, err
 	}
-	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true}
 	for _, n := range s.Networks {
-		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
 		if _, hasSubnet := b.state.SubnetIn(n.Name, NodeID); !hasSubnet {
 			up.Added = append(up.Added, n.Name)
 		}
 	}
-	if err := b.apply(c); err != nil {
+	if err := b.apply(upCommand(s)); err != nil {
 		return api.ProjectUp{}, err
 	}
 	return up, nil
+}
+
+func upCommand(s api.ProjectSpec) ipam.UpProject {
+	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true}
+	for _, n := range s.Networks {
+		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
+	}
+	return c
+}
+
+// CheckProjects implements server.ProjectChecker.
+func (b *Backend) CheckProjects(_ context.Context, specs []api.ProjectSpec) error {
+	unlock, err := b.begin("CheckProjects")
+	defer unlock()
+	if err != nil {
+		return err
+	}
+	for _, s := range specs {
+		if err := upCommand(s).Check(b.state); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // DownProject implements server.Projects.

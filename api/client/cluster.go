@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 
+	"connectrpc.com/connect"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
@@ -55,6 +57,16 @@ func (c *Client) DrainNode(ctx context.Context, name string, drain bool) (api.No
 func (c *Client) RemoveNode(ctx context.Context, r api.NodeRemoval) (api.Removal, error) {
 	m, err := c.nodes.Remove(ctx, wire.FromNodeRemoval(r))
 	return wire.ToRemoval(m.GetRemoval()), c.fail(ctx, err)
+}
+
+// CheckRemoval predicts the refusals of RemoveNode and LeaveCluster; see server.RemovalChecker. It returns nil if the
+// agent is too old for the check.
+func (c *Client) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
+	_, err := c.nodes.CheckRemove(ctx, &stellarv1.NodesCheckRemoveRequest{Removal: wire.FromNodeRemoval(r)})
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return nil
+	}
+	return c.fail(ctx, err)
 }
 
 // RouteDrift lists the routes that are not as they should be.

@@ -20,6 +20,16 @@ func (c *Client) UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectU
 	return api.ProjectUp{Added: m.GetAdded(), Notices: m.GetNotices()}, c.fail(ctx, err)
 }
 
+// CheckProjects predicts the refusals of UpProject; see server.ProjectChecker. It returns nil if the agent is too old
+// for the check.
+func (c *Client) CheckProjects(ctx context.Context, specs []api.ProjectSpec) error {
+	_, err := c.networks.CheckProjects(ctx, &stellarv1.NetworksCheckProjectsRequest{Projects: wire.Each(specs, wire.FromProjectSpec)})
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return nil
+	}
+	return c.fail(ctx, err)
+}
+
 // DownProject removes this node from the given networks of a project, or from all of them if the list is empty; see
 // server.Projects.
 func (c *Client) DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error) {

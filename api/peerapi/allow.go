@@ -134,6 +134,7 @@ var rules = []Rule{
 	servers(v1.NetworksDenyProcedure),
 	// A node acts for its own projects, with the commands that CheckForward lets through.
 	nobody(v1.NetworksUpProjectProcedure),
+	nobody(v1.NetworksCheckProjectsProcedure),
 	nobody(v1.NetworksDownProjectProcedure),
 	nobody(v1.NetworksListPlacementsProcedure),
 	nobody(v1.NetworksChangePlacementProcedure),
@@ -162,6 +163,7 @@ var rules = []Rule{
 	members(v1.NodesInspectProcedure),
 	owners(v1.NodesDrainProcedure),
 	owners(v1.NodesRemoveProcedure),
+	nobody(v1.NodesCheckRemoveProcedure),
 
 	members(v1.IpamListSubnetsProcedure),
 	members(v1.IpamShowProcedure),

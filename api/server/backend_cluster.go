@@ -49,6 +49,13 @@ type NodeAdmin interface {
 	RemoveNode(ctx context.Context, r api.NodeRemoval) (api.Removal, error)
 }
 
+// RemovalChecker is an optional interface of a backend that predicts the refusals of NodeAdmin.RemoveNode.
+type RemovalChecker interface {
+	// CheckRemoval returns the error with which RemoveNode would refuse, and changes nothing. RemoveNode may still fail
+	// after a nil result.
+	CheckRemoval(ctx context.Context, r api.NodeRemoval) error
+}
+
 // RaftStatus tells about Raft.
 type RaftStatus interface {
 	RaftPeers(ctx context.Context) ([]api.RaftPeer, error)

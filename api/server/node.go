@@ -3,7 +3,10 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+
+	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -78,6 +81,20 @@ func (h nodesHandler) Remove(ctx context.Context, m *stellarv1.NodesRemoveReques
 	h.audit(ctx, "node removed on request", "node", out.Node, "id", out.ID, "force", r.Force, "dead", r.Dead,
 		"subnet", out.Subnet, "subnet_state", out.SubnetState)
 	return &stellarv1.NodesRemoveResponse{Removal: wire.FromRemoval(out)}, nil
+}
+
+func (h nodesHandler) CheckRemove(ctx context.Context, m *stellarv1.NodesCheckRemoveRequest) (*stellarv1.NodesCheckRemoveResponse, error) {
+	checker, ok := h.backend.(RemovalChecker)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not check removals"))
+	}
+	r := wire.ToNodeRemoval(m.GetRemoval())
+	n, err := h.resolve(ctx, r.Node)
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	r.Node = n.ID
+	return &stellarv1.NodesCheckRemoveResponse{}, rpc.Error(checker.CheckRemoval(ctx, r))
 }
 
 // checkOwn refuses another node that may ask this for itself only; it lets the

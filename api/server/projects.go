@@ -51,6 +51,21 @@ func (h networksHandler) UpProject(ctx context.Context, m *stellarv1.NetworksUpP
 	return &stellarv1.NetworksUpProjectResponse{Added: up.Added, Notices: up.Notices}, rpc.Error(err)
 }
 
+// ProjectChecker is an optional interface of Networks that predicts the refusals of Projects.UpProject.
+type ProjectChecker interface {
+	// CheckProjects returns the error with which UpProject would refuse one of the specs, if it were called for each
+	// spec in turn. It changes nothing and needs no leader. UpProject may still fail after a nil result.
+	CheckProjects(ctx context.Context, specs []api.ProjectSpec) error
+}
+
+func (h networksHandler) CheckProjects(ctx context.Context, m *stellarv1.NetworksCheckProjectsRequest) (*stellarv1.NetworksCheckProjectsResponse, error) {
+	p, ok := h.backend.(ProjectChecker)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not check compose projects"))
+	}
+	return &stellarv1.NetworksCheckProjectsResponse{}, rpc.Error(p.CheckProjects(ctx, wire.Each(m.GetProjects(), wire.ToProjectSpec)))
+}
+
 func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksDownProjectRequest) (*stellarv1.NetworksDownProjectResponse, error) {
 	p, err := h.projects()
 	if err != nil {

@@ -844,6 +844,86 @@ func (x *NetworksUpProjectResponse) GetNotices() []string {
 	return nil
 }
 
+type NetworksCheckProjectsRequest struct {
+	state         protoimpl.MessageState      `protogen:"open.v1"`
+	Projects      []*NetworksUpProjectRequest `protobuf:"bytes,1,rep,name=projects,proto3" json:"projects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksCheckProjectsRequest) Reset() {
+	*x = NetworksCheckProjectsRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksCheckProjectsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksCheckProjectsRequest) ProtoMessage() {}
+
+func (x *NetworksCheckProjectsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksCheckProjectsRequest.ProtoReflect.Descriptor instead.
+func (*NetworksCheckProjectsRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *NetworksCheckProjectsRequest) GetProjects() []*NetworksUpProjectRequest {
+	if x != nil {
+		return x.Projects
+	}
+	return nil
+}
+
+type NetworksCheckProjectsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksCheckProjectsResponse) Reset() {
+	*x = NetworksCheckProjectsResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksCheckProjectsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksCheckProjectsResponse) ProtoMessage() {}
+
+func (x *NetworksCheckProjectsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksCheckProjectsResponse.ProtoReflect.Descriptor instead.
+func (*NetworksCheckProjectsResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{15}
+}
+
 type NetworksDownProjectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -855,7 +935,7 @@ type NetworksDownProjectRequest struct {
 
 func (x *NetworksDownProjectRequest) Reset() {
 	*x = NetworksDownProjectRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +947,7 @@ func (x *NetworksDownProjectRequest) String() string {
 func (*NetworksDownProjectRequest) ProtoMessage() {}
 
 func (x *NetworksDownProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +960,7 @@ func (x *NetworksDownProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksDownProjectRequest.ProtoReflect.Descriptor instead.
 func (*NetworksDownProjectRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{14}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NetworksDownProjectRequest) GetName() string {
@@ -910,7 +990,7 @@ type NetworksDownProjectResponse struct {
 
 func (x *NetworksDownProjectResponse) Reset() {
 	*x = NetworksDownProjectResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1002,7 @@ func (x *NetworksDownProjectResponse) String() string {
 func (*NetworksDownProjectResponse) ProtoMessage() {}
 
 func (x *NetworksDownProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1015,7 @@ func (x *NetworksDownProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksDownProjectResponse.ProtoReflect.Descriptor instead.
 func (*NetworksDownProjectResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{15}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NetworksDownProjectResponse) GetLeft() []string {
@@ -967,7 +1047,7 @@ type NetworksListPlacementsRequest struct {
 
 func (x *NetworksListPlacementsRequest) Reset() {
 	*x = NetworksListPlacementsRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1059,7 @@ func (x *NetworksListPlacementsRequest) String() string {
 func (*NetworksListPlacementsRequest) ProtoMessage() {}
 
 func (x *NetworksListPlacementsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1072,7 @@ func (x *NetworksListPlacementsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksListPlacementsRequest.ProtoReflect.Descriptor instead.
 func (*NetworksListPlacementsRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{16}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{18}
 }
 
 type NetworksListPlacementsResponse struct {
@@ -1004,7 +1084,7 @@ type NetworksListPlacementsResponse struct {
 
 func (x *NetworksListPlacementsResponse) Reset() {
 	*x = NetworksListPlacementsResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1096,7 @@ func (x *NetworksListPlacementsResponse) String() string {
 func (*NetworksListPlacementsResponse) ProtoMessage() {}
 
 func (x *NetworksListPlacementsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1109,7 @@ func (x *NetworksListPlacementsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksListPlacementsResponse.ProtoReflect.Descriptor instead.
 func (*NetworksListPlacementsResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{17}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NetworksListPlacementsResponse) GetPlacements() []*Placement {
@@ -1064,7 +1144,7 @@ type NetworksChangePlacementRequest struct {
 
 func (x *NetworksChangePlacementRequest) Reset() {
 	*x = NetworksChangePlacementRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	mi := &file_stellar_v1_networks_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1156,7 @@ func (x *NetworksChangePlacementRequest) String() string {
 func (*NetworksChangePlacementRequest) ProtoMessage() {}
 
 func (x *NetworksChangePlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	mi := &file_stellar_v1_networks_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1169,7 @@ func (x *NetworksChangePlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksChangePlacementRequest.ProtoReflect.Descriptor instead.
 func (*NetworksChangePlacementRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{18}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NetworksChangePlacementRequest) GetProject() string {
@@ -1170,7 +1250,7 @@ type NetworksChangePlacementResponse struct {
 
 func (x *NetworksChangePlacementResponse) Reset() {
 	*x = NetworksChangePlacementResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1262,7 @@ func (x *NetworksChangePlacementResponse) String() string {
 func (*NetworksChangePlacementResponse) ProtoMessage() {}
 
 func (x *NetworksChangePlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1275,7 @@ func (x *NetworksChangePlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksChangePlacementResponse.ProtoReflect.Descriptor instead.
 func (*NetworksChangePlacementResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{19}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{21}
 }
 
 // Placement is one node's share of a compose project.
@@ -1231,7 +1311,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[20]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1323,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[20]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1336,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{20}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Placement) GetProject() string {
@@ -1372,7 +1452,7 @@ type ProjectSource struct {
 
 func (x *ProjectSource) Reset() {
 	*x = ProjectSource{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1464,7 @@ func (x *ProjectSource) String() string {
 func (*ProjectSource) ProtoMessage() {}
 
 func (x *ProjectSource) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1477,7 @@ func (x *ProjectSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectSource.ProtoReflect.Descriptor instead.
 func (*ProjectSource) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{21}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProjectSource) GetStorage() map[string]string {
@@ -1437,7 +1517,7 @@ type ComposeFiles struct {
 
 func (x *ComposeFiles) Reset() {
 	*x = ComposeFiles{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1529,7 @@ func (x *ComposeFiles) String() string {
 func (*ComposeFiles) ProtoMessage() {}
 
 func (x *ComposeFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1542,7 @@ func (x *ComposeFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComposeFiles.ProtoReflect.Descriptor instead.
 func (*ComposeFiles) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ComposeFiles) GetDirectory() string {
@@ -1516,7 +1596,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1608,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1621,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -1609,7 +1689,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1701,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1714,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Network) GetName() string {
@@ -1740,7 +1820,7 @@ type NetworkGrant struct {
 
 func (x *NetworkGrant) Reset() {
 	*x = NetworkGrant{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1832,7 @@ func (x *NetworkGrant) String() string {
 func (*NetworkGrant) ProtoMessage() {}
 
 func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1845,7 @@ func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkGrant.ProtoReflect.Descriptor instead.
 func (*NetworkGrant) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NetworkGrant) GetFrom() string {
@@ -1805,7 +1885,7 @@ type NetworkNode struct {
 
 func (x *NetworkNode) Reset() {
 	*x = NetworkNode{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1897,7 @@ func (x *NetworkNode) String() string {
 func (*NetworkNode) ProtoMessage() {}
 
 func (x *NetworkNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1910,7 @@ func (x *NetworkNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkNode.ProtoReflect.Descriptor instead.
 func (*NetworkNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NetworkNode) GetNode() string {
@@ -1894,7 +1974,7 @@ type NetworksSetDockerNetworkRequest struct {
 
 func (x *NetworksSetDockerNetworkRequest) Reset() {
 	*x = NetworksSetDockerNetworkRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1986,7 @@ func (x *NetworksSetDockerNetworkRequest) String() string {
 func (*NetworksSetDockerNetworkRequest) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +1999,7 @@ func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NetworksSetDockerNetworkRequest) GetName() string {
@@ -1980,7 +2060,7 @@ type NetworksSetDockerNetworkResponse struct {
 
 func (x *NetworksSetDockerNetworkResponse) Reset() {
 	*x = NetworksSetDockerNetworkResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2072,7 @@ func (x *NetworksSetDockerNetworkResponse) String() string {
 func (*NetworksSetDockerNetworkResponse) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2085,7 @@ func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkResponse.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NetworksSetDockerNetworkResponse) GetObstacle() string {
@@ -2056,7 +2136,7 @@ type DockerConvertRequest struct {
 
 func (x *DockerConvertRequest) Reset() {
 	*x = DockerConvertRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2148,7 @@ func (x *DockerConvertRequest) String() string {
 func (*DockerConvertRequest) ProtoMessage() {}
 
 func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2161,7 @@ func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertRequest.ProtoReflect.Descriptor instead.
 func (*DockerConvertRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DockerConvertRequest) GetAction() string {
@@ -2142,7 +2222,7 @@ type DockerConvertResponse struct {
 
 func (x *DockerConvertResponse) Reset() {
 	*x = DockerConvertResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2234,7 @@ func (x *DockerConvertResponse) String() string {
 func (*DockerConvertResponse) ProtoMessage() {}
 
 func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2247,7 @@ func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertResponse.ProtoReflect.Descriptor instead.
 func (*DockerConvertResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DockerConvertResponse) GetProgress() string {
@@ -2232,7 +2312,7 @@ type DockerNetworkOutcome struct {
 
 func (x *DockerNetworkOutcome) Reset() {
 	*x = DockerNetworkOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2324,7 @@ func (x *DockerNetworkOutcome) String() string {
 func (*DockerNetworkOutcome) ProtoMessage() {}
 
 func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2337,7 @@ func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetworkOutcome.ProtoReflect.Descriptor instead.
 func (*DockerNetworkOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DockerNetworkOutcome) GetName() string {
@@ -2369,7 +2449,7 @@ type DockerContainer struct {
 
 func (x *DockerContainer) Reset() {
 	*x = DockerContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[32]
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2461,7 @@ func (x *DockerContainer) String() string {
 func (*DockerContainer) ProtoMessage() {}
 
 func (x *DockerContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[32]
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2474,7 @@ func (x *DockerContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerContainer.ProtoReflect.Descriptor instead.
 func (*DockerContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{32}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DockerContainer) GetName() string {
@@ -2429,7 +2509,7 @@ type DockerConnectRequest struct {
 
 func (x *DockerConnectRequest) Reset() {
 	*x = DockerConnectRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2521,7 @@ func (x *DockerConnectRequest) String() string {
 func (*DockerConnectRequest) ProtoMessage() {}
 
 func (x *DockerConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2534,7 @@ func (x *DockerConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectRequest.ProtoReflect.Descriptor instead.
 func (*DockerConnectRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DockerConnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
@@ -2512,7 +2592,7 @@ type DockerDisconnectRequest struct {
 
 func (x *DockerDisconnectRequest) Reset() {
 	*x = DockerDisconnectRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2604,7 @@ func (x *DockerDisconnectRequest) String() string {
 func (*DockerDisconnectRequest) ProtoMessage() {}
 
 func (x *DockerDisconnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2617,7 @@ func (x *DockerDisconnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerDisconnectRequest.ProtoReflect.Descriptor instead.
 func (*DockerDisconnectRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DockerDisconnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
@@ -2572,7 +2652,7 @@ type DockerConnectResponse struct {
 
 func (x *DockerConnectResponse) Reset() {
 	*x = DockerConnectResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2664,7 @@ func (x *DockerConnectResponse) String() string {
 func (*DockerConnectResponse) ProtoMessage() {}
 
 func (x *DockerConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2677,7 @@ func (x *DockerConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectResponse.ProtoReflect.Descriptor instead.
 func (*DockerConnectResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{35}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DockerConnectResponse) GetNetworks() []*DockerConnectionOutcome {
@@ -2631,7 +2711,7 @@ type DockerConnectionOutcome struct {
 
 func (x *DockerConnectionOutcome) Reset() {
 	*x = DockerConnectionOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2723,7 @@ func (x *DockerConnectionOutcome) String() string {
 func (*DockerConnectionOutcome) ProtoMessage() {}
 
 func (x *DockerConnectionOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2736,7 @@ func (x *DockerConnectionOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectionOutcome.ProtoReflect.Descriptor instead.
 func (*DockerConnectionOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{36}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DockerConnectionOutcome) GetNetwork() *DockerNetwork {
@@ -2704,7 +2784,7 @@ type DockerListRequest struct {
 
 func (x *DockerListRequest) Reset() {
 	*x = DockerListRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2796,7 @@ func (x *DockerListRequest) String() string {
 func (*DockerListRequest) ProtoMessage() {}
 
 func (x *DockerListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2809,7 @@ func (x *DockerListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerListRequest.ProtoReflect.Descriptor instead.
 func (*DockerListRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{37}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DockerListRequest) GetHostNetworkId() string {
@@ -2748,7 +2828,7 @@ type DockerListResponse struct {
 
 func (x *DockerListResponse) Reset() {
 	*x = DockerListResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2840,7 @@ func (x *DockerListResponse) String() string {
 func (*DockerListResponse) ProtoMessage() {}
 
 func (x *DockerListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2853,7 @@ func (x *DockerListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerListResponse.ProtoReflect.Descriptor instead.
 func (*DockerListResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{38}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DockerListResponse) GetNetworks() []*DockerNetwork {
@@ -2806,7 +2886,7 @@ type DockerNetwork struct {
 
 func (x *DockerNetwork) Reset() {
 	*x = DockerNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +2898,7 @@ func (x *DockerNetwork) String() string {
 func (*DockerNetwork) ProtoMessage() {}
 
 func (x *DockerNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +2911,7 @@ func (x *DockerNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetwork.ProtoReflect.Descriptor instead.
 func (*DockerNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{39}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DockerNetwork) GetName() string {
@@ -2905,7 +2985,7 @@ type DiscoverySocket struct {
 
 func (x *DiscoverySocket) Reset() {
 	*x = DiscoverySocket{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[40]
+	mi := &file_stellar_v1_networks_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2997,7 @@ func (x *DiscoverySocket) String() string {
 func (*DiscoverySocket) ProtoMessage() {}
 
 func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[40]
+	mi := &file_stellar_v1_networks_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3010,7 @@ func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverySocket.ProtoReflect.Descriptor instead.
 func (*DiscoverySocket) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{40}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiscoverySocket) GetPath() string {
@@ -2972,7 +3052,7 @@ type DiscoveredContainer struct {
 
 func (x *DiscoveredContainer) Reset() {
 	*x = DiscoveredContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[41]
+	mi := &file_stellar_v1_networks_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3064,7 @@ func (x *DiscoveredContainer) String() string {
 func (*DiscoveredContainer) ProtoMessage() {}
 
 func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[41]
+	mi := &file_stellar_v1_networks_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3077,7 @@ func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredContainer.ProtoReflect.Descriptor instead.
 func (*DiscoveredContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{41}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DiscoveredContainer) GetNode() string {
@@ -3087,7 +3167,10 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06docker\x18\x05 \x01(\bR\x06docker\"K\n" +
 	"\x19NetworksUpProjectResponse\x12\x14\n" +
 	"\x05added\x18\x01 \x03(\tR\x05added\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"L\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"`\n" +
+	"\x1cNetworksCheckProjectsRequest\x12@\n" +
+	"\bprojects\x18\x01 \x03(\v2$.stellar.v1.NetworksUpProjectRequestR\bprojects\"\x1f\n" +
+	"\x1dNetworksCheckProjectsResponse\"L\n" +
 	"\x1aNetworksDownProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bnetworks\x18\x02 \x03(\tR\bnetworks\"q\n" +
@@ -3283,7 +3366,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x13DiscoveredContainer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state2\x88\t\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state2\xee\t\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -3293,7 +3376,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05Allow\x12 .stellar.v1.NetworksAllowRequest\x1a#.stellar.v1.NetworksInspectResponse\x12L\n" +
 	"\x04Deny\x12\x1f.stellar.v1.NetworksDenyRequest\x1a#.stellar.v1.NetworksInspectResponse\x12R\n" +
 	"\aInForce\x12\".stellar.v1.NetworksInForceRequest\x1a#.stellar.v1.NetworksInForceResponse\x12X\n" +
-	"\tUpProject\x12$.stellar.v1.NetworksUpProjectRequest\x1a%.stellar.v1.NetworksUpProjectResponse\x12^\n" +
+	"\tUpProject\x12$.stellar.v1.NetworksUpProjectRequest\x1a%.stellar.v1.NetworksUpProjectResponse\x12d\n" +
+	"\rCheckProjects\x12(.stellar.v1.NetworksCheckProjectsRequest\x1a).stellar.v1.NetworksCheckProjectsResponse\x12^\n" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
 	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
@@ -3317,7 +3401,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -3333,110 +3417,115 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksInForceResponse)(nil),          // 11: stellar.v1.NetworksInForceResponse
 	(*NetworksUpProjectRequest)(nil),         // 12: stellar.v1.NetworksUpProjectRequest
 	(*NetworksUpProjectResponse)(nil),        // 13: stellar.v1.NetworksUpProjectResponse
-	(*NetworksDownProjectRequest)(nil),       // 14: stellar.v1.NetworksDownProjectRequest
-	(*NetworksDownProjectResponse)(nil),      // 15: stellar.v1.NetworksDownProjectResponse
-	(*NetworksListPlacementsRequest)(nil),    // 16: stellar.v1.NetworksListPlacementsRequest
-	(*NetworksListPlacementsResponse)(nil),   // 17: stellar.v1.NetworksListPlacementsResponse
-	(*NetworksChangePlacementRequest)(nil),   // 18: stellar.v1.NetworksChangePlacementRequest
-	(*NetworksChangePlacementResponse)(nil),  // 19: stellar.v1.NetworksChangePlacementResponse
-	(*Placement)(nil),                        // 20: stellar.v1.Placement
-	(*ProjectSource)(nil),                    // 21: stellar.v1.ProjectSource
-	(*ComposeFiles)(nil),                     // 22: stellar.v1.ComposeFiles
-	(*ProjectNetwork)(nil),                   // 23: stellar.v1.ProjectNetwork
-	(*Network)(nil),                          // 24: stellar.v1.Network
-	(*NetworkGrant)(nil),                     // 25: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                      // 26: stellar.v1.NetworkNode
-	(*NetworksSetDockerNetworkRequest)(nil),  // 27: stellar.v1.NetworksSetDockerNetworkRequest
-	(*NetworksSetDockerNetworkResponse)(nil), // 28: stellar.v1.NetworksSetDockerNetworkResponse
-	(*DockerConvertRequest)(nil),             // 29: stellar.v1.DockerConvertRequest
-	(*DockerConvertResponse)(nil),            // 30: stellar.v1.DockerConvertResponse
-	(*DockerNetworkOutcome)(nil),             // 31: stellar.v1.DockerNetworkOutcome
-	(*DockerContainer)(nil),                  // 32: stellar.v1.DockerContainer
-	(*DockerConnectRequest)(nil),             // 33: stellar.v1.DockerConnectRequest
-	(*DockerDisconnectRequest)(nil),          // 34: stellar.v1.DockerDisconnectRequest
-	(*DockerConnectResponse)(nil),            // 35: stellar.v1.DockerConnectResponse
-	(*DockerConnectionOutcome)(nil),          // 36: stellar.v1.DockerConnectionOutcome
-	(*DockerListRequest)(nil),                // 37: stellar.v1.DockerListRequest
-	(*DockerListResponse)(nil),               // 38: stellar.v1.DockerListResponse
-	(*DockerNetwork)(nil),                    // 39: stellar.v1.DockerNetwork
-	(*DiscoverySocket)(nil),                  // 40: stellar.v1.DiscoverySocket
-	(*DiscoveredContainer)(nil),              // 41: stellar.v1.DiscoveredContainer
-	nil,                                      // 42: stellar.v1.ProjectSource.StorageEntry
-	nil,                                      // 43: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 44: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 45: stellar.v1.DockerConvertRequest.DeclaredEntry
-	nil,                                      // 46: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
-	nil,                                      // 47: stellar.v1.DockerConnectRequest.DeclaredEntry
+	(*NetworksCheckProjectsRequest)(nil),     // 14: stellar.v1.NetworksCheckProjectsRequest
+	(*NetworksCheckProjectsResponse)(nil),    // 15: stellar.v1.NetworksCheckProjectsResponse
+	(*NetworksDownProjectRequest)(nil),       // 16: stellar.v1.NetworksDownProjectRequest
+	(*NetworksDownProjectResponse)(nil),      // 17: stellar.v1.NetworksDownProjectResponse
+	(*NetworksListPlacementsRequest)(nil),    // 18: stellar.v1.NetworksListPlacementsRequest
+	(*NetworksListPlacementsResponse)(nil),   // 19: stellar.v1.NetworksListPlacementsResponse
+	(*NetworksChangePlacementRequest)(nil),   // 20: stellar.v1.NetworksChangePlacementRequest
+	(*NetworksChangePlacementResponse)(nil),  // 21: stellar.v1.NetworksChangePlacementResponse
+	(*Placement)(nil),                        // 22: stellar.v1.Placement
+	(*ProjectSource)(nil),                    // 23: stellar.v1.ProjectSource
+	(*ComposeFiles)(nil),                     // 24: stellar.v1.ComposeFiles
+	(*ProjectNetwork)(nil),                   // 25: stellar.v1.ProjectNetwork
+	(*Network)(nil),                          // 26: stellar.v1.Network
+	(*NetworkGrant)(nil),                     // 27: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                      // 28: stellar.v1.NetworkNode
+	(*NetworksSetDockerNetworkRequest)(nil),  // 29: stellar.v1.NetworksSetDockerNetworkRequest
+	(*NetworksSetDockerNetworkResponse)(nil), // 30: stellar.v1.NetworksSetDockerNetworkResponse
+	(*DockerConvertRequest)(nil),             // 31: stellar.v1.DockerConvertRequest
+	(*DockerConvertResponse)(nil),            // 32: stellar.v1.DockerConvertResponse
+	(*DockerNetworkOutcome)(nil),             // 33: stellar.v1.DockerNetworkOutcome
+	(*DockerContainer)(nil),                  // 34: stellar.v1.DockerContainer
+	(*DockerConnectRequest)(nil),             // 35: stellar.v1.DockerConnectRequest
+	(*DockerDisconnectRequest)(nil),          // 36: stellar.v1.DockerDisconnectRequest
+	(*DockerConnectResponse)(nil),            // 37: stellar.v1.DockerConnectResponse
+	(*DockerConnectionOutcome)(nil),          // 38: stellar.v1.DockerConnectionOutcome
+	(*DockerListRequest)(nil),                // 39: stellar.v1.DockerListRequest
+	(*DockerListResponse)(nil),               // 40: stellar.v1.DockerListResponse
+	(*DockerNetwork)(nil),                    // 41: stellar.v1.DockerNetwork
+	(*DiscoverySocket)(nil),                  // 42: stellar.v1.DiscoverySocket
+	(*DiscoveredContainer)(nil),              // 43: stellar.v1.DiscoveredContainer
+	nil,                                      // 44: stellar.v1.ProjectSource.StorageEntry
+	nil,                                      // 45: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 46: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 47: stellar.v1.DockerConvertRequest.DeclaredEntry
+	nil,                                      // 48: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	nil,                                      // 49: stellar.v1.DockerConnectRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
-	24, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
-	25, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
-	24, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
-	25, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
-	26, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	40, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
-	25, // 6: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	25, // 7: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	23, // 8: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
-	20, // 9: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
-	21, // 10: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
-	21, // 11: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
-	42, // 12: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
-	22, // 13: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
-	43, // 14: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	44, // 15: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	27, // 16: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	45, // 17: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
-	31, // 18: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
-	32, // 19: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	46, // 20: stellar.v1.DockerNetworkOutcome.uncertain_macs:type_name -> stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
-	27, // 21: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	47, // 22: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
-	27, // 23: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	36, // 24: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
-	39, // 25: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
-	39, // 26: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
-	41, // 27: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
-	41, // 28: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
-	0,  // 29: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 30: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 31: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 32: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 33: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 34: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 35: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 36: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 37: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 38: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 39: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 40: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	27, // 41: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	29, // 42: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	33, // 43: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
-	34, // 44: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
-	37, // 45: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
-	4,  // 46: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 47: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 48: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 49: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 50: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 51: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 52: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 53: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 54: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 55: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 56: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 57: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	28, // 58: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	30, // 59: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	35, // 60: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
-	35, // 61: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
-	38, // 62: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
-	46, // [46:63] is the sub-list for method output_type
-	29, // [29:46] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	26, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
+	27, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
+	26, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
+	27, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
+	28, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
+	42, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
+	27, // 6: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	27, // 7: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	25, // 8: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	12, // 9: stellar.v1.NetworksCheckProjectsRequest.projects:type_name -> stellar.v1.NetworksUpProjectRequest
+	22, // 10: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
+	23, // 11: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
+	23, // 12: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
+	44, // 13: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	24, // 14: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
+	45, // 15: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	46, // 16: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	29, // 17: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	47, // 18: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	33, // 19: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	34, // 20: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	48, // 21: stellar.v1.DockerNetworkOutcome.uncertain_macs:type_name -> stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	29, // 22: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	49, // 23: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
+	29, // 24: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	38, // 25: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
+	41, // 26: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
+	41, // 27: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
+	43, // 28: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	43, // 29: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
+	0,  // 30: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 31: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 32: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 33: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 34: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 35: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 36: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 37: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 38: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 39: stellar.v1.Networks.CheckProjects:input_type -> stellar.v1.NetworksCheckProjectsRequest
+	16, // 40: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	18, // 41: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	20, // 42: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	29, // 43: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	31, // 44: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	35, // 45: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	36, // 46: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	39, // 47: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 48: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 49: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 50: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 51: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 52: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 53: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 54: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 55: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 56: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 57: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
+	17, // 58: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	19, // 59: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	21, // 60: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	30, // 61: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	32, // 62: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	37, // 63: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	37, // 64: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	40, // 65: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	48, // [48:66] is the sub-list for method output_type
+	30, // [30:48] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -3451,7 +3540,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -411,6 +411,86 @@ func (x *NodesRemoveResponse) GetRemoval() *Removal {
 	return nil
 }
 
+type NodesCheckRemoveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Removal       *NodesRemoveRequest    `protobuf:"bytes,1,opt,name=removal,proto3" json:"removal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodesCheckRemoveRequest) Reset() {
+	*x = NodesCheckRemoveRequest{}
+	mi := &file_stellar_v1_nodes_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodesCheckRemoveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodesCheckRemoveRequest) ProtoMessage() {}
+
+func (x *NodesCheckRemoveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_nodes_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodesCheckRemoveRequest.ProtoReflect.Descriptor instead.
+func (*NodesCheckRemoveRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_nodes_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *NodesCheckRemoveRequest) GetRemoval() *NodesRemoveRequest {
+	if x != nil {
+		return x.Removal
+	}
+	return nil
+}
+
+type NodesCheckRemoveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodesCheckRemoveResponse) Reset() {
+	*x = NodesCheckRemoveResponse{}
+	mi := &file_stellar_v1_nodes_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodesCheckRemoveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodesCheckRemoveResponse) ProtoMessage() {}
+
+func (x *NodesCheckRemoveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_nodes_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodesCheckRemoveResponse.ProtoReflect.Descriptor instead.
+func (*NodesCheckRemoveResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_nodes_proto_rawDescGZIP(), []int{9}
+}
+
 type Node struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -445,7 +525,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_stellar_v1_nodes_proto_msgTypes[8]
+	mi := &file_stellar_v1_nodes_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -457,7 +537,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_nodes_proto_msgTypes[8]
+	mi := &file_stellar_v1_nodes_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -470,7 +550,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_nodes_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_nodes_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Node) GetName() string {
@@ -617,7 +697,10 @@ const file_stellar_v1_nodes_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x12\n" +
 	"\x04dead\x18\x03 \x01(\bR\x04dead\"D\n" +
 	"\x13NodesRemoveResponse\x12-\n" +
-	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"\xab\x03\n" +
+	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"S\n" +
+	"\x17NodesCheckRemoveRequest\x128\n" +
+	"\aremoval\x18\x01 \x01(\v2\x1e.stellar.v1.NodesRemoveRequestR\aremoval\"\x1a\n" +
+	"\x18NodesCheckRemoveResponse\"\xab\x03\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -637,12 +720,13 @@ const file_stellar_v1_nodes_proto_rawDesc = "" +
 	"\rround_trip_ms\x18\x0f \x01(\x01R\vroundTripMs\x12$\n" +
 	"\x0elast_answer_ms\x18\x10 \x01(\x01R\flastAnswerMs\x12\x1f\n" +
 	"\vipv6_subnet\x18\x11 \x01(\tR\n" +
-	"ipv6Subnet2\xad\x02\n" +
+	"ipv6Subnet2\x87\x03\n" +
 	"\x05Nodes\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.NodesListRequest\x1a\x1d.stellar.v1.NodesListResponse\x12L\n" +
 	"\aInspect\x12\x1f.stellar.v1.NodesInspectRequest\x1a .stellar.v1.NodesInspectResponse\x12F\n" +
 	"\x05Drain\x12\x1d.stellar.v1.NodesDrainRequest\x1a\x1e.stellar.v1.NodesDrainResponse\x12I\n" +
-	"\x06Remove\x12\x1e.stellar.v1.NodesRemoveRequest\x1a\x1f.stellar.v1.NodesRemoveResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x06Remove\x12\x1e.stellar.v1.NodesRemoveRequest\x1a\x1f.stellar.v1.NodesRemoveResponse\x12X\n" +
+	"\vCheckRemove\x12#.stellar.v1.NodesCheckRemoveRequest\x1a$.stellar.v1.NodesCheckRemoveResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_nodes_proto_rawDescOnce sync.Once
@@ -656,37 +740,42 @@ func file_stellar_v1_nodes_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_nodes_proto_rawDescData
 }
 
-var file_stellar_v1_nodes_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_stellar_v1_nodes_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_stellar_v1_nodes_proto_goTypes = []any{
-	(*NodesListRequest)(nil),     // 0: stellar.v1.NodesListRequest
-	(*NodesListResponse)(nil),    // 1: stellar.v1.NodesListResponse
-	(*NodesInspectRequest)(nil),  // 2: stellar.v1.NodesInspectRequest
-	(*NodesInspectResponse)(nil), // 3: stellar.v1.NodesInspectResponse
-	(*NodesDrainRequest)(nil),    // 4: stellar.v1.NodesDrainRequest
-	(*NodesDrainResponse)(nil),   // 5: stellar.v1.NodesDrainResponse
-	(*NodesRemoveRequest)(nil),   // 6: stellar.v1.NodesRemoveRequest
-	(*NodesRemoveResponse)(nil),  // 7: stellar.v1.NodesRemoveResponse
-	(*Node)(nil),                 // 8: stellar.v1.Node
-	(*Removal)(nil),              // 9: stellar.v1.Removal
+	(*NodesListRequest)(nil),         // 0: stellar.v1.NodesListRequest
+	(*NodesListResponse)(nil),        // 1: stellar.v1.NodesListResponse
+	(*NodesInspectRequest)(nil),      // 2: stellar.v1.NodesInspectRequest
+	(*NodesInspectResponse)(nil),     // 3: stellar.v1.NodesInspectResponse
+	(*NodesDrainRequest)(nil),        // 4: stellar.v1.NodesDrainRequest
+	(*NodesDrainResponse)(nil),       // 5: stellar.v1.NodesDrainResponse
+	(*NodesRemoveRequest)(nil),       // 6: stellar.v1.NodesRemoveRequest
+	(*NodesRemoveResponse)(nil),      // 7: stellar.v1.NodesRemoveResponse
+	(*NodesCheckRemoveRequest)(nil),  // 8: stellar.v1.NodesCheckRemoveRequest
+	(*NodesCheckRemoveResponse)(nil), // 9: stellar.v1.NodesCheckRemoveResponse
+	(*Node)(nil),                     // 10: stellar.v1.Node
+	(*Removal)(nil),                  // 11: stellar.v1.Removal
 }
 var file_stellar_v1_nodes_proto_depIdxs = []int32{
-	8, // 0: stellar.v1.NodesListResponse.nodes:type_name -> stellar.v1.Node
-	8, // 1: stellar.v1.NodesInspectResponse.node:type_name -> stellar.v1.Node
-	8, // 2: stellar.v1.NodesDrainResponse.node:type_name -> stellar.v1.Node
-	9, // 3: stellar.v1.NodesRemoveResponse.removal:type_name -> stellar.v1.Removal
-	0, // 4: stellar.v1.Nodes.List:input_type -> stellar.v1.NodesListRequest
-	2, // 5: stellar.v1.Nodes.Inspect:input_type -> stellar.v1.NodesInspectRequest
-	4, // 6: stellar.v1.Nodes.Drain:input_type -> stellar.v1.NodesDrainRequest
-	6, // 7: stellar.v1.Nodes.Remove:input_type -> stellar.v1.NodesRemoveRequest
-	1, // 8: stellar.v1.Nodes.List:output_type -> stellar.v1.NodesListResponse
-	3, // 9: stellar.v1.Nodes.Inspect:output_type -> stellar.v1.NodesInspectResponse
-	5, // 10: stellar.v1.Nodes.Drain:output_type -> stellar.v1.NodesDrainResponse
-	7, // 11: stellar.v1.Nodes.Remove:output_type -> stellar.v1.NodesRemoveResponse
-	8, // [8:12] is the sub-list for method output_type
-	4, // [4:8] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	10, // 0: stellar.v1.NodesListResponse.nodes:type_name -> stellar.v1.Node
+	10, // 1: stellar.v1.NodesInspectResponse.node:type_name -> stellar.v1.Node
+	10, // 2: stellar.v1.NodesDrainResponse.node:type_name -> stellar.v1.Node
+	11, // 3: stellar.v1.NodesRemoveResponse.removal:type_name -> stellar.v1.Removal
+	6,  // 4: stellar.v1.NodesCheckRemoveRequest.removal:type_name -> stellar.v1.NodesRemoveRequest
+	0,  // 5: stellar.v1.Nodes.List:input_type -> stellar.v1.NodesListRequest
+	2,  // 6: stellar.v1.Nodes.Inspect:input_type -> stellar.v1.NodesInspectRequest
+	4,  // 7: stellar.v1.Nodes.Drain:input_type -> stellar.v1.NodesDrainRequest
+	6,  // 8: stellar.v1.Nodes.Remove:input_type -> stellar.v1.NodesRemoveRequest
+	8,  // 9: stellar.v1.Nodes.CheckRemove:input_type -> stellar.v1.NodesCheckRemoveRequest
+	1,  // 10: stellar.v1.Nodes.List:output_type -> stellar.v1.NodesListResponse
+	3,  // 11: stellar.v1.Nodes.Inspect:output_type -> stellar.v1.NodesInspectResponse
+	5,  // 12: stellar.v1.Nodes.Drain:output_type -> stellar.v1.NodesDrainResponse
+	7,  // 13: stellar.v1.Nodes.Remove:output_type -> stellar.v1.NodesRemoveResponse
+	9,  // 14: stellar.v1.Nodes.CheckRemove:output_type -> stellar.v1.NodesCheckRemoveResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_nodes_proto_init() }
@@ -701,7 +790,7 @@ func file_stellar_v1_nodes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_nodes_proto_rawDesc), len(file_stellar_v1_nodes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -96,6 +96,31 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	return out, nil
 }
 
+// CheckRemoval implements server.RemovalChecker.
+func (a Backend) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
+	n, err := a.Ready()
+	if err != nil {
+		return err
+	}
+	id := ipam.NodeID(r.Node)
+	isSelf := id == n.Identity().ID
+	if isSelf && errors.Is(n.CutOff(), membership.ErrRemoved) {
+		return nil
+	}
+	if r.Dead {
+		if err := n.refuseRunningSuccessor(ctx, n.Node(id)); err != nil {
+			return err
+		}
+	}
+	switch endsCluster := isSelf && n.Alone(); {
+	case !endsCluster:
+		return n.refuseRemoval(ctx, id, r.Force)
+	case r.Force:
+		return nil
+	}
+	return n.refuseInUse(ctx, id)
+}
+
 // exposedSecrets returns warnings about the secrets that a removed server may still hold: the CA key and the unused
 // join tokens. If the server is distrusted, it also returns commands that revoke the tokens. Otherwise the tokens stay
 // valid, so that waiting machines can still join.

@@ -38,26 +38,18 @@ func (n *Parts) endCluster(ctx context.Context, force bool) error {
 // prepareRemoval then promotes a standby server.
 func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) error {
 	onlyVoter := n.Votes(id) && len(n.Voters()) == 1
-	standbys := n.Standbys()
 	for deadline := time.Now().Add(electionWait); onlyVoter && n.Store.Stats().Leader == ""; {
 		if time.Now().After(deadline) || !chans.Sleep(ctx, promotePoll) {
 			return n.NotLeading("")
 		}
 	}
-	if !onlyVoter || len(standbys) == 0 {
-		if err := n.CheckQuorumWithout(ctx, id, force); err != nil {
-			return err
-		}
-	}
-	if !force {
-		if err := n.refuseInUse(ctx, id); err != nil {
-			return err
-		}
+	if err := n.refuseRemoval(ctx, id, force); err != nil {
+		return err
 	}
 	if !onlyVoter {
 		return nil
 	}
-	for _, m := range standbys {
+	for _, m := range n.Standbys() {
 		// Adding a second voter requires Force, but Force also skips the check that the standby is up to date. So try
 		// without Force first. The leader returns ErrNotReady for a lagging standby. It returns ErrQuorum only for an
 		// up-to-date standby, which is then safe to promote with Force.
@@ -74,6 +66,21 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 		}
 	}
 	return n.CheckQuorumWithout(ctx, id, force)
+}
+
+// refuseRemoval refuses a removal that would lose the quorum, or cut off containers. The only voter may be removed if a
+// standby server can take its place.
+func (n *Parts) refuseRemoval(ctx context.Context, id ipam.NodeID, force bool) error {
+	onlyVoter := n.Votes(id) && len(n.Voters()) == 1
+	if !onlyVoter || len(n.Standbys()) == 0 {
+		if err := n.CheckQuorumWithout(ctx, id, force); err != nil {
+			return err
+		}
+	}
+	if force {
+		return nil
+	}
+	return n.refuseInUse(ctx, id)
 }
 
 // refuseRunningSuccessor refuses to declare a member dead if it has a removed node's name, and its agent answers. The

@@ -67,10 +67,13 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 			return none, err
 		}
 	}
-	if !call.DryRun {
-		if err := c.applyOrUndo(ctx); err != nil {
-			return none, err
-		}
+	if call.DryRun {
+		err = b.CheckProjects(ctx, c.plan.projects)
+	} else {
+		err = c.applyOrUndo(ctx)
+	}
+	if err != nil {
+		return none, err
 	}
 	result := api.DockerConnectionResult{Notices: c.plan.notices}
 	for _, candidate := range candidates {

@@ -16,7 +16,10 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-var _ server.Projects = (*Backend)(nil)
+var (
+	_ server.Projects       = (*Backend)(nil)
+	_ server.ProjectChecker = (*Backend)(nil)
+)
 
 const (
 	// usableTimeout bounds the wait until this node has programmed the networks of a project.
@@ -68,6 +71,41 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	return api.ProjectUp{}, err
 }
 
+// CheckProjects implements server.ProjectChecker. It decides by this node's replica.
+func (b *Backend) CheckProjects(ctx context.Context, specs []api.ProjectSpec) error {
+	p, err := b.Parts()
+	if err != nil {
+		return err
+	}
+	plan, joined := p.Manager.withoutDeparting(p.Manager.latest()), map[string]bool{}
+	for _, s := range specs {
+		c := upCommand(b.ID, s)
+		c.Join = c.Join || joined[s.Name] || p.Manager.runsNowhereElse(s.Name)
+		joined[s.Name] = true // After this spec, the node takes part in the project.
+		if err := p.checkUp(ctx, c, plan); err != nil {
+			return explainProject(err)
+		}
+	}
+	return nil
+}
+
+// checkUp returns the error with which UpProject would refuse c.
+func (p *Parts) checkUp(ctx context.Context, c ipam.UpProject, plan Plan) error {
+	if err := (ipam.Envelope{Commands: []ipam.Command{c}}).Validate(); err != nil {
+		return err
+	}
+	_, changed := compareProject(plan, c)
+	if len(changed) == 0 {
+		return nil
+	}
+	c, err := p.prepareUp(ctx, c, plan, changed)
+	if err != nil {
+		return err
+	}
+	p.View(func(s *ipam.State) { err = c.Check(s) })
+	return err
+}
+
 // upCommand returns the command by which a node brings up a project.
 func upCommand(node ipam.NodeID, s api.ProjectSpec) ipam.UpProject {
 	c := ipam.UpProject{Node: node, Project: s.Name, Namespace: cmp.Or(s.Namespace, defaultNamespace), Join: s.Join}
@@ -98,10 +136,9 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 	return up, changed
 }
 
-// proposeUp validates c and submits it to Raft, so that this node creates or joins the project's networks. It refuses
-// to change a network's subnet while local containers are attached. It also refuses a subnet that overlaps addresses in
-// use on a host.
-func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (notices []string, err error) {
+// prepareUp completes c with the hosts' ranges and the node's former subnets. It refuses to change a network's subnet
+// while local containers are attached. It also refuses a subnet that overlaps addresses in use on a host.
+func (p *Parts) prepareUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (ipam.UpProject, error) {
 	var clusterRange netip.Prefix
 	var self ipam.Node
 	var cluster ipam.Cluster
@@ -117,16 +154,16 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 			continue
 		}
 		if n.joinedFor(c.Project) && len(p.awaitEmpty(ctx, c.Node, []string{n.Name})) > 0 {
-			return nil, api.Errorf(api.CodeConflict, "the subnet of network %s cannot change while containers are in it", n.Name).WithHint(hintDown)
+			return c, api.Errorf(api.CodeConflict, "the subnet of network %s cannot change while containers are in it", n.Name).WithHint(hintDown)
 		}
 		if err := refuseHostRange(hosts, want.Subnet); err != nil {
-			return nil, api.Errorf(api.CodeConflict, "network %s: subnet %w", want.Name, err).WithHint(hintSubnet)
+			return c, api.Errorf(api.CodeConflict, "network %s: subnet %w", want.Name, err).WithHint(hintSubnet)
 		}
 		if !want.Subnet.IsValid() || !clusterRange.IsValid() || clusterRange.Overlaps(want.Subnet) {
 			continue
 		}
 		if c.Outside = true; self.Role == ipam.RoleNode {
-			return nil, api.Errorf(api.CodeDenied, "network %s: subnet %s is outside the cluster's range %s, and only a server may create such a network", want.Name, want.Subnet, clusterRange).
+			return c, api.Errorf(api.CodeDenied, "network %s: subnet %s is outside the cluster's range %s, and only a server may create such a network", want.Name, want.Subnet, clusterRange).
 				WithHint("choose a subnet inside the range, or leave `ipam` out of the compose file")
 		}
 	}
@@ -140,6 +177,14 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 		for _, k := range p.Manager.Projects().Former {
 			c.Former[k.Network] = k.Prefix
 		}
+	}
+	return c, nil
+}
+
+// proposeUp validates c and submits it to Raft, so that this node creates or joins the project's networks.
+func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (notices []string, err error) {
+	if c, err = p.prepareUp(ctx, c, plan, changed); err != nil {
+		return nil, err
 	}
 	notices, err = proposeUpProject(ctx, p, c)
 	if errors.Is(err, ipam.ErrProjectElsewhere) && p.Manager.runsNowhereElse(c.Project) {

@@ -53,6 +53,8 @@ const (
 	NetworksInForceProcedure = "/stellar.v1.Networks/InForce"
 	// NetworksUpProjectProcedure is the fully-qualified name of the Networks's UpProject RPC.
 	NetworksUpProjectProcedure = "/stellar.v1.Networks/UpProject"
+	// NetworksCheckProjectsProcedure is the fully-qualified name of the Networks's CheckProjects RPC.
+	NetworksCheckProjectsProcedure = "/stellar.v1.Networks/CheckProjects"
 	// NetworksDownProjectProcedure is the fully-qualified name of the Networks's DownProject RPC.
 	NetworksDownProjectProcedure = "/stellar.v1.Networks/DownProject"
 	// NetworksListPlacementsProcedure is the fully-qualified name of the Networks's ListPlacements RPC.
@@ -88,6 +90,8 @@ type NetworksClient interface {
 	InForce(context.Context, *v1.NetworksInForceRequest) (*v1.NetworksInForceResponse, error)
 	// UpProject creates the networks of a compose project, or makes this node take part in them.
 	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
+	// CheckProjects fails as a sequence of UpProject calls would, and changes nothing.
+	CheckProjects(context.Context, *v1.NetworksCheckProjectsRequest) (*v1.NetworksCheckProjectsResponse, error)
 	// DownProject makes this node leave those in which it has no container.
 	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
 	// ListPlacements says which services of compose projects each node has.
@@ -163,6 +167,12 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("UpProject")),
 			connect.WithClientOptions(opts...),
 		),
+		checkProjects: connect.NewClient[v1.NetworksCheckProjectsRequest, v1.NetworksCheckProjectsResponse](
+			httpClient,
+			baseURL+NetworksCheckProjectsProcedure,
+			connect.WithSchema(networksMethods.ByName("CheckProjects")),
+			connect.WithClientOptions(opts...),
+		),
 		downProject: connect.NewClient[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse](
 			httpClient,
 			baseURL+NetworksDownProjectProcedure,
@@ -201,6 +211,7 @@ type networksClient struct {
 	deny             *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
 	inForce          *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
 	upProject        *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
+	checkProjects    *connect.Client[v1.NetworksCheckProjectsRequest, v1.NetworksCheckProjectsResponse]
 	downProject      *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
 	listPlacements   *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
 	changePlacement  *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
@@ -288,6 +299,15 @@ func (c *networksClient) UpProject(ctx context.Context, req *v1.NetworksUpProjec
 	return nil, err
 }
 
+// CheckProjects calls stellar.v1.Networks.CheckProjects.
+func (c *networksClient) CheckProjects(ctx context.Context, req *v1.NetworksCheckProjectsRequest) (*v1.NetworksCheckProjectsResponse, error) {
+	response, err := c.checkProjects.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // DownProject calls stellar.v1.Networks.DownProject.
 func (c *networksClient) DownProject(ctx context.Context, req *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error) {
 	response, err := c.downProject.CallUnary(ctx, connect.NewRequest(req))
@@ -339,6 +359,8 @@ type NetworksHandler interface {
 	InForce(context.Context, *v1.NetworksInForceRequest) (*v1.NetworksInForceResponse, error)
 	// UpProject creates the networks of a compose project, or makes this node take part in them.
 	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
+	// CheckProjects fails as a sequence of UpProject calls would, and changes nothing.
+	CheckProjects(context.Context, *v1.NetworksCheckProjectsRequest) (*v1.NetworksCheckProjectsResponse, error)
 	// DownProject makes this node leave those in which it has no container.
 	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
 	// ListPlacements says which services of compose projects each node has.
@@ -410,6 +432,12 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("UpProject")),
 		connect.WithHandlerOptions(opts...),
 	)
+	networksCheckProjectsHandler := connect.NewUnaryHandlerSimple(
+		NetworksCheckProjectsProcedure,
+		svc.CheckProjects,
+		connect.WithSchema(networksMethods.ByName("CheckProjects")),
+		connect.WithHandlerOptions(opts...),
+	)
 	networksDownProjectHandler := connect.NewUnaryHandlerSimple(
 		NetworksDownProjectProcedure,
 		svc.DownProject,
@@ -454,6 +482,8 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksInForceHandler.ServeHTTP(w, r)
 		case NetworksUpProjectProcedure:
 			networksUpProjectHandler.ServeHTTP(w, r)
+		case NetworksCheckProjectsProcedure:
+			networksCheckProjectsHandler.ServeHTTP(w, r)
 		case NetworksDownProjectProcedure:
 			networksDownProjectHandler.ServeHTTP(w, r)
 		case NetworksListPlacementsProcedure:
@@ -505,6 +535,10 @@ func (UnimplementedNetworksHandler) InForce(context.Context, *v1.NetworksInForce
 
 func (UnimplementedNetworksHandler) UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.UpProject is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) CheckProjects(context.Context, *v1.NetworksCheckProjectsRequest) (*v1.NetworksCheckProjectsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.CheckProjects is not implemented"))
 }
 
 func (UnimplementedNetworksHandler) DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error) {

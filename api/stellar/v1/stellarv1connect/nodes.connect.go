@@ -41,6 +41,8 @@ const (
 	NodesDrainProcedure = "/stellar.v1.Nodes/Drain"
 	// NodesRemoveProcedure is the fully-qualified name of the Nodes's Remove RPC.
 	NodesRemoveProcedure = "/stellar.v1.Nodes/Remove"
+	// NodesCheckRemoveProcedure is the fully-qualified name of the Nodes's CheckRemove RPC.
+	NodesCheckRemoveProcedure = "/stellar.v1.Nodes/CheckRemove"
 )
 
 // NodesClient is a client for the stellar.v1.Nodes service.
@@ -52,6 +54,8 @@ type NodesClient interface {
 	// Remove ends the membership of a node for good. Refused while endpoints run
 	// on it, unless forced.
 	Remove(context.Context, *v1.NodesRemoveRequest) (*v1.NodesRemoveResponse, error)
+	// CheckRemove fails if Remove would be refused, and changes nothing.
+	CheckRemove(context.Context, *v1.NodesCheckRemoveRequest) (*v1.NodesCheckRemoveResponse, error)
 }
 
 // NewNodesClient constructs a client for the stellar.v1.Nodes service. By default, it uses the
@@ -89,15 +93,22 @@ func NewNodesClient(httpClient connect.HTTPClient, baseURL string, opts ...conne
 			connect.WithSchema(nodesMethods.ByName("Remove")),
 			connect.WithClientOptions(opts...),
 		),
+		checkRemove: connect.NewClient[v1.NodesCheckRemoveRequest, v1.NodesCheckRemoveResponse](
+			httpClient,
+			baseURL+NodesCheckRemoveProcedure,
+			connect.WithSchema(nodesMethods.ByName("CheckRemove")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // nodesClient implements NodesClient.
 type nodesClient struct {
-	list    *connect.Client[v1.NodesListRequest, v1.NodesListResponse]
-	inspect *connect.Client[v1.NodesInspectRequest, v1.NodesInspectResponse]
-	drain   *connect.Client[v1.NodesDrainRequest, v1.NodesDrainResponse]
-	remove  *connect.Client[v1.NodesRemoveRequest, v1.NodesRemoveResponse]
+	list        *connect.Client[v1.NodesListRequest, v1.NodesListResponse]
+	inspect     *connect.Client[v1.NodesInspectRequest, v1.NodesInspectResponse]
+	drain       *connect.Client[v1.NodesDrainRequest, v1.NodesDrainResponse]
+	remove      *connect.Client[v1.NodesRemoveRequest, v1.NodesRemoveResponse]
+	checkRemove *connect.Client[v1.NodesCheckRemoveRequest, v1.NodesCheckRemoveResponse]
 }
 
 // List calls stellar.v1.Nodes.List.
@@ -136,6 +147,15 @@ func (c *nodesClient) Remove(ctx context.Context, req *v1.NodesRemoveRequest) (*
 	return nil, err
 }
 
+// CheckRemove calls stellar.v1.Nodes.CheckRemove.
+func (c *nodesClient) CheckRemove(ctx context.Context, req *v1.NodesCheckRemoveRequest) (*v1.NodesCheckRemoveResponse, error) {
+	response, err := c.checkRemove.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // NodesHandler is an implementation of the stellar.v1.Nodes service.
 type NodesHandler interface {
 	List(context.Context, *v1.NodesListRequest) (*v1.NodesListResponse, error)
@@ -145,6 +165,8 @@ type NodesHandler interface {
 	// Remove ends the membership of a node for good. Refused while endpoints run
 	// on it, unless forced.
 	Remove(context.Context, *v1.NodesRemoveRequest) (*v1.NodesRemoveResponse, error)
+	// CheckRemove fails if Remove would be refused, and changes nothing.
+	CheckRemove(context.Context, *v1.NodesCheckRemoveRequest) (*v1.NodesCheckRemoveResponse, error)
 }
 
 // NewNodesHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -178,6 +200,12 @@ func NewNodesHandler(svc NodesHandler, opts ...connect.HandlerOption) (string, h
 		connect.WithSchema(nodesMethods.ByName("Remove")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodesCheckRemoveHandler := connect.NewUnaryHandlerSimple(
+		NodesCheckRemoveProcedure,
+		svc.CheckRemove,
+		connect.WithSchema(nodesMethods.ByName("CheckRemove")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Nodes/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NodesListProcedure:
@@ -188,6 +216,8 @@ func NewNodesHandler(svc NodesHandler, opts ...connect.HandlerOption) (string, h
 			nodesDrainHandler.ServeHTTP(w, r)
 		case NodesRemoveProcedure:
 			nodesRemoveHandler.ServeHTTP(w, r)
+		case NodesCheckRemoveProcedure:
+			nodesCheckRemoveHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -211,4 +241,8 @@ func (UnimplementedNodesHandler) Drain(context.Context, *v1.NodesDrainRequest) (
 
 func (UnimplementedNodesHandler) Remove(context.Context, *v1.NodesRemoveRequest) (*v1.NodesRemoveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Nodes.Remove is not implemented"))
+}
+
+func (UnimplementedNodesHandler) CheckRemove(context.Context, *v1.NodesCheckRemoveRequest) (*v1.NodesCheckRemoveResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Nodes.CheckRemove is not implemented"))
 }
