@@ -100,12 +100,3 @@ func (b *Backend) DenyNetwork(ctx context.Context, g ipam.Grant) (api.NetworkDet
 	}
 	return b.change(ctx, g.To, ipam.DenyNetwork{Grant: g})
 }
-
-// RemoveNetwork implements server.Networks.
-func (b *Backend) RemoveNetwork(ctx context.Context, name string, force bool) error {
-	p, err := b.Parts()
-	if err != nil {
-		return err
-	}
-	return explain(p.Propose(ctx, ipam.RemoveNetwork{Name: name, Force: force}), name)
-}

@@ -29,6 +29,8 @@ func (p projectMembers) Propose(ctx context.Context, c ipam.Command, more ...ipa
 	return p.cluster.Propose(ctx, c, more...)
 }
 
+func (projectMembers) EachPeer(func(ipam.Node)) {}
+
 func (projectMembers) RangesInUse(context.Context) map[netip.Prefix]string {
 	return map[netip.Prefix]string{netip.MustParsePrefix("172.31.0.0/16"): "a"}
 }
