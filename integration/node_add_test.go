@@ -139,7 +139,7 @@ func TestNodeAdd(t *testing.T) {
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	a.startWithSSH(sshdB, "node", "add", "root@remote").ends(7, "systemd is not running")
+	a.startWithSSH(sshdB, "node", "add", "root@remote").ends(7, "neither systemd nor OpenRC is running")
 	if out, err := b.host.Output(binary, "agent", "cleanup", "--yes", "--data-dir", b.dir+"/data", "--run-dir", b.dir+"/run", b.flags[0], b.flags[1]); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

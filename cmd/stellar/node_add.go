@@ -37,8 +37,8 @@ func (a *app) nodeAddCommand() *cobra.Command {
 		Use: "add DESTINATION", Short: "Install Stellar on a machine over ssh and join it to the cluster", Args: cobra.ExactArgs(1),
 		Long: "Run this on a server. It checks the machine's requirements, installs this version of Stellar\n" +
 			"or --package, joins the machine with a new token, and tests the path to it. The machine\n" +
-			"needs systemd. If it lacks containerd or nftables, the command offers to install them with\n" +
-			"apt or dnf; --yes accepts. After a failure, run the command again.\n\n" + aboutDestination + "\n\n" +
+			"needs systemd or OpenRC. If it lacks containerd or nftables, the command offers to install them\n" +
+			"with apt or dnf; --yes accepts. After a failure, run the command again.\n\n" + aboutDestination + "\n\n" +
 			"If the server cannot reach the machine by ssh, run `stellar cluster join --ssh DESTINATION`\n" +
 			"on the machine.",
 		Example: "  stellar node add admin@192.0.2.2\n" +

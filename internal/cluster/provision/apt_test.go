@@ -7,9 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/cluster/ssh"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/sshd"
 )
 
 // aptSetup gives the server's private /etc and /var/lib an apt without packages or package lists. Its
@@ -32,17 +30,7 @@ mv stellar.deb "$tmp/package.deb"
 // TestInstallWaitsForAptLocks holds the locks of a real apt, and releases each when its wait is reported.
 func TestInstallWaitsForAptLocks(t *testing.T) {
 	need.Programs(t, "apt-get", "dpkg-deb")
-	server := sshd.Start(t, sshd.Config{})
-	for _, variable := range server.ClientEnv() {
-		key, value, _ := strings.Cut(variable, "=")
-		t.Setenv(key, value)
-	}
-	session, err := ssh.Dial(t.Context(), ssh.Config{Destination: "root@remote"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer session.Close()
-	m := Machine{session}
+	m, server := dialServer(t)
 	if _, err := m.Run(t.Context(), aptSetup); err != nil {
 		t.Fatal(err)
 	}

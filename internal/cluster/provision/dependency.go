@@ -46,6 +46,6 @@ func (m Machine) installPackages(ctx context.Context, f Facts, names []string, w
 			return err
 		}
 	}
-	const start = `case " $* " in *" containerd "*) systemctl enable --quiet --now containerd ;; esac`
-	return m.runUnlocked(ctx, waiting, "exec >&2\n"+install+"\n"+start, names...)
+	const start = `case " $* " in *" containerd "*) enable_service containerd ;; esac`
+	return m.runUnlocked(ctx, waiting, serviceFunctions+"exec >&2\n"+install+"\n"+start, names...)
 }

@@ -28,6 +28,7 @@ type Facts struct {
 	Kernel     string
 	Containerd string // containerd's version, or "" if not installed
 	Systemd    bool
+	OpenRC     bool
 	programs   map[string]bool
 
 	Version string // Stellar's version, or "" if not installed
@@ -75,7 +76,8 @@ func parseFacts(text string) Facts {
 	var identity membership.Identity
 	_ = json.Unmarshal([]byte(values["identity"]), &identity) // stays zero if the machine has no identity
 	f := Facts{
-		OS: values["os"], Arch: goArch(values["machine"]), Kernel: values["kernel"], Containerd: values["containerd"], Systemd: values["systemd"] != "",
+		OS: values["os"], Arch: goArch(values["machine"]), Kernel: values["kernel"], Containerd: values["containerd"],
+		Systemd: values["systemd"] != "", OpenRC: values["openrc"] != "",
 		Version: values["stellar"], Release: values["release"], Archive: values["archive"] != "", Newer: values["newer"] != "",
 		Name: cmp.Or(identity.Name, values["hostname"]), NodeID: string(identity.ID), programs: map[string]bool{},
 	}
@@ -108,12 +110,15 @@ func goArch(name string) string {
 	return name
 }
 
+// hasInit reports whether the machine runs an init system that Stellar supports.
+func (f Facts) hasInit() bool { return f.Systemd || f.OpenRC }
+
 // CheckRequirements returns an error that lists the machine's unmet requirements. A missing package is acceptable if
 // InstallPackages can install it.
 //
 // If the agent is already running, only the operating system and kernel are checked. Such a machine does not need
-// systemd, which only serves to install and start the agent. Its agent may also be using containerd from a location
-// that Inspect does not search.
+// an init system, which only serves to install and start the agent. Its agent may also be using containerd from a
+// location that Inspect does not search.
 func (f Facts) CheckRequirements() error {
 	if f.OS != "Linux" {
 		return api.Errorf(api.CodeConflict, "%s runs %s, not Linux", f.Host, f.OS)
@@ -122,8 +127,8 @@ func (f Facts) CheckRequirements() error {
 	if olderThan(f.Kernel, 5, 10) {
 		problems, hints = append(problems, "Linux "+f.Kernel+" is older than 5.10"), append(hints, "upgrade the kernel")
 	}
-	if !f.Systemd && !f.Running {
-		problems, hints = append(problems, "systemd is not running"), append(hints, "without systemd, install Stellar and start `stellar agent` there first")
+	if !f.hasInit() && !f.Running {
+		problems, hints = append(problems, "neither systemd nor OpenRC is running"), append(hints, "install Stellar and start `stellar agent` there first")
 	}
 	install := "install containerd 1.6 or newer there"
 	switch {

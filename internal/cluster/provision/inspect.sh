@@ -6,6 +6,7 @@ echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"
 echo "hostname=$(uname -n)"
 [ ! -d /run/systemd/system ] || echo systemd=yes
+[ ! -e /run/openrc/softlevel ] || echo openrc=yes
 for program in apt-get dnf rpm tar gzip nft; do ! has $program || echo "$program=yes"; done
 if has containerd; then
 	echo "containerd=$(containerd --version | cut -d ' ' -f 3)"

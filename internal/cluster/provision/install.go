@@ -87,12 +87,9 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// agentLog prints why the agent has failed.
-const agentLog = `journalctl -u stellar -n 20 -o cat | grep '^stellar: ' | tail -n 1 >&2`
-
 // StartAgent starts the agent if it is not already running.
 func (m Machine) StartAgent(ctx context.Context) error {
-	_, err := m.Run(ctx, `stellar agent log-level >/dev/null 2>&1 || systemctl start stellar || { `+agentLog+`; exit 1; }`)
+	_, err := m.Run(ctx, serviceFunctions+`stellar agent log-level >/dev/null 2>&1 || agent_service start || { agent_failure; exit 1; }`)
 	if err != nil {
 		return api.Errorf(api.CodeUnhealthy, "start the agent on %s: %w", m.Destination(), err).WithHint("the log of the service stellar there shows the cause")
 	}
@@ -101,16 +98,16 @@ func (m Machine) StartAgent(ctx context.Context) error {
 
 // reconfigure is a script that installs $1 as the configuration, and rolls back if the agent fails to start. If $2 is
 // not empty, it also deletes any key left by a failed join, because that key would tie the node to its old name.
-const reconfigure = `file=/` + configFile + ` data=/var/lib/stellar
-systemctl stop stellar
+const reconfigure = serviceFunctions + `file=/` + configFile + ` data=/var/lib/stellar
+agent_service stop
 [ ! -e $file ] || cp -p $file "$tmp/config"
 [ -z "$2" ] || [ -e $data/tls/node.crt ] || [ -e $data/raft ] || rm -rf $data/tls
 mkdir -p ${file%/*}
 printf %s "$1" >$file
-systemctl start stellar 2>/dev/null && exit
-` + agentLog + `
+agent_service start 2>/dev/null && exit
+agent_failure
 if [ -e "$tmp/config" ]; then cp -p "$tmp/config" $file; else rm $file; fi
-systemctl restart stellar
+agent_service restart
 exit 1`
 
 // Configure sets node-name and advertise in the machine's configuration, skipping empty values. It restarts the agent
@@ -131,6 +128,10 @@ func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string)
 	}
 	if text == old {
 		return nil
+	}
+	if !f.hasInit() {
+		return api.Errorf(api.CodeConflict, "cannot restart the agent on %s with a new configuration: neither systemd nor OpenRC is running", f.Host).
+			WithHint("set node-name and advertise there with `stellar agent config set`, restart the agent, and repeat the command")
 	}
 	renamed := ""
 	if name != "" && name != f.Name {

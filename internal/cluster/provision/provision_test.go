@@ -34,11 +34,12 @@ func TestCheckRequirements(t *testing.T) {
 		"":                                 "",
 		"kernel=5.10.0\ncontainerd=v2.0.1": "",
 		"containerd=unknown":               "",
+		"systemd=\nopenrc=yes":             "",
 		"os=FreeBSD":                       "runs FreeBSD",
 		"kernel=5.4.0-150-generic":         "Linux 5.4.0-150-generic is older than 5.10",
 		"containerd=v1.4.13":               "containerd v1.4.13 is older than 1.6",
 		"containerd=":                      "", // apt can install it
-		"systemd=\ncontainerd=\napt-get=":  "systemd is not running; containerd is not installed",
+		"systemd=\ncontainerd=\napt-get=":  "neither systemd nor OpenRC is running; containerd is not installed",
 	} {
 		wantError(t, change, parseFacts(debian+change).CheckRequirements(), want)
 	}
