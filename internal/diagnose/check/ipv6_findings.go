@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/firewall"
 )
@@ -147,7 +148,8 @@ func (j *judgement) defaultRoute6() {
 	why, fix := "", "check that the router sends advertisements to "+name
 	if j.f.IPv6.IgnoresRA[name] {
 		why = fmt.Sprintf("; %s ignores router advertisements, because it forwards and has accept_ra=1", name)
-		fix = fmt.Sprintf("sysctl -w %s=2 (to keep it, add it to /etc/sysctl.d); the route returns with the next advertisement", strings.Replace(cause.Sysctl(name, "accept_ra"), "ipv4", "ipv6", 1))
+		key := strings.Replace(cause.Sysctl(name, "accept_ra"), "ipv4", "ipv6", 1)
+		fix = hint.AsRoot("sysctl -w "+key+"=2").String() + " (to keep it, add it to /etc/sysctl.d); the route returns with the next advertisement"
 	}
 	j.warn(cause.DefaultRoute, j.f.Node, fmt.Sprintf("this host has the IPv6 address %s, but no IPv6 default route%s", addr, why), fix)
 }

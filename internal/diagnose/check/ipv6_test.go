@@ -78,7 +78,7 @@ func TestJudgeIPv6(t *testing.T) {
 		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[f.IPv6.Peers[0].sample()] = "eth0" }, cause.RouteMissing, cause.FixRoutes},
 		{"no masquerade", func(f *Facts) { f.IPv6.Filters = firewall.Ruleset{} }, cause.Masquerade, cause.FixRestart()},
 		{"no path", noPath, cause.IPv6Peer, "open it"},
-		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixRestart()},
+		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixPeerAgent("b")},
 		{"everything dropped", ip6tables("-A FORWARD -j DROP"), cause.ForwardDrop, "-i wg -o stellar0 -s fd12::/96 -d fd12::/96 -j ACCEPT"},
 		{"egress dropped", ip6tables("-A FORWARD -o eth0 -j DROP"), cause.ForwardDrop, "-i eth0 -o stellar0 -d fd12::/96 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"},
 		{"egress limited on purpose", ip6tables("-A FORWARD -p tcp -m tcp --dport 443 -j ACCEPT\n-A FORWARD -o eth0 -j DROP"), "", ""},

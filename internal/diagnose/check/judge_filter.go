@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/tcfilter"
@@ -243,7 +244,7 @@ func (j *judgement) others() {
 			side := map[bool]string{true: "ingress", false: "egress"}[t.Ingress]
 			who := e.Owner.Namespace + "/" + e.Owner.ID
 			j.error(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
-				tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle))
+				hint.AsRoot(tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)).String())
 			break
 		}
 	}

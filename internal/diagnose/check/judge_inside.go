@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
@@ -78,7 +79,7 @@ func (f Facts) clearNeighbour(in Inside, mend string) string {
 	if f.Routed {
 		return mend
 	}
-	return fmt.Sprintf("nsenter -t %d -n %s", in.PID, cause.FixNeighbour(f.Gateway, in.Ifname))
+	return hint.AsRoot(fmt.Sprintf("nsenter -t %d -n ip neigh del %s dev %s", in.PID, f.Gateway, in.Ifname)).String()
 }
 
 // defaultsOf judges where the container sends what is for no network that it knows.
@@ -95,12 +96,12 @@ func (j *judgement) defaultsOf(in Inside, mend string) {
 		j.warn(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has no default route: it reaches no address outside of its networks", in.Who), mend)
 	case len(by) == 0:
 		j.warn(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has no default route: it reaches no address outside of its networks", in.Who),
-			fmt.Sprintf("nsenter --target %d --net ip route add default via %s dev %s", in.PID, j.f.gateway(), in.Ifname))
+			hint.AsRoot(fmt.Sprintf("nsenter --target %d --net ip route add default via %s dev %s", in.PID, j.f.gateway(), in.Ifname)).String())
 	case len(by) == 1 && by[0] == in.Ifname && j.f.Routed && in.Defaults()[0].Via != netsetup.RoutedGateway: // no other neighbour answers
 		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("the default route of %s does not lead through the gateway %s", in.Who, netsetup.RoutedGateway), mend)
 	case len(by) > 1:
 		j.error(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has %d default routes, through %s: replies may leave by the wrong interface", in.Who, len(by), strings.Join(by, " and ")),
-			fmt.Sprintf("nsenter --target %d --net ip route delete default dev %s", in.PID, in.Ifname))
+			hint.AsRoot(fmt.Sprintf("nsenter --target %d --net ip route delete default dev %s", in.PID, in.Ifname)).String())
 	}
 }
 

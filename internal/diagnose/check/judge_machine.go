@@ -39,14 +39,15 @@ func (j *judgement) machine() {
 	j.kernelFeatures()
 	j.disk()
 	if m.DirProblem != "" && !m.ReadOnly { // chown would fail
-		j.error(cause.DataDir, m.DataDir, m.DirProblem, "chown root:root "+m.DataDir+"; chmod 700 "+m.DataDir)
+		j.error(cause.DataDir, m.DataDir, m.DirProblem, hint.AsRoot("chown root:root "+m.DataDir, "chmod 700 "+m.DataDir).String())
 	}
 	for _, p := range m.Ports {
 		by := "another program"
 		if p.Process != "" {
 			by = p.Process
 		}
-		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use), fmt.Sprintf("stop that program; to find it: ss -ltnp sport = :%d", p.Address.Port()))
+		j.error(cause.PortTaken, p.Address.String(), fmt.Sprintf("%s listens on %s, which the agent needs for %s", by, p.Address, p.Use),
+			"stop that program; to find it: "+hint.AsRoot(fmt.Sprintf("ss -ltnp sport = :%d", p.Address.Port())).String())
 	}
 	for _, n := range m.Managers {
 		name := map[string]string{cause.Networkd: "systemd-networkd", cause.NetworkManager: "NetworkManager"}[n.Code]
@@ -58,7 +59,8 @@ func (j *judgement) machine() {
 		need = len(j.f.Peers)
 	}
 	if m.NeighbourLimit > 0 && need*10 > m.NeighbourLimit*9 {
-		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit), "sysctl -w net.ipv4.neigh.default.gc_thresh3=16384")
+		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit),
+			hint.AsRoot("sysctl -w net.ipv4.neigh.default.gc_thresh3=16384").String())
 	}
 }
 
@@ -92,7 +94,7 @@ func (j *judgement) connections() {
 		does, say = "are dropped", j.error
 	}
 	say(cause.Connections, "net.netfilter.nf_conntrack_max", fmt.Sprintf("the conntrack table has %d of at most %d entries: new connections %s", count, limit, does),
-		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d (to keep it, add it to /etc/sysctl.d)", 4*limit))
+		hint.AsRoot(fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*limit)).String()+" (to keep it, add it to /etc/sysctl.d)")
 }
 
 // daemons judges containerd and what the agent needs to hold programs.

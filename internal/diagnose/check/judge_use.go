@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
@@ -25,7 +26,7 @@ func (j *judgement) uses() {
 		}
 		mend := inuse.Keep([]inuse.Use{u})
 		if mend == "" {
-			mend = "ip route add " + u.Addr.String() + " via ROUTER"
+			mend = hint.AsRoot("ip route add " + u.Addr.String() + " via ROUTER").String()
 		}
 		j.error(cause.RangeOverlap, u.Addr.String(), fmt.Sprintf("this host can no longer reach %s (%s): the address is inside the cluster's range %s, but belongs to no container", u.Addr, u.How, network),
 			mend+"; and have your network manager keep that route")

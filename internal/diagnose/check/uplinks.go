@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -84,12 +85,12 @@ func (j *judgement) sourceRouting() {
 			}
 			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", cause.FixRestart()
 			if !s.Copyable {
-				why, fix = "Stellar follows only rules that select by addresses alone", fmt.Sprintf("ip rule add from %s lookup %d", s.Addr, s.Table)
+				why, fix = "Stellar follows only rules that select by addresses alone", hint.AsRoot(fmt.Sprintf("ip rule add from %s lookup %d", s.Addr, s.Table)).String()
 			}
 			j.warn(cause.RouteRule, s.Uplink, fmt.Sprintf("replies of %s to clients that call %s on %s %s: %s", port, s.Addr, s.Uplink, how, why), fix)
 		case s.Request.Err != nil:
 			j.warn(cause.RPFilter, s.Uplink, fmt.Sprintf("the reverse path filter of %s drops packets for %s at %s", s.Uplink, port, s.Addr),
-				"sysctl -w "+cause.Sysctl(s.Uplink, "src_valid_mark")+"=1")
+				hint.AsRoot("sysctl -w "+cause.Sysctl(s.Uplink, "src_valid_mark")+"=1").String())
 		}
 	}
 }

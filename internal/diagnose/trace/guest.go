@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 )
@@ -25,7 +26,7 @@ func (p *path) inside(command string) string {
 	if p.f.Guest == nil || p.f.Guest.PID == 0 {
 		return command
 	}
-	return fmt.Sprintf("nsenter -t %d -n %s", p.f.Guest.PID, command)
+	return hint.AsRoot(fmt.Sprintf("nsenter -t %d -n %s", p.f.Guest.PID, command)).String()
 }
 
 // fix returns the fix for an endpoint that is not up.
@@ -145,7 +146,7 @@ func (p *path) guestNeighbour() {
 		want, whose = f.Host.RemoteMAC, f.Remote.String()
 	}
 	n := g.Hop
-	clear := p.inside(cause.FixNeighbour(g.HopAddr, g.Link.Name))
+	clear := p.inside(fmt.Sprintf("ip neigh del %s dev %s", g.HopAddr, g.Link.Name))
 	if f.Routed {
 		want, whose = f.Host.HostEnd.MAC, f.Host.HostEnd.Name
 	}

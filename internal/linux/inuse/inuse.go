@@ -14,6 +14,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // Use is an address of somebody else that the host speaks with.
@@ -121,5 +123,5 @@ func Keep(uses []Use) string {
 		out = append(out, line)
 	}
 	slices.SortFunc(out, cmp.Compare)
-	return strings.Join(slices.Compact(out), " && ")
+	return hint.AsRoot(slices.Compact(out)...).String()
 }

@@ -222,7 +222,7 @@ func (k known) localTunnelFindings(beyond []string) (out []cause.Finding) {
 			f.Mend = cause.FixRestart()
 		}
 		if errors.Is(err, tunnel.ErrPortTaken) {
-			f.Code, f.Mend = cause.PortTaken, fmt.Sprintf("ss -lnup sport %d names the other program", k.port)
+			f.Code, f.Mend = cause.PortTaken, hint.AsRoot(fmt.Sprintf("ss -lnup sport %d", k.port)).String()+" names the other program"
 		}
 		out = append(out, f)
 	}
