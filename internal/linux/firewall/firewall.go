@@ -18,7 +18,8 @@ import (
 
 // Packet is what is known of a packet. Its addresses decide whether it is IPv4 or IPv6.
 type Packet struct {
-	In, Out  string // interfaces; "" where it has none yet or any more
+	In, Out string // interfaces; "" where it has none yet or any more
+	// Src may be zero. The packet then stands for all sources, and a drop is certain only if no source is exempt.
 	Src, Dst netip.Addr
 	// Groups are the groups of interfaces, as far as they are known.
 	Groups map[string]uint32
@@ -49,6 +50,9 @@ type Packet struct {
 	// Label is the conntrack label of a connection to a forwarded port; 0: it has none.
 	Label int
 }
+
+// opensConnection reports whether the packet is the first one of a connection to a known port.
+func (p Packet) opensConnection() bool { return p.Port != 0 && !p.Established }
 
 // family returns the packet's nftables family: ip or ip6.
 func (p Packet) family() string {
@@ -85,6 +89,8 @@ type Ruleset struct {
 	Partial []string
 
 	dnsPort uint16 // the port to which NAT sends queries for Stellar's DNS server; 0 if they keep port 53
+	// ipsets holds the results of ResolveIPSets. A match on an address that has no entry cannot be evaluated.
+	ipsets map[ipsetEntry]bool
 }
 
 // Chain is a chain of rules; one with a Hook is where packets come in.
@@ -133,12 +139,14 @@ type match struct {
 	protocol string
 	// parts are those of a concatenation, which has no key.
 	parts []match
+	// sourceSet is the ipset in which the match looks up the source address. Such a match has no key.
+	sourceSet string
 }
 
 // keyDestinationSet is the key of a match of the destination against an ipset.
 const keyDestinationSet = "ipset dst"
 
-// The keys of matches that are evaluated only for a Published packet, which is the first of its connection.
+// The keys of matches that are evaluated only for the first packet of a connection to a known port.
 const (
 	keyFirstPacket = "tcp syn" // the TCP flags
 	keyRate        = "rate"    // a rate limit; whether a packet matches it is uncertain

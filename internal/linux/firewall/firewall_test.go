@@ -316,6 +316,25 @@ func TestGuardIsNotJudged(t *testing.T) {
 	}
 }
 
+// TestFirewalldBan checks that the exception precedes a rich rule that bans the peer. The fix must not reload firewalld,
+// which would lift the other bans of fail2ban.
+func TestFirewalldBan(t *testing.T) {
+	t.Parallel()
+	call := Packet{In: "eth0", Src: netip.MustParseAddr("10.0.0.1"), Dst: netip.MustParseAddr("192.0.2.1"), Protocol: "tcp", Port: 9640}
+	for chain, priority := range map[string]string{"filter_IN_public_deny": "-1", "filter_IN_public_pre": "-32768"} {
+		ban := `,{"rule":{"family":"inet","table":"firewalld","chain":"` + chain + `","handle":999,"expr":[` + fromElse + drop + `]}}]}`
+		rules, err := ParseNFT([]byte(strings.TrimSuffix(strings.TrimSpace(read(t, "firewalld.json")), "]}")+ban), "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add := "--zone=public --add-rich-rule='rule priority=" + priority +
+			" family=ipv4 source address=10.0.0.1 destination address=192.0.2.1 port port=9640 protocol=tcp accept'"
+		if got, want := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{call}), "firewall-cmd --permanent "+add+" && firewall-cmd "+add; got != want {
+			t.Errorf("%s: got %q, want %q", chain, got, want)
+		}
+	}
+}
+
 // TestManagers: the rules that firewalld and ufw write with their defaults. Each closes
 // the port between nodes, and firewalld what is forwarded, too; each is named with the
 // command that opens it.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // where describes the chain's location for messages.
@@ -28,9 +30,9 @@ type dropRule struct {
 	exceptions []exception
 }
 
-// fix returns the command that adds the exceptions. It uses ufw or firewalld if one of them manages the chain.
+// fix returns the command that adds the exceptions. It uses ufw or firewalld if their commands can override the drop.
 func (r Ruleset) fix(h Hook, d dropRule) string {
-	return cmp.Or(open(r.manager(d.chain), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
+	return cmp.Or(open(r.managerOf(d), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
 }
 
 // Fix finds the rule that drops packets[0] at the hook, and returns a command that allows the packet. If the same rule
@@ -95,10 +97,13 @@ func (c *Chain) except(i int, list []exception) string {
 		}
 	}
 	if c.Program == "nft" {
-		return "nft '" + strings.Join(commands, "; ") + "'"
+		return asRoot("nft '" + strings.Join(commands, "; ") + "'")
 	}
-	return strings.Join(commands, " && ")
+	return asRoot(commands...)
 }
+
+// asRoot formats a sequence of commands that need root privileges.
+func asRoot(commands ...string) string { return hint.AsRoot(commands...).String() }
 
 // leaves reports whether the rule may skip the rest of its chain without a final verdict.
 func (r Rule) leaves() bool {

@@ -110,9 +110,7 @@ func iptablesRule(spec string) Rule {
 			key := map[string]string{"--src-range": "ip saddr", "--dst-range": "ip daddr"}[words[i]]
 			r.matches = append(r.matches, match{key: key, negate: negate, values: []value{valueOf(v)}})
 		case "--match-set":
-			if strings.HasPrefix(next(i+1), "dst") {
-				r.matches = append(r.matches, match{key: keyDestinationSet, negate: negate})
-			}
+			r.matches = append(r.matches, ipsetMatches(v, next(i+1), negate)...)
 		case "-p":
 			r.matches = append(r.matches, match{key: "l4proto", part: true, negate: negate, values: []value{{word: v}}})
 		case "--dport", "--dports":
@@ -185,7 +183,7 @@ func destinationOf(to string) string {
 func (r *Rule) extension(name string) {
 	switch {
 	case name == "comment" || name == "conntrack" || name == "state" || name == "addrtype":
-	case name == "tcp" || name == "udp" || name == "multiport" || name == "iprange": // their options follow
+	case slices.Contains([]string{"tcp", "udp", "multiport", "iprange", "set"}, name): // their options follow
 	case slices.Contains([]string{"rt", "frag", "hbh", "dst", "mh"}, name):
 		r.matches = append(r.matches, match{protocol: withExtensionHeader})
 	case name == "limit" || name == "hashlimit":

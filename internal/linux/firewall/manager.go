@@ -30,6 +30,40 @@ func (r Ruleset) manager(c *Chain) string {
 	return ""
 }
 
+// managerOf returns the firewall manager whose commands can override a drop, or "" if there is none. Packets meet some
+// rules before all that `ufw allow` adds: those of before.rules, and those that a program such as CrowdSec inserts at
+// the top of a built-in chain.
+func (r Ruleset) managerOf(d dropRule) string {
+	manager := r.manager(d.chain)
+	if manager != ufw || d.rule == policy {
+		return manager
+	}
+	entersUFW := func(r Rule) bool { return strings.HasPrefix(r.verdict.target, "ufw") }
+	leadsToUsersRules := func(r Rule) bool { return entersUFW(r) && strings.Contains(r.verdict.target, "-user-") }
+	earlier, later := d.chain.Rules[:d.rule], d.chain.Rules[d.rule+1:]
+	precedesUFW := d.chain.Policy != "" && !slices.ContainsFunc(earlier, entersUFW)
+	inBeforeRules := strings.Contains(d.chain.Name, "-before-") && slices.ContainsFunc(later, leadsToUsersRules)
+	if precedesUFW || inBeforeRules {
+		return ""
+	}
+	return ufw
+}
+
+// banProgram returns the name of the intrusion prevention program that has added the rule, or "".
+func (d dropRule) banProgram() string {
+	names := d.chain.Table + " " + d.chain.Name
+	if d.rule != policy {
+		names += " " + d.chain.Rules[d.rule].Text
+	}
+	switch names = strings.ToLower(names); {
+	case strings.Contains(names, "f2b-"):
+		return "fail2ban"
+	case strings.Contains(names, "crowdsec"):
+		return "CrowdSec"
+	}
+	return ""
+}
+
 // open returns the ufw or firewalld command that adds the exceptions, or "" if there is none. It skips exceptions for
 // established connections, which both managers already accept.
 func open(manager string, h Hook, c *Chain, list []exception) string {
@@ -56,15 +90,34 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 			}
 		}
 	}
-	text := strings.Join(commands, " && ")
-	switch {
-	case text == "" || manager == ufw:
-		return text
-	case h.Name == "forward": // the first command fails if the policy exists
-		text = "firewall-cmd --permanent --new-policy=stellar; " +
-			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY && firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY && " + text
+	if commands == nil || manager == ufw {
+		return asRoot(commands...)
 	}
-	return text + " && firewall-cmd --reload"
+	return applyToFirewalld(h, c, commands)
+}
+
+// applyToFirewalld completes commands that change firewalld's permanent configuration, so that they take effect at once.
+func applyToFirewalld(h Hook, c *Chain, permanent []string) string {
+	const reload = "firewall-cmd --reload"
+	switch {
+	case h.Name == "forward":
+		policy := []string{"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY", "firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY"}
+		// The first command fails if the policy exists.
+		return asRoot("firewall-cmd --permanent --new-policy=stellar") + "; " + asRoot(slices.Concat(policy, permanent, []string{reload})...)
+	case isRichRuleDeny(c):
+		// A reload would lift all bans that exist only at run time, as those of fail2ban do.
+		commands := slices.Clone(permanent)
+		for _, command := range permanent {
+			commands = append(commands, strings.Replace(command, " --permanent", "", 1))
+		}
+		return asRoot(commands...)
+	}
+	return asRoot(append(permanent, reload)...)
+}
+
+// isRichRuleDeny reports whether a chain of firewalld holds rich rules that drop packets before any port is opened.
+func isRichRuleDeny(c *Chain) bool {
+	return strings.HasSuffix(c.Name, "_deny") || strings.HasSuffix(c.Name, "_pre")
 }
 
 // ufw formats the exception as a ufw command. An empty src matches any source. c is the chain that drops the packet.
@@ -91,9 +144,12 @@ func (e exception) firewalld(h Hook, c *Chain, src string) string {
 	w.add(h.Name == "forward", "--policy=stellar")
 	zone, isZone := strings.CutPrefix(strings.TrimPrefix(c.Name, "filter_"), "IN_")
 	zone, denied := strings.CutSuffix(zone, "_deny")
+	zone, deniedFirst := strings.CutSuffix(zone, "_pre") // The chain has the rich rules with a negative priority.
+	zone = strings.TrimSuffix(zone, "_post")
 	w.add(isZone, "--zone=%s", zone)
 	w.add(true, "--add-rich-rule='rule")
 	w.add(denied, "priority=-1") // before the user's own rule
+	w.add(deniedFirst, "priority=-32768")
 	w.add(!e.ipv6(), "family=ipv4")
 	w.add(e.ipv6(), "family=ipv6")
 	w.add(src != "", "source address=%s", src)
@@ -103,8 +159,8 @@ func (e exception) firewalld(h Hook, c *Chain, src string) string {
 }
 
 // OpenPort returns instructions for opening a port on a remote host whose firewall is unknown. The argument from is the
-// source address to allow, or a placeholder that the user fills in.
+// source address to allow, or a placeholder that the user fills in. The rules come first, so they also override a ban.
 func OpenPort(from string, port uint16, protocol string) string {
-	return fmt.Sprintf("with ufw: ufw allow from %[1]s to any port %[2]d proto %[3]s; with firewalld: firewall-cmd --permanent "+
-		"--add-rich-rule='rule family=ipv4 source address=%[1]s port port=%[2]d protocol=%[3]s accept' && firewall-cmd --reload", from, port, protocol)
+	return fmt.Sprintf("with ufw: ufw prepend allow from %[1]s to any port %[2]d proto %[3]s; with firewalld: firewall-cmd --permanent "+
+		"--add-rich-rule='rule priority=-1 family=ipv4 source address=%[1]s port port=%[2]d protocol=%[3]s accept' && firewall-cmd --reload", from, port, protocol)
 }

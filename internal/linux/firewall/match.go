@@ -25,8 +25,11 @@ func (w *walk) one(c *Chain, m match) outcome {
 	if !w.packet.is(m.protocol) {
 		return no
 	}
-	if m.key == keyRate && w.packet.Published {
+	if m.key == keyRate && w.packet.opensConnection() {
 		return doubtful
+	}
+	if m.sourceSet != "" {
+		return w.rules.matchIPSet(m, w.packet.Src)
 	}
 	got, known := w.packet.field(m.key)
 	if m.part && (!known || len(m.values) == 0) {
@@ -162,7 +165,7 @@ func (p Packet) field(key string) (value, bool) {
 		}
 		return value{word: strconv.Itoa(int(port))}, port != 0 && !p.Established
 	case keyFirstPacket:
-		return value{word: "true"}, p.Published && !p.Established
+		return value{word: "true"}, p.Protocol == "tcp" && p.opensConnection()
 	case "pkttype":
 		return word("unicast")
 	}

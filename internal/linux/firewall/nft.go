@@ -148,14 +148,30 @@ func (r *Rule) statement(name string, body json.RawMessage) {
 		r.vmap, r.lookup = true, cmp.Or(nftLookup(body), &lookup{})
 	case "dnat", "redirect":
 		r.nat(name, body)
-	case "limit", "quota", "connlimit", "ct count":
-		r.matches = append(r.matches, match{part: true})
+	case "limit", "quota", "connlimit", "ct count", "meter":
+		r.matches = append(r.matches, match{key: keyRate, part: true})
+	case "set":
+		r.setUpdate(body)
 	case "xt":
 		r.xt(body)
 	case "queue":
 		r.matches, r.verdict = append(r.matches, match{}), verdict{kind: "drop"} // whoever reads the queue decides
 	}
-	// counter, log, notrack, mangle, set updates and the like let the packet go on.
+	// counter, log, notrack, mangle and the like let the packet go on.
+}
+
+// setUpdate reads a statement such as `add @flood { ip saddr limit rate over 10/second }`. The statements that it
+// attaches to the element decide whether the rule goes on.
+func (r *Rule) setUpdate(body json.RawMessage) {
+	var update struct{ Stmt []map[string]json.RawMessage }
+	if json.Unmarshal(body, &update) != nil {
+		r.matches = append(r.matches, match{})
+	}
+	for _, s := range update.Stmt {
+		for name, body := range s {
+			r.statement(name, body)
+		}
+	}
 }
 
 // xt is an extension of iptables behind an nftables rule.

@@ -32,6 +32,9 @@ func nftMatch(body json.RawMessage) match {
 		return match{}
 	}
 	out.values = valuesOf(m.Right)
+	if out.part && slices.Equal(out.values, []value{{word: "syn"}}) { // Only the TCP flags can have this value.
+		out.key, out.values = keyFirstPacket, []value{{word: "true"}}
+	}
 	if out.key == "ct label" && slices.ContainsFunc(out.values, isForeignLabel) {
 		return match{}
 	}

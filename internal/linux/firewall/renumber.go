@@ -83,8 +83,7 @@ func updatesOf(c *Chain, changes []Renumbering) (updates []update) {
 
 // isUsersChain reports whether c is an IPv4 chain that can contain the user's own rules.
 func isUsersChain(c *Chain) bool {
-	managedByDocker := strings.HasPrefix(c.Name, "DOCKER") && c.Name != "DOCKER-USER"
-	ofDocker := c.Table == "docker-bridges" || managedByDocker
+	ofDocker := c.Table == dockerTable || isDockersChain(c)
 	ofStellar := strings.HasPrefix(c.Table, "stellar") || strings.HasPrefix(c.Name, "STELLAR")
 	onlyLogs := strings.HasPrefix(c.Name, "ufw-user-logging-")
 	if ofDocker || ofStellar || onlyLogs {

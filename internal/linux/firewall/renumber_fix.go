@@ -38,7 +38,7 @@ func (u *update) describe() OutdatedRule {
 			distinct = append(distinct, command)
 		}
 	}
-	found.Fix = strings.Join(distinct, " && ")
+	found.Fix = asRoot(distinct...)
 	if found.Fix != "" && isUFWChain(c) && u.ufwNeedsNumber() {
 		found.Fix = "with the rule's number in `ufw status numbered`: " + found.Fix
 	}

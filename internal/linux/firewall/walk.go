@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -66,7 +67,7 @@ func (w *walk) chain(c *Chain, in reach) reach {
 			cur = w.act(c, i, r.verdict, m, cur, &back)
 			continue
 		}
-		for _, e := range r.lookup.entries {
+		for _, e := range w.entries(c, r.lookup) {
 			if mm := min(m, w.one(c, r.lookup.match(e))); mm != no && cur != nothing {
 				if cur = w.act(c, i, e.verdict, mm, cur, &back); mm == yes {
 					break
@@ -81,6 +82,15 @@ func (w *walk) chain(c *Chain, in reach) reach {
 		w.report(c, policy, "drop", cur)
 	}
 	return cur
+}
+
+// entries returns the elements of a verdict map. Named maps count only for packets to the host: in the other hooks,
+// Docker's maps lead to rules that depend on marks and on address translation.
+func (w *walk) entries(c *Chain, l *lookup) []entry {
+	if l.name != "" && w.hook.Name == "input" {
+		return c.maps[l.name]
+	}
+	return l.entries
 }
 
 // act does what rule i says, which matches as m, with packets that come to it as cur,
@@ -159,8 +169,8 @@ func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	if i != policy {
 		f.Rule = c.Rules[i].Text
 	}
-	if manager := w.rules.manager(c); !strings.Contains(f.Where, manager) {
-		f.Where += " (" + manager + ")"
+	if owner := cmp.Or(d.banProgram(), w.rules.managerOf(d)); !strings.Contains(f.Where, owner) {
+		f.Where += " (" + owner + ")"
 	}
 	if !slices.Contains(w.found, f) {
 		w.found = append(w.found, f)

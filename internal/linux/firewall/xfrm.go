@@ -18,13 +18,13 @@ func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
 	selector := func(src, dst netip.Prefix) string { return fmt.Sprintf("src %s dst %s dir %s", src, dst, p.Direction) }
 	src, dst = narrower(p.Src, src), narrower(p.Dst, dst)
 	if src == p.Src && dst == p.Dst {
-		return "ip xfrm policy delete " + selector(src, dst)
+		return asRoot("ip xfrm policy delete " + selector(src, dst))
 	}
 	allow := fmt.Sprintf("ip xfrm policy add %s action allow priority %d", selector(src, dst), max(p.Priority-1, 0))
 	if p.Priority > 0 {
-		return allow
+		return asRoot(allow)
 	}
-	return fmt.Sprintf("ip xfrm policy update %s action block priority 1 && %s", selector(p.Src, p.Dst), allow)
+	return asRoot(fmt.Sprintf("ip xfrm policy update %s action block priority 1", selector(p.Src, p.Dst)), allow)
 }
 
 // Overrides reports whether p takes precedence over the other policy for all packets from src to dst.
