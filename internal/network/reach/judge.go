@@ -78,14 +78,20 @@ func (w *Ways) Findings(peers []routes.Peer, monitored monitor.Snapshot) []cause
 	return append(k.judge(), router...)
 }
 
-// Endpoints returns the tunnel endpoint of each peer that has completed a handshake, keyed by node name.
+// Endpoints returns the tunnel endpoint at which each peer was last heard, keyed by node name.
+//
+// The device forgets the handshake of a silent peer when it resets the session. The endpoint of a peer behind a NAT
+// still counts then, because only the peer's own packets can have set it.
 func (w *Ways) Endpoints() map[string]netip.AddrPort {
-	out := map[string]netip.AddrPort{}
-	for _, c := range w.Contacts() {
-		if !c.Handshake.IsZero() {
-			out[c.Node] = c.Endpoint
+	out, contacts := map[string]netip.AddrPort{}, w.Contacts()
+	w.cluster.View(func(s *ipam.State) {
+		for _, c := range contacts {
+			m, _ := s.NodeByName(c.Node)
+			if f, _ := s.Facts(m.ID); !c.Handshake.IsZero() || f.Hidden && c.Endpoint.IsValid() {
+				out[c.Node] = c.Endpoint
+			}
 		}
-	}
+	})
 	return out
 }
 
