@@ -5,12 +5,15 @@ package integration
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx"
 )
@@ -105,6 +108,7 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 	project := b.project("shop", strings.Replace(killedProject, "%s", `"no"`, 1))
 	project.plain("up", "-d")
 	b.host.Run(t, "sh", "-ec", "for table in filter nat; do iptables -t $table -F; iptables -t $table -X; done")
+	b.awaitDockerRules(false)
 	cmd := project.composeCommand("up", "-d")
 	output, err := cmd.StderrPipe()
 	if err := errors.Join(err, cmd.Start()); err != nil {
@@ -121,6 +125,26 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 	b.daemon.stop(syscall.SIGTERM)
 	b.daemon.start(b.node)
 	b.awaitConversion(false)
+	b.awaitDockerRules(true)
+
+	b.daemon.stop(syscall.SIGTERM)
+	b.daemon.configure(`{"iptables": false}`)
+	b.host.Run(t, "sh", "-ec", "iptables -F; iptables -t nat -F")
+	b.daemon.start(b.node)
+	b.awaitDockerRules(true)
+}
+
+// awaitDockerRules waits until check is content with Docker's own firewall rules, or until it misses them.
+func (b *adoptionBed) awaitDockerRules(content bool) {
+	b.t.Helper()
+	b.eventually("check evaluates Docker's rules", func() error {
+		r := b.checkReport()
+		missed := slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == "docker-rules" })
+		if missed == content {
+			return fmt.Errorf("findings: %+v, notes: %q", r.Items, r.Notes)
+		}
+		return nil
+	})
 }
 
 // powerFailsDuring runs `stellar compose up`, which converts the project's Docker network to Stellar. As soon as the

@@ -154,3 +154,43 @@ func TestCheckEvents(t *testing.T) {
 	h.server.powerOn()
 	healthy()
 }
+
+// TestCheckNamesOwnFirewall bans a home on a server that has just booted, and so has never seen the home's address.
+func TestCheckNamesOwnFirewall(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 14)
+	server.startAgent("--init")
+	server.awaitReady()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
+	near, far := server.serve("near").Address, home.serve("far").Address
+	home.awaitPacket("far", near)
+
+	server.powerOff()
+	server.host.Run(t, "nft", "table ip crowdsec { set bans { type ipv4_addr; elements = { 192.0.2.20, 192.0.2.99 }; }; "+
+		"chain input { type filter hook input priority -10; ip saddr @bans drop; }; }")
+	server.powerOn()
+	const ban = "port-filtered nftables chain ip crowdsec input (CrowdSec)"
+	text := server.awaitFindings(ban)
+	if !strings.Contains(text, "(192.0.2.20)") || !strings.Contains(text, "ip saddr @bans drop") {
+		t.Errorf("check names no address or no rule:\n%s", text)
+	}
+	server.eventually("trace names the ban", func() error {
+		if out, _ := server.run("trace", server.name, far); !strings.Contains(out, "ip saddr @bans drop") {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	if text := home.awaitFindings("peer-unreachable a, no-leader raft"); !strings.Contains(text, "the firewall of node a") {
+		t.Errorf("the home does not name the server's firewall:\n%s", text)
+	}
+
+	_, fix, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	server.host.Run(t, "sh", "-ec", strings.ReplaceAll(fix, "sudo ", ""))
+	home.awaitPacket("far", near)
+	server.awaitFindings("")
+
+	home.powerOff()
+	server.awaitFindings("peer-unreachable b")
+}

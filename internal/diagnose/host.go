@@ -256,7 +256,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	}
 	var probed monitor.Snapshot
 	g.Peers, probed = b.askPeers(ctx, p, g.Wants)
-	g.Tunnels = p.Ways.Findings(g.Wants.Peers, probed)
+	g.Tunnels, g.Callers = p.Ways.Findings(g.Wants.Peers, probed), p.Ways.Callers
 	g.IPv6 = b.knownIPv6(p)
 	var silent []string
 	for _, q := range g.Peers {

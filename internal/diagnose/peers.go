@@ -69,7 +69,7 @@ func peersOf(s *ipam.State, self ipam.NodeID, w routes.Wants) map[string]check.P
 			continue
 		}
 		f, _ := s.Facts(m.ID)
-		q := check.Peer{Name: m.Name, Address: dialAddress(s, self, m), Server: m.Role == ipam.RoleServer}
+		q := check.Peer{Name: m.Name, Address: dialAddress(s, self, m), Server: m.Role == ipam.RoleServer, TunnelPort: f.Port}
 		q.BehindNAT, q.CannotDial = f.Hidden && f.LAN != own.LAN, own.Hidden && f.LAN != own.LAN
 		out[m.Name] = q
 	}

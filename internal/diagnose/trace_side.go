@@ -44,6 +44,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.pathTo(ctx, s.Remote.Node, b.id.Name)
+		f.Tunnel.Wrong = b.withOwnFirewall(ctx, p, f.Tunnel.Wrong)
 		if f.Router.IsValid() {
 			f.NextHop = f.Router
 		}

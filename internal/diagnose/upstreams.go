@@ -17,6 +17,7 @@ const upstreamTimeout = 7 * time.Second
 func collect(ctx context.Context, cfg config.Config, g check.Given) (check.Facts, error) {
 	upstreams := make(chan []check.Upstream, 1)
 	go func() { upstreams <- probeUpstreams(ctx, cfg) }()
+	addDockerBridges(ctx, cfg, &g)
 	f, err := check.Collect(ctx, g)
 	f.Upstreams = <-upstreams
 	return f, err

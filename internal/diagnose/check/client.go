@@ -30,7 +30,9 @@ func (j *judgement) clients() {
 	}
 	targets := f.fars()
 	for _, s := range f.senders() {
-		targets = append(targets, far{s.addr, s.door})
+		if !f.isUnfilteredBridge(s.door) {
+			targets = append(targets, far{s.addr, s.door})
+		}
 	}
 	targets = slices.DeleteFunc(targets, func(t far) bool { return t.device == "" || f.networkOf(t.addr) != f.networkOf(f.Subnet.Addr()) })
 	for _, c := range f.Clients[:min(len(f.Clients), samples)] {

@@ -27,6 +27,8 @@ type Given struct {
 	Containers []Inside     // to look into, without Defaults
 	// Needs are the ports that the agent would listen on; nil while it runs.
 	Needs []Port
+	// Callers returns the addresses from which the named peers send handshakes now. It is nil without an agent.
+	Callers func(ctx context.Context, peers []string) (map[string]netip.Addr, error)
 }
 
 const (
@@ -60,6 +62,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("routes to containers", c.homeward())
 	c.sysctls()
 	c.doubt("filters", c.filters(ctx))
+	c.doubt("addresses of other nodes", c.peerSources(ctx))
 	c.doubt("source routing", c.sourceRouting())
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))

@@ -24,6 +24,8 @@ type Docker struct {
 	Nameless  []Nameless
 	// Renumberings has the old and new addresses of the managed networks.
 	Renumberings []firewall.Renumbering
+	// Bridges are those for which dockerd has written firewall rules.
+	Bridges []firewall.DockerBridge
 }
 
 // BlockedPort is a host port that Docker could not publish because Stellar listens on it.
@@ -47,6 +49,7 @@ type DockerContainer struct {
 
 func (j *judgement) docker() {
 	d := j.f.Docker
+	j.dockerRules()
 	for _, p := range d.Published {
 		j.exposed(p)
 	}

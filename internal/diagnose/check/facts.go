@@ -143,6 +143,10 @@ type Peer struct {
 	Server, Voter         bool
 	From                  netip.Addr   // the source of its tunnel's packets; zero: not known
 	Monitor               monitor.Peer // zero unless Tunnel
+	TunnelPort            uint16       // 0: not known
+	// Calling is the source of the handshakes that the peer has sent during the check. Collect captures them only if
+	// the peer is cut off, and this host's firewall may be the cause.
+	Calling netip.Addr
 
 	Subnet netip.Prefix   // zero: it holds none
 	Others []netip.Prefix // its subnets of the named networks

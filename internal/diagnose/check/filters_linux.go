@@ -2,7 +2,10 @@ package check
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/ipam"
@@ -24,6 +27,51 @@ func (c *collector) filters(ctx context.Context) error {
 		c.f.Filters, c.f.FiltersRead = rules, true
 	}
 	return err
+}
+
+// peerSources learns what the firewall's rules depend on: from which addresses the cut-off peers call, and which ipsets
+// contain the addresses of peers and clients.
+func (c *collector) peerSources(ctx context.Context) (err error) {
+	var callers map[string]netip.Addr
+	if names := c.f.uncertainCallers(); names != nil && c.g.Callers != nil {
+		callers, err = c.g.Callers(ctx, names)
+	}
+	var sources []netip.Addr
+	for i := range c.f.Peers {
+		p := &c.f.Peers[i]
+		p.Calling = callers[p.Name]
+		sources = append(sources, p.source())
+	}
+	for _, client := range c.f.Clients {
+		sources = append(sources, client.Contact.Endpoint.Addr())
+	}
+	host.ResolveIPSets(&c.f.Filters, slices.DeleteFunc(sources, func(a netip.Addr) bool { return !a.Is4() }))
+	return err
+}
+
+// BlockedTunnel returns the rule of this host's firewall that keeps the tunnel to a peer down. g needs this node's
+// ports, the peer as its only one, and the finding about the silent tunnel. ok is false if no rule is known to do so.
+func BlockedTunnel(ctx context.Context, g Given) (found cause.Finding, ok bool) {
+	f := g.Facts
+	if err := f.collectSnapshot(); err != nil {
+		return found, false
+	}
+	c := &collector{f: &f, g: g}
+	c.uplinks()
+	if err := c.filters(ctx); err != nil {
+		return found, false
+	}
+	_ = c.peerSources(ctx) // Without a capture, the peer's last known address counts.
+	p := f.Peers[0]
+	b := f.blockedCallsOf(p)
+	if !b.udp {
+		return f.ruleBlockingTunnel(p)
+	}
+	found = b.finding()
+	if !p.BehindNAT {
+		found.Code = cause.UDPFiltered // This node dials the peer, so the rule does not explain a silent agent.
+	}
+	return found, true
 }
 
 // guard looks at our own tables. Without a container they keep nobody from anything.

@@ -73,7 +73,6 @@ func (j *judgement) filters() {
 			j.neighbours(g, guests[0])
 		}
 	}
-	j.ports()
 	j.others()
 }
 
@@ -83,7 +82,7 @@ func (j *judgement) forwarded() {
 	f := j.f
 	var packets []firewall.Packet
 	for _, s := range f.senders() {
-		if s.door == "" {
+		if s.door == "" || f.isUnfilteredBridge(s.door) {
 			continue
 		}
 		for _, p := range f.fars() {

@@ -1,10 +1,7 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
-	"net/netip"
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -52,34 +49,6 @@ func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
 		}
 	}
 	return firewall.Finding{}, false
-}
-
-// The ports check reports a local firewall rule that keeps other nodes from connecting to this agent. It suggests a
-// command that opens the agent's port. If the tunnel's port is blocked as well, the command opens both.
-func (j *judgement) ports() {
-	f := j.f
-	if !f.Address.IsValid() || len(f.Uplinks) == 0 {
-		return
-	}
-	call := firewall.Packet{In: f.Uplinks[0], Dst: f.Address.Addr()}
-	var first closedPorts
-	var dropped []netip.Addr // the peers whose connections the first rule drops
-	for _, p := range f.Peers {
-		call.Src = cmp.Or(p.Address.Addr(), p.From)
-		if p.CannotDial || !call.Src.Is4() || slices.Contains(dropped, call.Src) {
-			continue
-		}
-		d := f.closed(call, f.Address.Port(), 0)
-		sameRule := d.Where == first.Where && d.Rule == first.Rule
-		if d.ports != nil && (dropped == nil || sameRule) {
-			first, dropped = d, append(dropped, call.Src)
-		}
-	}
-	if dropped != nil {
-		call.Src, call.OtherSources = dropped[0], dropped[1:]
-		d := f.closed(call, f.Address.Port(), f.TunnelPort)
-		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s drops other nodes' connections to %s at %s: %s", d.Where, d, call.Dst, d.Rule), d.Mend)
-	}
 }
 
 // fromStranger returns a sample packet to this node from a machine outside the cluster. The source is on the LAN if

@@ -16,19 +16,24 @@ import (
 )
 
 // CollectFilters reads only what the ports of this network namespace are judged by.
-func (f *Facts) CollectFilters(ctx context.Context) error {
-	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if f.Snapshot, err = host.Read(conn); err != nil {
+func (f *Facts) CollectFilters(ctx context.Context) (err error) {
+	if err := f.collectSnapshot(); err != nil {
 		return err
 	}
 	if some, err := host.FiltersArrivals(ctx); err != nil || !some {
 		return err
 	}
 	f.Filters, err = host.Filters(ctx, -1)
+	return err
+}
+
+func (f *Facts) collectSnapshot() error {
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	f.Snapshot, err = host.Read(conn)
 	return err
 }
 
@@ -39,6 +44,7 @@ func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort, tunnelP
 	if err := f.CollectFilters(ctx); err != nil {
 		return "", "", err
 	}
+	host.ResolveIPSets(&f.Filters, []netip.Addr{from})
 	call := f.fromStranger()
 	call.Src, call.AnySource = from, false
 	if f.closed(call, at.Port(), 0).ports == nil {

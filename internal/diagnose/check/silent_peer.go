@@ -8,7 +8,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/routes"
 )
 
@@ -24,16 +23,19 @@ import (
 //	silent   no response         the machine is off, disconnected or at another address
 //	silent   connection refused  the agent is stopped and has not set up its tunnel
 //
-// A peer behind a NAT has no port to dial, so only the machine's response counts.
+// A peer behind a NAT has no port to dial, so only the machine's response counts. A rule of this host's own firewall
+// takes precedence over all these causes.
 func (j *judgement) silentPeer(p Peer, onLink bool) {
 	tunnelDown := j.f.tunnelDown(p)
 	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
-	restart := cause.FixPeerAgent(p.Name)
 	serverDown := p.BehindNAT && !j.f.canAsk(p) && !tunnelDown
 	relayDown := p.Monitor.RelayDown && !p.Address.IsValid()
-	switch d, blocked := j.f.ruleBlockingPeer(p); {
+	rule, blocked := j.f.ruleBlockingAgent(p)
+	switch {
 	case blocked:
-		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
+		j.error(rule.Code, rule.Subject, rule.Message, rule.Mend)
+	case p.BehindNAT && j.f.blockedCallsOf(p).tcp:
+		// This host's firewall keeps the peer from connecting, and the ports check names the rule.
 	case serverDown, relayDown:
 		// The server or relay that leads to this peer is down, and has its own finding.
 	case p.Closed && alive:
@@ -51,33 +53,43 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 		if tunnelDown {
 			what = fmt.Sprintf("answers neither at %s (tcp) nor by the tunnel", p.Address)
 		}
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, its uplink is down, or a firewall closes the port%s", p.Name, what, j.f.relayed(p)),
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, its uplink is down, or %s%s", p.Name, what, p.firewallCause(), j.f.relayed(p)),
 			cause.FixPeer(p.Name)+p.movedMend())
+	case p.Calling.IsValid():
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("the handshakes of node %s arrive from %s, but neither its agent nor the tunnel answers: a firewall on one of the nodes or between them drops the packets", p.Name, p.Calling),
+			cause.FixPacketsLost(p.Name))
 	case p.BehindNAT && tunnelDown:
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, or its uplink is down", p.Name), cause.FixPeer(p.Name))
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, its uplink is down, or a provider's firewall drops its packets", p.Name), cause.FixPeer(p.Name))
 	case p.BehindNAT && alive:
-		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the machine of node %s answers by the tunnel, its agent does not: it is stopped, or a firewall keeps it from the servers' port; its containers keep their networks", p.Name), restart)
-	case tunnelDown:
-		j.error(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer at %s, and its tunnel is down: %s%s", p.Name, p.Address, p.Silent, j.f.relayed(p)), restart+p.movedMend())
+		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the machine of node %s answers by the tunnel, its agent does not: it is stopped, or a firewall keeps it from the servers' port; its containers keep their networks", p.Name), cause.FixPeerAgent(p.Name))
 	default:
-		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer: %s; its containers keep their networks", p.Name, p.Silent), restart)
+		j.refusingPeer(p, tunnelDown)
 	}
 }
 
-// ruleBlockingPeer looks for a local firewall rule that keeps this node from reaching the peer's agent. It tests both
-// the outgoing packets and their replies. The second result is false if no rule is certain to drop them.
-func (f Facts) ruleBlockingPeer(p Peer) (firewall.Finding, bool) {
-	own, peer := f.Address.Addr(), p.Address.Addr()
-	if !own.Is4() || !peer.Is4() || len(f.Uplinks) == 0 {
-		return firewall.Finding{}, false
+// refusingPeer reports a peer whose machine refuses the connection to its agent, or lets it hang.
+//
+// A ban by fail2ban refuses connections too. It is a likely cause if this node is behind a NAT, because all machines of
+// a home share one public address. Only the peer can tell a ban from a stopped agent.
+func (j *judgement) refusingPeer(p Peer, tunnelDown bool) {
+	reason, fix := p.Silent, cause.FixPeerAgent(p.Name)
+	if p.CannotDial && !p.BehindNAT {
+		reason += "; the agent is stopped, or " + p.firewallCause()
+		fix = fmt.Sprintf("on node %s: stellar check", p.Name)
 	}
-	call := firewall.Packet{Out: f.Uplinks[0], Src: own, Dst: peer, Protocol: "tcp", Port: p.Address.Port()}
-	reply := firewall.Packet{In: f.Uplinks[0], Src: peer, Dst: own, Protocol: "tcp", Established: true}
-	found := slices.Concat(f.Filters.Judge(firewall.Hook{Family: "ip", Name: "output"}, call), f.Filters.Judge(firewall.Hook{Family: "ip", Name: "input"}, reply))
-	if i := slices.IndexFunc(found, func(d firewall.Finding) bool { return d.Certain }); i >= 0 {
-		return found[i], true
+	if tunnelDown {
+		j.error(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer at %s, and its tunnel is down: %s%s", p.Name, p.Address, reason, j.f.relayed(p)), fix+p.movedMend())
+		return
 	}
-	return firewall.Finding{}, false
+	j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer: %s; its containers keep their networks", p.Name, reason), fix)
+}
+
+// firewallCause says how a firewall can silence a peer that this node dials, as the last item of a list of causes.
+func (p Peer) firewallCause() string {
+	if p.CannotDial {
+		return fmt.Sprintf("the firewall of node %s closes the port or bans this node's public address", p.Name)
+	}
+	return "a firewall closes the port"
 }
 
 // movedMend returns extra advice to append to a suggested fix. A server may be unreachable because its address has
@@ -126,36 +138,31 @@ func (f Facts) relayed(relay Peer) string {
 func (j *judgement) tunnels() {
 	for _, t := range j.f.Tunnels {
 		if t.Code == cause.UDPFiltered {
-			i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == t.Subject })
-			unrouted := func(r routes.Status) bool { return r.Node == t.Subject && r.State != routes.OK }
-			if i >= 0 && (j.f.Peers[i].Silent != "" || slices.ContainsFunc(j.f.Routes, unrouted)) {
-				continue
-			} else if i >= 0 {
-				t.Message += j.f.relayed(j.f.Peers[i])
-				t.Mend += j.f.tunnelPortAdvice(j.f.Peers[i])
-			}
-			if j.f.leaderless() {
-				t.Message += "; if that node has rebooted, its tunnels return with the leader"
-			}
+			j.silentTunnel(t)
+		} else {
+			j.error(t.Code, t.Subject, t.Message, t.Mend)
 		}
-		j.error(t.Code, t.Subject, t.Message, t.Mend)
 	}
 }
 
-// tunnelPortAdvice returns extra advice to append to a suggested fix. If this host's firewall drops the peer's
-// WireGuard handshakes, the advice gives the command that opens the tunnel's port. Otherwise the result is "".
-func (f Facts) tunnelPortAdvice(p Peer) string {
-	if p.CannotDial || !f.Address.Addr().Is4() {
-		return ""
+// silentTunnel reports the finding t, unless there is a more exact cause.
+func (j *judgement) silentTunnel(t cause.Finding) {
+	if i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == t.Subject }); i >= 0 {
+		p := j.f.Peers[i]
+		unrouted := slices.ContainsFunc(j.f.Routes, func(r routes.Status) bool { return r.Node == p.Name && r.State != routes.OK })
+		if p.Silent != "" || unrouted || j.f.blockedCallsOf(p).udp {
+			return
+		}
+		if rule, blocked := j.f.ruleBlockingTunnel(p); blocked {
+			j.error(rule.Code, rule.Subject, rule.Message, rule.Mend)
+			return
+		}
+		t.Message += j.f.relayed(p)
 	}
-	handshake := f.fromStranger()
-	if from := p.Address.Addr(); from.Is4() {
-		handshake.Src, handshake.AnySource = from, false
+	if j.f.leaderless() {
+		t.Message += "; if that node has rebooted, its tunnels return with the leader"
 	}
-	if closed := f.closed(handshake, 0, f.TunnelPort); closed.ports != nil {
-		return "; on this node: " + closed.Mend
-	}
-	return ""
+	j.error(t.Code, t.Subject, t.Message, t.Mend)
 }
 
 func (f Facts) leaderless() bool {

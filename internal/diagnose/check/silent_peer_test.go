@@ -48,9 +48,15 @@ func TestEventsAtHome(t *testing.T) {
 			noLeader(f, true)
 			iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\nCOMMIT\n")(f)
 		}, "port-filtered a", nil},
-		{"the server's agent is stopped, or a firewall rejects", func(f *Facts) { noLeader(f, false) }, "no-leader raft, agent-down a", []string{"192.0.2.1:9640", "open that port"}},
+		{"the server's agent is stopped, or a firewall rejects", func(f *Facts) { noLeader(f, false) }, "no-leader raft, agent-down a",
+			[]string{"192.0.2.1:9640", "open that port", "bans this node's public address", "on node a: stellar check"}},
 		{"the server is off, cut off or elsewhere", func(f *Facts) { noLeader(f, true); noTunnel(f, server) }, "peer-unreachable a, no-leader raft",
-			[]string{"192.0.2.1:9640", "stellar cluster join ADDRESS", "the relay to c"}},
+			[]string{"192.0.2.1:9640", "stellar cluster join ADDRESS", "the relay to c", "the firewall of node a closes the port or bans this node's public address"}},
+		{"this node's firewall drops its handshakes", func(f *Facts) {
+			noTunnel(f, server)
+			f.TunnelPort, f.Peers[server].TunnelPort = 9640, 51820
+			iptablesRules("*filter\n:OUTPUT ACCEPT [0:0]\n-A OUTPUT -p udp -j DROP\nCOMMIT\n")(f)
+		}, "udp-filtered iptables-nft chain OUTPUT", []string{"-d 192.0.2.1 -p udp --dport 51820 -j ACCEPT"}},
 		{"the server has booted without its agent", func(f *Facts) { noLeader(f, false); noTunnel(f, server) }, "no-leader raft, agent-down a", []string{"its tunnel is down"}},
 		{"the other home has rebooted without a leader", func(f *Facts) {
 			f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn, Reason: "no leader answers"}}

@@ -70,7 +70,7 @@ func (s *Silence) hop(node string) api.TraceHop {
 
 // explain corrects the hop of a silent tunnel: while the far agent is silent too, more than UDP is missing.
 func (s *Silence) explain(h *api.TraceHop) {
-	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; its agent does not answer either: the machine is off or offline", cause.FixPeer(h.Subject)
+	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; its agent does not answer either: the machine is off or offline, or a firewall drops this node's packets", cause.FixPeer(h.Subject)
 	if s.Dead {
 		h.Code, h.Detail = cause.AgentDown, "the tunnel to node "+h.Subject+" is down, and its agent does not answer: "+s.Text
 		h.Mend = cause.FixPeerAgent(h.Subject)

@@ -1,0 +1,202 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
+)
+
+// This file finds the rules of this host's firewall that stand between it and other nodes. Each check consults them
+// before it blames a silent peer.
+
+// blockedCalls describes a rule that drops the calls of one or more peers to this node.
+type blockedCalls struct {
+	closedPorts
+	call  firewall.Packet // the template of the dropped packets
+	peers []Peer
+	// tcp is true if the agent's port is closed, and udp if the tunnel's port is.
+	tcp, udp bool
+}
+
+// source returns the address from which the peer's packets arrive, or zero if it is not known.
+func (p Peer) source() netip.Addr { return cmp.Or(p.Calling, p.Address.Addr(), p.From) }
+
+// isCutOff reports whether a peer behind a NAT fails to reach this node. Its last known address may then be outdated.
+func (f Facts) isCutOff(p Peer) bool { return p.BehindNAT && (p.Silent != "" || f.tunnelDown(p)) }
+
+// callFrom returns the template of a packet to this node. A zero source stands for all sources.
+func (f Facts) callFrom(source netip.Addr) firewall.Packet {
+	return firewall.Packet{In: first(f.Uplinks), Src: source, Dst: f.Address.Addr(), AnySource: !source.IsValid()}
+}
+
+// blockedBy evaluates a call to the agent's port and to the tunnel's port.
+func (f Facts) blockedBy(call firewall.Packet) blockedCalls {
+	b := blockedCalls{closedPorts: f.closed(call, f.Address.Port(), f.TunnelPort), call: call}
+	for _, port := range b.ports {
+		b.tcp, b.udp = b.tcp || strings.HasSuffix(port, "/tcp"), b.udp || strings.HasSuffix(port, "/udp")
+	}
+	return b
+}
+
+func (b blockedCalls) hasRuleOf(other blockedCalls) bool {
+	return b.Where == other.Where && b.Rule == other.Rule
+}
+
+// blockedCallsOf returns the rule that keeps a peer from reaching this node. The result is zero if there is none.
+//
+// A firewall that admits only some sources is healthy. So a rule counts only if it drops the peer's own address, or if
+// it drops every address.
+func (f Facts) blockedCallsOf(p Peer) blockedCalls {
+	if p.CannotDial || !f.Address.Addr().Is4() || len(f.Uplinks) == 0 {
+		return blockedCalls{}
+	}
+	var b blockedCalls
+	if p.source().Is4() {
+		b = f.blockedBy(f.callFrom(p.source()))
+	}
+	if f.isCutOff(p) {
+		// The peer's address can change, so a port that is closed for all sources must be opened for all.
+		all := f.blockedBy(f.callFrom(netip.Addr{}))
+		sameDrops := all.hasRuleOf(b) && slices.Equal(all.ports, b.ports)
+		if sameDrops || !p.source().IsValid() {
+			b = all
+		}
+	}
+	// A closed UDP port matters only if the tunnel is down, and it does not explain why a whole machine is silent.
+	isRunning := p.Silent == "" || p.Calling.IsValid()
+	breaksTunnel := b.udp && isRunning && f.tunnelDown(p)
+	if !b.tcp && !breaksTunnel {
+		return blockedCalls{}
+	}
+	b.peers = []Peer{p}
+	return b
+}
+
+// ports reports each rule of this host's firewall that drops other nodes' calls. One fix covers all nodes whose calls
+// the rule drops.
+func (j *judgement) ports() {
+	var rules []blockedCalls
+	for _, p := range j.f.Peers {
+		b := j.f.blockedCallsOf(p)
+		if b.ports == nil {
+			continue
+		}
+		if i := slices.IndexFunc(rules, b.hasRuleOf); i >= 0 {
+			rules[i] = j.f.merge(rules[i], b)
+		} else {
+			rules = append(rules, b)
+		}
+	}
+	for _, b := range rules {
+		found := b.finding()
+		j.error(found.Code, found.Subject, found.Message, found.Mend)
+	}
+}
+
+// merge combines the calls that one rule drops.
+func (f Facts) merge(b, other blockedCalls) blockedCalls {
+	call := b.call
+	isListed := call.Src == other.call.Src || slices.Contains(call.OtherSources, other.call.Src)
+	switch {
+	case other.call.AnySource:
+		call = other.call
+	case !call.AnySource && !isListed:
+		call.OtherSources = append(call.OtherSources, other.call.Src)
+	}
+	merged := f.blockedBy(call)
+	merged.peers = slices.Concat(b.peers, other.peers)
+	return merged
+}
+
+func (b blockedCalls) finding() cause.Finding {
+	var names []string
+	for _, p := range b.peers {
+		if b.call.AnySource {
+			names = append(names, "node "+p.Name)
+		} else {
+			names = append(names, fmt.Sprintf("node %s (%s)", p.Name, p.source()))
+		}
+	}
+	found := cause.Finding{Code: cause.PortFiltered, Subject: b.Where, Mend: b.Mend}
+	if !b.tcp {
+		found.Code = cause.UDPFiltered
+	}
+	who := strings.Join(names, ", ")
+	found.Message = fmt.Sprintf("%s drops the packets of %s to %s at %s: %s", b.Where, who, b.closedPorts, b.call.Dst, b.Rule)
+	if b.call.AnySource {
+		found.Message = fmt.Sprintf("%s closes %s for all sources, including %s; an address behind a NAT can change, so the fix admits all sources: %s",
+			b.Where, b.closedPorts, who, b.Rule)
+	}
+	return found
+}
+
+// ruleBlockingAgent returns the rule that keeps this node from reaching the peer's agent.
+func (f Facts) ruleBlockingAgent(p Peer) (cause.Finding, bool) {
+	d, blocked := f.ruleBlockingCall(p.Address, "tcp", 0)
+	if tunnel, ok := f.ruleBlockingTunnel(p); ok && tunnel.Subject == d.Where {
+		d.Mend += " && " + tunnel.Mend
+	}
+	message := fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule)
+	return cause.Finding{Code: cause.PortFiltered, Subject: d.Where, Message: message, Mend: d.Mend}, blocked
+}
+
+// ruleBlockingTunnel returns the rule that drops this node's handshakes to the peer, or their replies.
+func (f Facts) ruleBlockingTunnel(p Peer) (cause.Finding, bool) {
+	if p.TunnelPort == 0 || !f.tunnelDown(p) {
+		return cause.Finding{}, false
+	}
+	to := netip.AddrPortFrom(p.Address.Addr(), p.TunnelPort)
+	d, blocked := f.ruleBlockingCall(to, "udp", f.TunnelPort)
+	message := fmt.Sprintf("%s cuts this node off from node %s at %s (udp): %s", d.Where, p.Name, to, d.Rule)
+	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message, Mend: d.Mend}, blocked
+}
+
+// ruleBlockingCall returns the first rule that certainly drops this node's packets to an address, or their replies.
+// sourcePort is 0 if the kernel chooses it.
+func (f Facts) ruleBlockingCall(to netip.AddrPort, protocol string, sourcePort uint16) (firewall.Finding, bool) {
+	own := f.Address.Addr()
+	if !own.Is4() || !to.Addr().Is4() || len(f.Uplinks) == 0 {
+		return firewall.Finding{}, false
+	}
+	call := firewall.Packet{Out: f.Uplinks[0], Src: own, Dst: to.Addr(), Protocol: protocol, Port: to.Port()}
+	for _, d := range f.Filters.Judge(firewall.Hook{Family: "ip", Name: "output"}, call) {
+		if d.Certain {
+			return d, true
+		}
+	}
+	return f.dropsInput(firewall.Packet{In: f.Uplinks[0], Src: to.Addr(), Dst: own, Protocol: protocol, Port: sourcePort, Established: true})
+}
+
+// uncertainCallers returns the names of the cut-off peers whose calls this host's firewall may drop, depending on their
+// current address.
+func (f Facts) uncertainCallers() (names []string) {
+	if !f.Address.Addr().Is4() || f.TunnelPort == 0 {
+		return nil
+	}
+	for _, p := range f.Peers {
+		if f.isCutOff(p) && !p.CannotDial {
+			names = append(names, p.Name)
+		}
+	}
+	if names == nil || !f.mayDropCalls() {
+		return nil
+	}
+	return names
+}
+
+// mayDropCalls reports whether a rule may drop calls to this node from some source.
+func (f Facts) mayDropCalls() bool {
+	tcp, udp := f.callFrom(netip.Addr{}), f.callFrom(netip.Addr{})
+	tcp.Protocol, tcp.Port = "tcp", f.Address.Port()
+	udp.Protocol, udp.Port = "udp", f.TunnelPort
+	var found []firewall.Finding
+	for _, hook := range arrived.hooks {
+		found = slices.Concat(found, f.Filters.Judge(hook, tcp), f.Filters.Judge(hook, udp))
+	}
+	return len(found) > 0
+}

@@ -1,0 +1,52 @@
+package diagnose
+
+import (
+	"context"
+	"slices"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/ipam"
+)
+
+// addDockerBridges fills in the bridges for which dockerd has written firewall rules. It does nothing if the agent
+// ignores Docker.
+func addDockerBridges(ctx context.Context, cfg config.Config, g *check.Given) {
+	if slices.Contains(cfg.Containerd.IgnoreNamespaces, dockerstate.Namespace) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
+	defer cancel()
+	bridges, err := dockerstate.NewAPI(cfg.Docker.Address).FilteredBridges(ctx)
+	if err != nil {
+		g.Doubts = append(g.Doubts, "Docker's firewall rules: "+err.Error())
+	}
+	for _, b := range bridges {
+		g.Docker.Bridges = append(g.Docker.Bridges, firewall.DockerBridge(b))
+	}
+}
+
+// withOwnFirewall replaces the finding about a silent tunnel if a rule of this host's firewall is the cause. It returns
+// any other finding unchanged.
+func (b *Backend) withOwnFirewall(ctx context.Context, p *parts, silent cause.Finding) cause.Finding {
+	if silent.Code != cause.UDPFiltered {
+		return silent
+	}
+	wants := p.Routes.Wants()
+	var peers map[string]check.Peer
+	p.View(func(s *ipam.State) { peers = peersOf(s, b.id.ID, wants) })
+	peer, known := peers[silent.Subject]
+	if !known {
+		return silent
+	}
+	peer.From = p.Ways.Endpoints()[peer.Name].Addr()
+	g := check.Given{Facts: check.Facts{Peers: []check.Peer{peer}, Tunnels: []cause.Finding{silent}}, Callers: p.Ways.Callers}
+	b.knownPorts(p, &g.Facts)
+	if rule, blocked := check.BlockedTunnel(ctx, g); blocked {
+		return rule
+	}
+	return silent
+}
