@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -101,6 +102,23 @@ func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdou
 	return nil
 }
 
+// checkWithAgent returns the agent's report, and adds the findings that need the compose files.
+func (c *checkCmd) checkWithAgent(ctx context.Context, cl *client.Client) (api.CheckReport, error) {
+	program := engine.Find()[engine.Docker]
+	// Both calls may wait for a silent node, so they run concurrently.
+	var unconnected docker.Unconnected
+	var finding sync.WaitGroup
+	finding.Go(func() { unconnected = docker.FindUnconnected(ctx, cl, program) })
+	report, err := cl.CheckHost(ctx, c.allNodes)
+	finding.Wait()
+	if err != nil {
+		return report, err
+	}
+	docker.CheckProjects(ctx, cl, program, &report)
+	unconnected.AddTo(&report)
+	return report, nil
+}
+
 // check asks the agent, and looks for itself where none answers.
 func (c *checkCmd) check(ctx context.Context, cl *client.Client) (api.CheckReport, error) {
 	alive, cancel := context.WithTimeout(ctx, agentPatience)
@@ -110,11 +128,7 @@ func (c *checkCmd) check(ctx context.Context, cl *client.Client) (api.CheckRepor
 	_, why := cl.Version(alive)
 	cancel()
 	if why == nil {
-		report, err := cl.CheckHost(ctx, c.allNodes)
-		if err == nil {
-			docker.CheckProjects(ctx, cl, engine.Find()[engine.Docker], &report)
-		}
-		return report, err
+		return c.checkWithAgent(ctx, cl)
 	}
 	if code := api.CodeOf(why); code != api.CodeUnreachable && code != api.CodeTimeout || ctx.Err() != nil {
 		return api.CheckReport{}, why

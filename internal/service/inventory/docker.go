@@ -77,6 +77,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 	}
 	for _, listed := range all {
 		c := s.fromDockerListing(listed)
+		s.inDocker = append(s.inDocker, s.networksOf(c, listed))
 		if !s.covers(c) {
 			c.Status = dockerStatus(listed, dockerstate.Details{}, time.Now())
 			s.outsiders = append(s.outsiders, c)
@@ -117,12 +118,11 @@ func (s *scan) fromDockerListing(l dockerstate.Listed) Container {
 	}
 	c.DockerAddresses, c.DockerNetworks = map[string]netip.Prefix{}, map[string]string{}
 	for name, endpoint := range l.NetworkSettings.Networks {
-		isBuiltIn := name == "host" || name == "none" || name == "bridge"
 		switch network := cmp.Or(s.bridges[dockerstate.BridgeName(name)], s.connections[name]); {
 		case network != "":
 			c.Networks = append(c.Networks, network)
 			c.DockerAddresses[network], c.DockerNetworks[network] = endpoint.Address(), name
-		case !isBuiltIn:
+		case !isBuiltIn(name):
 			c.PlainEngine = true
 		}
 	}

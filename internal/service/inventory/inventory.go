@@ -3,7 +3,7 @@
 //
 // A report covers only the containers of Stellar's networks and compose projects, including stopped containers. It is
 // collected on demand, and is never replicated by Raft. If a node or a container engine does not answer, its services
-// are shown as unknown, never as stopped.
+// are shown as unknown, never as stopped. For diagnosis, a report also lists the plain networks of Docker's containers.
 //
 // The package runs in the agent. Start reading at inventory.go.
 package inventory
@@ -94,10 +94,13 @@ func (inv *Inventory) Collect(ctx context.Context, match func(project string) bo
 	if err != nil {
 		return nil, err
 	}
-	if !chans.Closed(p.Agent.Settled()) {
+	return inv.collect(ctx, inv.newScan(p, match))
+}
+
+func (inv *Inventory) collect(ctx context.Context, s *scan) ([]Container, error) {
+	if !chans.Closed(s.Agent.Settled()) {
 		return nil, errStarting
 	}
-	s := inv.newScan(p, match)
 	ofContainerd, containerdErr := s.containerdContainers(ctx)
 	ofDocker, dockerErr := s.dockerContainers(ctx, &inv.docker)
 	return append(ofContainerd, ofDocker...), errors.Join(containerdErr, dockerErr)
@@ -113,7 +116,8 @@ type scan struct {
 	bridges     map[string]string // the Stellar network of each managed Docker network, by the name of its bridge
 	connections map[string]string // the Stellar network of each connected Docker network, by Docker's name
 
-	outsiders []Container // the containers that dockerContainers has skipped
+	outsiders []Container             // the containers that dockerContainers has skipped
+	inDocker  []api.ContainerNetworks // all containers that dockerContainers has listed
 }
 
 func (inv *Inventory) newScan(p *service.Parts, match func(project string) bool) *scan {

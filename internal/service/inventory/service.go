@@ -41,6 +41,7 @@ var _ server.Services = (*Inventory)(nil)
 type report struct {
 	items    []api.ServiceInstance
 	external []api.ExternalService
+	docker   []api.ContainerNetworks
 	err      error
 }
 
@@ -60,13 +61,14 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 		if project == "" {
 			probing.Go(func() { r.external = externaladmin.List(ctx, p, inv.node) })
 		}
-		r.items = inv.ownServices(ctx, p, match, placements)
+		r.items, r.docker = inv.ownServices(ctx, p, match, placements)
 		probing.Wait()
 		return r
 	}
 	if _, forwarded := server.Forwarded(ctx); forwarded {
 		own := ownReport()
-		return api.ServiceList{Items: own.items, External: own.external}, nil
+		visible := visibleToPeers(own.docker, func(network string) bool { return hasNetwork(p, network) })
+		return api.ServiceList{Items: own.items, External: own.external, DockerContainers: visible}, nil
 	}
 	if p.Removed() != nil {
 		// This node is no longer a member. Ignore the former peers, which its outdated replica may still list.
@@ -85,11 +87,14 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 }
 
 // ownServices lists this node's service instances in the matching compose projects. There is one item per container,
-// and a placeholder for each assigned service whose container was not found.
-func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) (items []api.ServiceInstance) {
+// and a placeholder for each assigned service whose container was not found. It also returns all of
+// Docker's containers, whatever their project.
+func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) ([]api.ServiceInstance, []api.ContainerNetworks) {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	containers, err := inv.Collect(ctx, match)
+	s := inv.newScan(p, match)
+	containers, err := inv.collect(ctx, s)
+	var items []api.ServiceInstance
 	projects := p.Networks.Projects()
 	_, forwards := p.Forwards.Routes()
 	for _, c := range containers {
@@ -111,7 +116,10 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 	for i := range items {
 		items[i].Node, items[i].Local = inv.node, true
 	}
-	return items
+	for i := range s.inDocker {
+		s.inDocker[i].Node, s.inDocker[i].Local = inv.node, true
+	}
+	return items, s.inDocker
 }
 
 func copyOf(c Container, saved record.File, placements []api.Placement) api.ServiceCopy {
@@ -194,12 +202,12 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 		return report{err: errNoAnswer}
 	}
 	list, err := c.Services(ctx, project)
-	return report{items: list.Items, external: list.External, err: err}
+	return report{items: list.Items, external: list.External, docker: list.DockerContainers, err: err}
 }
 
 // joinReports merges this node's services and the peers' reports into one sorted list. It has no side effects.
 func joinReports(own report, reports map[string]report, placements []api.Placement) api.ServiceList {
-	list := api.ServiceList{Items: own.items, External: own.external}
+	list := api.ServiceList{Items: own.items, External: own.external, DockerContainers: own.docker}
 	for node, r := range reports {
 		if r.err != nil {
 			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
@@ -212,6 +220,10 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 		for _, s := range r.external {
 			s.Node, s.Local = node, false
 			list.External = append(list.External, s)
+		}
+		for _, c := range r.docker {
+			c.Node, c.Local = node, false
+			list.DockerContainers = append(list.DockerContainers, c)
 		}
 	}
 	for _, p := range placements {
@@ -227,6 +239,9 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 	for i, item := range list.Items {
 		list.Items[i].Problem = problemOf(item, placements)
 	}
+	slices.SortFunc(list.DockerContainers, func(a, b api.ContainerNetworks) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
+	})
 	slices.SortFunc(list.Silent, func(a, b api.SilentNode) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortFunc(list.External, func(a, b api.ExternalService) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))

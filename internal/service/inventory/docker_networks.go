@@ -1,0 +1,57 @@
+package inventory
+
+import (
+	"slices"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/ipam"
+)
+
+// networksOf describes the networks of a Docker container. c is the result of fromDockerListing for l.
+func (s *scan) networksOf(c Container, l dockerstate.Listed) api.ContainerNetworks {
+	out := api.ContainerNetworks{
+		Name: c.Name, Namespace: c.Namespace, Container: c.ID, Project: c.Project, Service: c.Service,
+		Running: l.State == "running", OptedOut: declines(l.Labels[labels.Network]), Networks: slices.Compact(slices.Sorted(slices.Values(c.Networks))),
+	}
+	for name := range l.NetworkSettings.Networks {
+		inCluster := s.bridges[dockerstate.BridgeName(name)] != "" || s.connections[name] != ""
+		if !isBuiltIn(name) && !inCluster {
+			out.PlainNetworks = append(out.PlainNetworks, name)
+		}
+	}
+	slices.Sort(out.PlainNetworks)
+	return out
+}
+
+func isBuiltIn(network string) bool {
+	return network == "host" || network == "none" || network == "bridge"
+}
+
+// hasNetwork reports whether the cluster has a network with the given name.
+func hasNetwork(p *service.Parts, name string) (found bool) {
+	p.View(func(s *ipam.State) { _, found = s.Network(name) })
+	return found
+}
+
+// visibleToPeers returns the Docker containers that other nodes may learn of:
+//   - those in a Stellar network;
+//   - those in a plain network whose name a Stellar network has;
+//   - the other containers of their compose projects.
+func visibleToPeers(all []api.ContainerNetworks, clusterHas func(network string) bool) []api.ContainerNetworks {
+	concernsCluster := func(c api.ContainerNetworks) bool {
+		hasNamesake := slices.ContainsFunc(c.PlainNetworks, func(name string) bool { return clusterHas(compose.NetworkName(name)) })
+		couldConnect := hasNamesake && !c.OptedOut
+		return len(c.Networks) > 0 || couldConnect
+	}
+	projects := map[string]bool{}
+	for _, c := range all {
+		if c.Project != "" && concernsCluster(c) {
+			projects[c.Project] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c api.ContainerNetworks) bool { return !projects[c.Project] && !concernsCluster(c) })
+}

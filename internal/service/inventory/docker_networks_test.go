@@ -1,0 +1,53 @@
+package inventory
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+func TestNetworksOf(t *testing.T) {
+	t.Parallel()
+	s := &scan{connections: map[string]string{"edge": "edge"}, bridges: map[string]string{dockerstate.BridgeName("office"): "office"}}
+	var listed dockerstate.Listed
+	const entry = `{"State": "running", "NetworkSettings": {"Networks": {"edge": {}, "office": {}, "bridge": {}, "diary_default": {}}}}`
+	if err := json.Unmarshal([]byte(entry), &listed); err != nil {
+		t.Fatal(err)
+	}
+	want := api.ContainerNetworks{Namespace: "moby", Running: true, Networks: []string{"edge", "office"}, PlainNetworks: []string{"diary_default"}}
+	if diff := cmp.Diff(want, s.networksOf(s.fromDockerListing(listed), listed)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestVisibleToPeers(t *testing.T) {
+	t.Parallel()
+	all := []api.ContainerNetworks{
+		{Name: "proxy", Networks: []string{"edge"}},
+		{Name: "diary-app-1", Project: "diary", PlainNetworks: []string{"diary_default"}},
+		{Name: "diary-db-1", Project: "diary", PlainNetworks: []string{"diary_back"}},
+		{Name: "private-app-1", Project: "private", PlainNetworks: []string{"private_default"}},
+		{Name: "opted-out", OptedOut: true, PlainNetworks: []string{"diary_default"}},
+		{Name: "alone"},
+	}
+	var got []string
+	for _, c := range visibleToPeers(all, func(network string) bool { return network == "diary-default" }) {
+		got = append(got, c.Name)
+	}
+	if diff := cmp.Diff([]string{"proxy", "diary-app-1", "diary-db-1"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestPeerCannotForgeItsContainersNode(t *testing.T) {
+	t.Parallel()
+	forged := api.ContainerNetworks{Name: "app", Node: "home", Local: true}
+	list := joinReports(report{}, map[string]report{"server": {docker: []api.ContainerNetworks{forged}}}, nil)
+	if diff := cmp.Diff([]api.ContainerNetworks{{Name: "app", Node: "server"}}, list.DockerContainers); diff != "" {
+		t.Error(diff)
+	}
+}
