@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/engine/docker/plainnet"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
@@ -55,10 +56,15 @@ type directory struct {
 	elsewhere func() []api.Endpoint
 	// services asks all nodes for their compose services, once.
 	services func() []api.ServiceInstance
+	// containers returns those services and Docker's other containers, with their plain networks.
+	containers func() plainnet.Containers
 	topology
 	prefix ula.Prefix // zero while IPv6 is off
 	// asker is where packets come from. A name that several containers have means the one that it sees.
 	asker place
+	// preferred is the node whose container wins among namesakes that fit equally well. If it is empty, such a name is
+	// ambiguous.
+	preferred ipam.NodeID
 }
 
 // directory returns what the names in a request of ctx may mean. Who passes a request
@@ -66,10 +72,12 @@ type directory struct {
 func (b *Backend) directory(ctx context.Context, p *parts) directory {
 	_, forwarded := server.Forwarded(ctx)
 	d := b.names(p, forwarded)
-	d.services = sync.OnceValue(func() []api.ServiceInstance {
+	reports := sync.OnceValue(func() api.ServiceList {
 		list, _ := b.node.Services(ctx, "") // without reports, names still lead to endpoints
-		return list.Items
+		return list
 	})
+	d.services = func() []api.ServiceInstance { return reports().Items }
+	d.containers = sync.OnceValue(func() plainnet.Containers { return plainnet.Of(reports()) })
 	if !forwarded {
 		d.elsewhere = sync.OnceValue(func() []api.Endpoint {
 			all, _, _ := b.node.EndpointsElsewhere(ctx) // a node that is silent has its names, and no network to reach
@@ -247,6 +255,7 @@ func (d directory) find(s string) (place, error) {
 
 // seenByAsker is byContainer, but keeps only the containers that share a network with the asker, and
 // of those only its project's, as far as there are any. In a connected network, the asker's machine comes first.
+// Among the rest, d.preferred comes first.
 func (d directory) seenByAsker(all []place) []place {
 	shares := func(p place) bool {
 		src, dst := d.pair(d.asker, p)
@@ -254,8 +263,9 @@ func (d directory) seenByAsker(all []place) []place {
 	}
 	related := func(p place) bool { return p.project != "" && p.project == d.asker.project }
 	isLocal := func(p place) bool { return p.node == d.asker.node && d.asker.mayBeConnected() }
+	isPreferred := func(p place) bool { return p.node == d.preferred }
 	found := byContainer(all)
-	for _, keep := range []func(place) bool{shares, related, isLocal} {
+	for _, keep := range []func(place) bool{shares, related, isLocal, isPreferred} {
 		if slices.ContainsFunc(found, keep) {
 			found = slices.DeleteFunc(found, func(p place) bool { return !keep(p) })
 		}

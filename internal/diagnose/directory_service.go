@@ -15,6 +15,7 @@ import (
 //
 // If several containers match, the rules of Stellar's DNS apply:
 //   - Prefer a service in the same project as the trace's source (d.asker).
+//   - For the source itself, prefer this machine's service to another project's.
 //   - Among replicas, prefer the healthiest.
 func (d directory) findWithServices(typed string) (place, error) {
 	at, err := d.find(typed)
@@ -50,6 +51,9 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	if len(own) > 0 {
 		return own
 	}
+	if isSource := d.asker.name == "" && d.asker.project == ""; isSource && d.preferred != "" {
+		return d.withLocalProjects(typed, named)
+	}
 	askerIsIn := func(network string) bool {
 		return slices.ContainsFunc(d.asker.alternatives(), func(e place) bool { return e.network == network })
 	}
@@ -58,6 +62,18 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 		return nil
 	}
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
+}
+
+// withLocalProjects keeps the instances of the services that have a container on the preferred node. It returns nil if
+// an endpoint of that node already has the typed name.
+func (d directory) withLocalProjects(typed string, named []api.ServiceInstance) []api.ServiceInstance {
+	if slices.ContainsFunc(d.endpoints, func(e place) bool { return e.node == d.preferred && e.fit(typed) != server.NoFit }) {
+		return nil
+	}
+	local := filter(named, func(s api.ServiceInstance) bool { return s.Node == d.nodeName(d.preferred) && s.Container != "" })
+	return filter(named, func(s api.ServiceInstance) bool {
+		return slices.ContainsFunc(local, func(own api.ServiceInstance) bool { return sameService(own, s) })
+	})
 }
 
 // canSkipServiceLookup reports whether the caller can use at without asking the nodes for their compose services. at is

@@ -32,6 +32,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		return api.Trace{}, err
 	}
 	d := b.directory(ctx, p)
+	d.preferred = b.id.ID
 	var port uint16
 	if host, portText, ok := splitPort(s.To); ok {
 		if node, ok := p.nodeCalled(d, host); ok {
@@ -49,6 +50,9 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if ipv6 && !p.prefix().IsValid() {
 		return api.Trace{}, errIPv6Off
 	}
+	if t, ok := d.tracePlain(s.From, s.To); ok {
+		return t, nil
+	}
 	from, to, err := b.traceEnds(ctx, d, p, s)
 	if err != nil {
 		return api.Trace{}, err
@@ -61,6 +65,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if err != nil {
 		return api.Trace{}, err
 	}
+	t = w.withIsolationFix(ctx, d, t, from, to)
 	return trace.WithServices(t, from.service, to.service), nil
 }
 

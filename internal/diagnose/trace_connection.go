@@ -103,18 +103,20 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 	return hop
 }
 
-// inspectListeners checks whether the local container listens on the traced port, and returns the answer as a hop. The
-// result is nil in these cases:
-//   - The trace has no port.
+// inspectListeners checks whether the local container listens on the traced port, and returns the answer as a hop. If
+// the trace has no port, the hop names the port on which the container listens. The result is nil in these cases:
 //   - The container is not the destination.
 //   - The sockets cannot be read. This is harmless, because the hop only adds detail to the connection test.
 func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
-	if f.Port == 0 || !f.Answering || place.NS < 0 {
+	if !f.Answering || place.NS < 0 {
 		return nil
 	}
 	sockets, err := procfs.BoundSockets(place.NS, "tcp")
 	if err != nil {
 		return nil
+	}
+	if f.Port == 0 {
+		return trace.AnyListener(f.Node, sockets)
 	}
 	return new(trace.Listener(f, sockets))
 }

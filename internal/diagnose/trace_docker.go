@@ -76,7 +76,7 @@ func (p *parts) guestRefusal(src, dst netip.Addr) (trace.Wall, error) {
 	p.View(func(s *ipam.State) { allowed = s.AllowFrom(n.Name) })
 	return trace.Wall{
 		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only if --allow-from names their addresses in place of private; "+
-			"published ports are not affected", src, bridge, n.Name),
+			"published ports are not affected; the fix opens every port of the network's containers to that address, and closes them to other private addresses", src, bridge, n.Name),
 		Mend: fmt.Sprintf("stellar network set %s --allow-from %s", n.Name, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1)),
 	}, nil
 }

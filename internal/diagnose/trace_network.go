@@ -73,10 +73,7 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 	w.Rule = v.String()
 	switch v.Reason {
 	case netsetup.NotGranted:
-		w.Mend = "stellar network allow " + v.From + " " + v.To
-		if f.Port != 0 {
-			w.Mend += fmt.Sprintf(" --port tcp/%d", f.Port)
-		}
+		w.Mend = grantFix(v.From, v.To, f.Port)
 	case netsetup.NoWayOut:
 		w.Mend = "stellar network set " + v.From + " --internal=false"
 	}
@@ -97,7 +94,8 @@ func ingressOf(network string, allowed ipam.AllowFrom, source netip.Addr, member
 		wider = string(allowed) + "," + wider
 	}
 	return trace.Wall{
-		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected", network, source, allowed),
+		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected; "+
+			"the fix opens every port of the network's containers to that address", network, source, allowed),
 		Mend: fmt.Sprintf("stellar network set %s --allow-from %s", network, wider),
 	}
 }

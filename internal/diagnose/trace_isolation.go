@@ -1,0 +1,157 @@
+package diagnose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/engine/docker/plainnet"
+)
+
+// maxMembersNamed is the maximum number of a network's members that a message lists.
+const maxMembersNamed = 5
+
+// isolatedEnds are the two ends of a trace that the isolation of networks has stopped.
+type isolatedEnds struct {
+	from, to               traceEnd
+	fromNetwork, toNetwork string        // toNetwork is empty if the destination is a host or outside the cluster
+	port                   uint16        // the TCP port that the user has typed, or 0
+	listener               *api.TraceHop // the destination's trace.AnyListener; set only if port is 0
+}
+
+// withIsolationFix gives a trace between isolated networks the narrowest fix, and says what else that fix opens. from
+// and to are the ends with their IPv4 addresses.
+func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace, from, to traceEnd) api.Trace {
+	if !trace.IsIsolated(t) {
+		return t
+	}
+	ends := isolatedEnds{from: from, to: to, port: w.port}
+	source, _ := w.p.networkOf(from.Address)
+	ends.fromNetwork = source.Name
+	if to.Kind == api.TraceContainer {
+		destination, _ := w.p.networkOf(to.Address)
+		ends.toNetwork = destination.Name
+	}
+	if ends.toNetwork != "" && w.port == 0 {
+		_, spec := w.specs()
+		side, _ := w.ask(ctx, w.to, spec) // Without an answer, the fix asks the user for the port.
+		ends.listener = side.Port
+	}
+	note, fix := d.isolationFix(ends)
+	return trace.WithIsolationFix(t, note, fix)
+}
+
+// isolationFix returns a note for the user, and the fix. An empty fix keeps the one from the source's node.
+func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
+	if e.toNetwork == "" {
+		return fmt.Sprintf("the fix lets all of network %s connect to the outside: %s", e.fromNetwork, d.otherMembers(e.fromNetwork, e.from)), ""
+	}
+	if network := plainnet.Shared(d.networksOf(e.from), d.networksOf(e.to)); network != "" {
+		return d.sharedNetworkFix(e, network)
+	}
+	port := e.port
+	if l := e.listener; l != nil {
+		port, _ = parseTCPPort(l.Subject) // The port is 0 after an error.
+		if l.State != api.TraceOK {
+			return l.Detail, "trace the port that the client needs, as in: " + traceCommand(e.from.Address, e.to.Address, port)
+		}
+	}
+	note = fmt.Sprintf("a grant admits all of network %s (%s), and opens its port in all of network %s (%s)",
+		e.fromNetwork, d.otherMembers(e.fromNetwork, e.from), e.toNetwork, d.otherMembers(e.toNetwork, e.to))
+	return note, grantFix(e.fromNetwork, e.toNetwork, port)
+}
+
+// grantFix returns the command that grants one TCP port. If the port is 0, the user must fill it in.
+func grantFix(from, to string, port uint16) string {
+	if port == 0 {
+		return fmt.Sprintf("with the protocol and the port that the client needs: stellar network allow %s %s --port tcp/PORT", from, to)
+	}
+	return fmt.Sprintf("stellar network allow %s %s --port tcp/%d", from, to, port)
+}
+
+// sharedNetworkFix is the fix for two containers that need no grant, because both belong to the given network.
+func (d directory) sharedNetworkFix(e isolatedEnds, network string) (note, fix string) {
+	for _, end := range []traceEnd{e.from, e.to} {
+		if !d.addressIn(network, end).IsValid() {
+			return fmt.Sprintf("both containers belong to network %s, but %s has no working address there", network, end.shown()), "on node " + end.Node + ": stellar check"
+		}
+	}
+	from, to := d.addressIn(network, e.from), d.addressIn(network, e.to)
+	return fmt.Sprintf("both containers are in network %s, and need no grant there", network),
+		fmt.Sprintf("let the client use the destination's name in network %s; to test that path: %s", network, traceCommand(from, to, e.port))
+}
+
+func traceCommand(from, to netip.Addr, port uint16) string {
+	if port == 0 {
+		return fmt.Sprintf("stellar trace %s %s", from, to)
+	}
+	return fmt.Sprintf("stellar trace %s %s", from, netip.AddrPortFrom(to, port))
+}
+
+// isEnd reports whether a place is one of an end's endpoints, or the client at that end.
+func (p place) isEnd(end traceEnd) bool {
+	if p.client {
+		return p.address == end.Address
+	}
+	return p.node == end.id && p.ref.Namespace == end.Namespace && p.ref.Container == end.Container
+}
+
+// networksOf returns the networks that an end belongs to, even if it has no address in them.
+func (d directory) networksOf(end traceEnd) (networks []string) {
+	for _, p := range slices.Concat(d.endpoints, d.clients) {
+		if p.isEnd(end) && p.network != "" {
+			networks = append(networks, p.network)
+		}
+	}
+	if end.service != nil {
+		networks = append(networks, end.service.Networks...)
+	}
+	return networks
+}
+
+// addressIn returns an end's working address in a network, or the zero address.
+func (d directory) addressIn(network string, end traceEnd) netip.Addr {
+	for _, p := range slices.Concat(d.endpoints, d.clients) {
+		if p.isEnd(end) && p.network == network && p.down == "" {
+			return p.address
+		}
+	}
+	return netip.Addr{}
+}
+
+// otherMembers names the containers and clients of a network besides one end.
+func (d directory) otherMembers(network string, end traceEnd) string {
+	var names []string
+	for _, p := range slices.Concat(d.endpoints, d.clients) {
+		if p.network == network && !p.isEnd(end) {
+			names = append(names, p.shortName()+" on "+d.nodeName(p.node))
+		}
+	}
+	if len(names) == 0 {
+		return "no other member so far"
+	}
+	slices.Sort(names)
+	return "also " + listNames(slices.Compact(names))
+}
+
+// shortName returns the name by which users know a container or a client.
+func (p place) shortName() string {
+	var dnsName string
+	if len(p.dnsNames) > 0 {
+		dnsName, _, _ = strings.Cut(p.dnsNames[0], ".")
+	}
+	return cmp.Or(p.called, dnsName, p.name)
+}
+
+// listNames joins the first few names, and counts the others.
+func listNames(names []string) string {
+	if more := len(names) - maxMembersNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxMembersNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
