@@ -63,15 +63,15 @@ func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix string) {
 	var commands []string
 	for _, active := range p.activePorts(m) {
-		commands = append(commands, removalCommand(active))
+		commands = append(commands, RemovalCommand(active))
 	}
 	message = fmt.Sprintf("it waits until node %s leaves the cluster or forwards no more ports to node %s; a node accepts outside clients through the tunnel from only one listener",
 		p.tunnelListener(m), m.Name)
 	return message, fmt.Sprintf("to switch, once node %s has all the ports that you need: `%s`", f.Node, strings.Join(commands, " && "))
 }
 
-// removalCommand returns the shell command that removes a forwarded port. A port range is identified by its first port.
-func removalCommand(f ipam.PortForward) string {
+// RemovalCommand returns the shell command that removes a forwarded port. A port range is identified by its first port.
+func RemovalCommand(f ipam.PortForward) string {
 	port := fmt.Sprintf("%d/%s", f.Port, Range(f).ProtocolName())
 	if f.Address.IsValid() {
 		port = f.Address.String() + ":" + port

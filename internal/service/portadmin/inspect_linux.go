@@ -170,7 +170,8 @@ func (in inspection) socket(context.Context) cause.Finding {
 // free when the forward was added, but something may have taken it since.
 func (in inspection) portConflict(ctx context.Context) cause.Finding {
 	if holder, _ := holderOf(ctx, in.Parts, in.route.PortForward); holder != "" { // An error is treated as no conflict.
-		return finding(cause.PortShadowed, "give one of the two another port", "%s, but the clients go to %s", holder, in.route.PortForward.Target)
+		fix := forwards.RemovalCommand(in.route.PortForward) + "; you can then forward another port to " + in.route.PortForward.Target
+		return finding(cause.PortShadowed, fix, "%s, but the clients go to %s", holder, in.route.PortForward.Target)
 	}
 	return cause.Finding{}
 }
