@@ -133,6 +133,19 @@ func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
 	old.followed(name)
 }
 
+// wantAllowListRefused checks that neither an upgraded nor an old agent opens a port whose allow-list an old node would
+// ignore. target is a container's name.
+func wantAllowListRefused(from release, upgraded, old *node, target string) {
+	upgraded.t.Helper()
+	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "agent is too old"} {
+		n.refuses(7, want, "port", "add", "2222", target, "--allow-from", "private")
+		n.refuses(7, want, "port", "add", "2222", target, "--allow-from", "private", "--dry-run")
+		if out := n.cli("port", "ls", "-o", "name"); strings.Contains(out, "2222") {
+			n.t.Errorf("%s has added the refused port:\n%s", n.name, out)
+		}
+	}
+}
+
 // restrictSources checks that an upgraded cluster keeps its sources open, and can restrict them.
 func restrictSources(t *testing.T, nodes []*node) {
 	t.Helper()
@@ -340,6 +353,9 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		} else if i+1 < len(nodes) {
 			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
 		}
+		if from.level >= 4 && i+1 < len(nodes) {
+			wantAllowListRefused(from, n, nodes[i+1], eps[i].Container)
+		}
 		checkLevel5()
 	}
 	started := stop()
@@ -362,6 +378,6 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
 	checkLevel2()
 	checkLevel3()
-	nodes[0].cli("port", "add", "2222", eps[1].Container)
+	nodes[0].cli("port", "add", "2222", eps[1].Container, "--allow-from", "private")
 	sameState(t, nodes)
 }

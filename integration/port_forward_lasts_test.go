@@ -26,6 +26,7 @@ func (n *node) moveForwardedPorts(listener string) {
 }
 
 // TestForwardedPortLasts follows a name through a change of the listener, replicas, moves, reboots without a leader, and a new home address.
+// The port keeps its allow-list through the reboots.
 func TestForwardedPortLasts(t *testing.T) {
 	t.Parallel()
 	in := newInternet(t)
@@ -86,6 +87,7 @@ func TestForwardedPortLasts(t *testing.T) {
 	site.setPublic(11)
 	plays("one")
 
+	leader.forward("2222/udp", "game:7001", "--node", "b", "--allow-from", client.address)
 	leader.powerOff()
 	remove(home, "one")
 	replica(home, "three")
@@ -95,6 +97,7 @@ func TestForwardedPortLasts(t *testing.T) {
 		m.powerOn()
 		plays("three")
 	}
+	in.newVisitor(78).getsNothing("udp", "192.0.2.1:2222")
 	remove(home, "three")
 	server.awaitPort("b 2222/tcp", "", cause.PortForward)
 	server.launchResponder("four", "service", "game")

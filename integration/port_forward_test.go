@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/sshd"
@@ -83,6 +85,11 @@ func TestForwardedPort(t *testing.T) {
 	project.compose("up", "-d", "--force-recreate", "game")
 	client.gets("udp", "192.0.2.1:27015", "game 7000")
 
+	restrictClients(server.node, home.node, client, in.newVisitor(78), git)
+	if !session.echoes(wait.Timeout) {
+		t.Error("the allow-list has cut the session of a listed client")
+	}
+
 	server.cli("port", "rm", "2222")
 	server.cli("port", "rm", "27016/udp")
 	client.getsNothing("udp", "192.0.2.1:27015")
@@ -98,6 +105,38 @@ func TestForwardedPort(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// restrictClients gives the ports of TestForwardedPort allow-lists, which always name the client.
+func restrictClients(server, home *node, client, stranger visitor, git *sshd.Server) {
+	t := server.t
+	session := stranger.ssh(git, "2222")
+	server.forward("2222", "git:22", "--network", "code-back", "--allow-from", client.address)
+	server.forward("2222", "git:22", "--network", "code-back")
+	server.forward("27015-27016/udp", "game:7000-7001", "--allow-from", client.address)
+	if session.echoes(time.Second) {
+		t.Error("the session of a removed client goes on")
+	}
+	stranger.getsNothing("udp", "192.0.2.1:27016")
+	client.gets("udp", "192.0.2.1:27016", "game 7001")
+	home.awaitPort("a 2222/tcp", "b", "")
+	for _, args := range [][]string{{"port", "ls"}, {"trace", client.address, "a:2222", "-o", "wide"}} {
+		if out := server.cli(args...); !strings.Contains(out, client.address+"/32") {
+			t.Errorf("%v lacks the allow-list:\n%s", args, out)
+		}
+	}
+	home.refuses(5, "the public or LAN address of node b", "trace", "code-git-1", "a:2222")
+
+	var trace api.Trace
+	out, _ := server.run("trace", stranger.address, "a:27016/udp", "-o", "json") // It fails, because the trace has a cause.
+	if err := json.Unmarshal([]byte(out), &trace); err != nil || trace.Cause == nil || trace.Cause.Code != cause.AllowFrom {
+		t.Fatalf("the trace of an unlisted client: %v\n%s", err, out)
+	}
+	server.cli(strings.Fields(trace.Cause.Mend)[1:]...)
+	stranger.gets("udp", "192.0.2.1:27016", "game 7001")
+	client.gets("udp", "192.0.2.1:27016", "game 7001")
+	server.forward("2222", "git:22", "--network", "code-back", "--allow-from", "any")
+	stranger.ssh(git, "2222")
 }
 
 func (n *node) awaitNoFindings() {

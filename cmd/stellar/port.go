@@ -26,14 +26,19 @@ func (a *app) portAddCommand() *cobra.Command {
 			"container to container, and the program sees its clients' addresses.\n\n" +
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
+			"With --allow-from, the port admits only those clients from outside the cluster. Repeat the\n" +
+			"command to replace the list, which cuts the connections of removed clients. Without the flag\n" +
+			"the list stays, and --allow-from any removes it.\n\n" +
 			"A program of a host, a container in host mode and a LAN device need a relay container: see\n" +
 			"/usr/share/doc/stellar/forwarded-ports.md.",
 		Example: "  stellar port add 2222 git:22 --network code-default\n" +
 			"  stellar port add 27015-27020/udp game\n" +
+			"  stellar port add 2222 git:22 --allow-from 203.0.113.7,198.51.100.0/24\n" +
 			"  stellar port add 127.0.0.1:5432 db",
 	}
 	cmd.Flags().StringVar(&spec.Network, "network", "", "network of TARGET (default: the only one that has the name)")
 	cmd.Flags().StringVar(&spec.Node, "node", "", "node that listens (default: this one)")
+	addAllowFromFlag(cmd, &spec.AllowFrom, "clients outside the cluster that may connect: none, private, any or PREFIX,...; replaces the current list")
 	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check whether the port would be accepted")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Port, spec.Target = args[0], args[1]
@@ -43,9 +48,10 @@ func (a *app) portAddCommand() *cobra.Command {
 		}
 		a.warnOfPort(stderr, "the port is added, but ", f.Problem)
 		a.warnOfPort(stderr, "", f.Warning)
-		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{
+		fields := []field{
 			{"Node", f.Node}, {"Port", f.Listen() + " (" + f.Reach + ", IPv4 only)"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
-		})
+		}
+		return printObject(a, stdout, "PortForward", f, f.Listen(), withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom))))
 	})
 }
 
@@ -64,6 +70,7 @@ var portList = listing[api.PortForward]{
 		{head: "TARGET", cell: api.PortForward.Destination},
 		{head: "NETWORK", cell: func(f api.PortForward) string { return f.Network }},
 		{head: "TARGET-NODE", cell: func(f api.PortForward) string { return f.TargetNode }},
+		{head: "ALLOW-FROM", optional: true, cell: func(f api.PortForward) string { return string(f.AllowFrom) }},
 		{head: "CONTAINER", wide: true, cell: func(f api.PortForward) string { return subjectCell(f.Container) }},
 		{head: "ADDRESS", wide: true, cell: func(f api.PortForward) string { return addrCell(f.Address) }},
 		{head: "PATH", wide: true, cell: func(f api.PortForward) string { return f.Path }},

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/portadmin"
 )
 
@@ -59,11 +61,16 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 	if client.Is6() {
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "forwarded ports serve IPv4 clients only")
 	}
-	all, err := b.node.PortForwards(ctx, api.PortForwardQuery{Probe: true, Client: client})
+	_, d := p.Forwards.Routes()
+	query, seenAs := api.PortForwardQuery{Probe: true, Client: client}, ""
+	if stored, _ := portadmin.Find(d.Ports, node, port); stored.AllowFrom != "" && at.node != "" { // A missing port is reported below.
+		query.Client, seenAs = addressAtListener(d, at, node)
+	}
+	all, err := b.node.PortForwards(ctx, query)
 	if err != nil {
 		return api.Trace{}, err
 	}
-	_, d := p.Forwards.Routes()
+	_, d = p.Forwards.Routes() // The query has waited for the latest ports.
 	want, err := portadmin.Find(d.Ports, node, port)
 	i := slices.IndexFunc(all, func(f api.PortForward) bool { return portadmin.Is(f, want) })
 	if err != nil || i < 0 {
@@ -75,7 +82,26 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 		f.Problem = problem
 		return trace.Port(client, f), nil
 	}
-	return withTargetService(trace.Port(client, f), f, names.services()), nil
+	t := withTargetService(trace.Port(client, f), f, names.services())
+	if seenAs != "" {
+		return trace.WithUnknownClient(t, f, seenAs), nil
+	}
+	return t, nil
+}
+
+// addressAtListener returns the address under which the listening node sees a container or a node that dials the
+// listener's own address. If that address is not known, it returns a description instead.
+func addressAtListener(d forwards.Directory, from place, listener string) (client netip.Addr, description string) {
+	source := d.ByID(from.node)
+	switch {
+	case source.Name == listener && from.mayBeConnected():
+		return netip.Addr{}, "its address in Docker's network"
+	case source.Name == listener:
+		return from.address, ""
+	case source.Link.Is4() && source.Link == source.Public:
+		return source.Link, ""
+	}
+	return netip.Addr{}, "the public or LAN address of node " + source.Name
 }
 
 // containerProblem explains why this particular container cannot reach a forwarded port. It returns nil if the
@@ -84,7 +110,7 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 	problem := api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Node: f.Node, Subject: from.name}
 	switch {
 	case internal:
-		problem.Message = fmt.Sprintf("%s is only in internal networks, which do not reach the ports of hosts", from.name)
+		problem.Message = fmt.Sprintf("%s is only in internal networks, which do not reach the ports of hosts; the fix lets every container of %s out", from.name, from.network)
 		problem.Mend = "stellar network set " + from.network + " --internal=false"
 	case from.name == f.Container && f.Node == f.TargetNode:
 		problem.Message = fmt.Sprintf("%s runs on node %s, where it does not reach its own forwarded port", from.name, f.Node)

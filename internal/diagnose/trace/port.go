@@ -40,7 +40,24 @@ func Port(client netip.Addr, f api.PortForward) api.Trace {
 }
 
 func describeForward(f api.PortForward) string {
-	return fmt.Sprintf("%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
+	text := fmt.Sprintf("%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
+	if f.AllowFrom != "" {
+		text += ", with --allow-from " + string(f.AllowFrom)
+	}
+	return text
+}
+
+// WithUnknownClient marks the trace through a port with an allow-list as inconclusive. Use it if the listening node sees
+// the source under another address, which the trace does not know. seenAs describes that address.
+func WithUnknownClient(t api.Trace, f api.PortForward, seenAs string) api.Trace {
+	if t.Cause != nil {
+		return t
+	}
+	t.Hops[0].State = api.TraceUnknown
+	t.Hops[0].Detail = fmt.Sprintf("the port's --allow-from is %s, and the client connects from %s; trace from that address", f.AllowFrom, seenAs)
+	t.Unjudged = ""
+	conclude(&t)
+	return t
 }
 
 // These constants label the hops in the trace of a forwarded port.

@@ -60,6 +60,7 @@ func (b *builder) arrivingPackets() {
 		dropIPv6Fragments())
 	b.ip.filter(layout.BeforeDNAT, rules.Prerouting, beforeDNAT,
 		b.limitInternalDNS(),
+		b.dropUnlistedRequests(),
 		b.admitForwardedClients(),
 		b.labelSourceRouted())
 	b.ip.nat(layout.DestinationNAT, rules.Prerouting, firstDNAT,
@@ -139,6 +140,7 @@ func (b *builder) leavingPackets() {
 		b.masquerade(),
 		b.translateHostQueries())
 	b.ip.filter(layout.UplinkOut, rules.Postrouting, afterSNAT,
+		b.dropUnlistedReplies(),
 		b.dropPlainIPv6Out())
 }
 

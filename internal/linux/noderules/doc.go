@@ -9,8 +9,8 @@
 //  1. On a bridge, and again in the IP chain "prerouting", the source filter drops a container's packet unless it has
 //     that container's MAC and IP address (source.go). Packets from a peer that must use the tunnel are dropped unless
 //     they came through the tunnel (tunnel.go). Both checks precede connection tracking.
-//  2. Before destination NAT, internal networks are kept from foreign DNS servers (dns.go), and the container's node
-//     admits the clients of forwarded ports (forwardtarget.go).
+//  2. Before destination NAT, internal networks are kept from foreign DNS servers (dns.go). The listener of a forwarded
+//     port applies its allow-list (forwardclients.go), and the container's node admits the clients (forwardtarget.go).
 //  3. Destination NAT translates a lease to the address that Docker has assigned (dockernat.go), and a forwarded or
 //     published port to its container (forwardlistener.go, published.go).
 //  4. After destination NAT, a reply gets a mark if it must leave by a certain interface (replies.go, forwardtarget.go).

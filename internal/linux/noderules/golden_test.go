@@ -104,12 +104,15 @@ func relay() Node {
 	return n
 }
 
-// listener forwards its port 443 through the tunnel to a container at home.
+// listener forwards its port 443 through the tunnel to a container at home, for the clients of one range.
 func listener() Node {
 	n, transit := relay(), addr("10.208.7.255")
 	ports := publish.Range{Port: publish.Port{Protocol: unix.IPPROTO_TCP, HostPort: 443, Container: 20000}, Count: 1}
 	n.Forwards = Forwards{
-		Spec: portforward.Spec{Listeners: []portforward.Listener{{Destination: portforward.Destination{Ports: ports, Addr: transit}, Remotes: []netip.Addr{transit}}}},
+		Spec: portforward.Spec{Listeners: []portforward.Listener{{
+			Destination: portforward.Destination{Ports: ports, Addr: transit}, Remotes: []netip.Addr{transit},
+			Restricted: true, Clients: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")},
+		}}},
 		Host: portforward.Host{Transit: addr("10.208.3.255"), DNS: n.Gateway, Uplinks: n.Opened.IPv4},
 	}
 	return n

@@ -51,6 +51,9 @@ type Listener struct {
 	Remotes []netip.Addr `json:"remotes,omitempty"`
 	// Via is the address of the destination node. It is set only if the path to that node is unencrypted.
 	Via netip.Addr `json:"via,omitzero"`
+	// Restricted is true if the port has an allow-list. Of the sources outside the cluster, it then admits only Clients.
+	Restricted bool           `json:"restricted,omitempty"`
+	Clients    []netip.Prefix `json:"clients,omitempty"`
 }
 
 // Target is a range of transit ports through which another node reaches a local container.

@@ -70,7 +70,8 @@ func (d Directory) ByName(name string) Machine {
 	return d.machine(func(m Machine) bool { return m.Name == name })
 }
 
-func (d Directory) byID(id ipam.NodeID) Machine {
+// ByID returns the machine with the given ID, or the zero Machine.
+func (d Directory) ByID(id ipam.NodeID) Machine {
 	return d.machine(func(m Machine) bool { return m.ID == id })
 }
 

@@ -51,7 +51,7 @@ type Planner struct {
 // Plan returns this node's kernel configuration. It also returns a Route for each forwarded port that involves this
 // node, either as the listening node or as a container's host.
 func (p Planner) Plan() (spec portforward.Spec, all []Route) {
-	self := p.byID(p.Self)
+	self := p.ByID(p.Self)
 	for _, f := range p.Ports {
 		if listener := p.ByName(f.Node); f.Node == self.Name {
 			l, r := p.planListener(f)
@@ -102,7 +102,7 @@ func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Co
 }
 
 func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
-	m, listener := p.byID(c.Node), p.ByName(f.Node)
+	m, listener := p.ByID(c.Node), p.ByName(f.Node)
 	out := candidate{Route: Route{PortForward: f, Container: c, Machine: m}, rank: rankUnusable}
 	fail := func(fix, format string, args ...any) candidate {
 		out.Problem = cause.Finding{Code: cause.PortForward, Message: fmt.Sprintf(format, args...), Mend: fix}
@@ -195,6 +195,9 @@ func destination(ports publish.Range, all []candidate) portforward.Destination {
 // planListener chooses the destination for a port on which this node listens. It returns the port's kernel
 // configuration, and a Route that describes the chosen container or the problem.
 func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Route) {
+	if f.AllowFrom != "" {
+		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
+	}
 	ports := Range(f)
 	var current netip.Addr
 	if i := slices.IndexFunc(p.Last.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(ports.Port) }); i >= 0 {
@@ -213,7 +216,7 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 		}
 	}
 	if r = all[0].Route; r.Path == routes.Direct {
-		l.Via = p.path(p.byID(p.Self), r.Machine).Address
+		l.Via = p.path(p.ByID(p.Self), r.Machine).Address
 	}
 	return l, r
 }
@@ -232,7 +235,7 @@ func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok b
 	}
 	r = all[0].Route
 	r.Target = portforward.Target{Destination: destination(ports, all), From: []netip.Addr{listener.Transit}, HostOnly: f.Address.IsLoopback()}
-	if path := p.path(p.byID(p.Self), listener); r.Path == routes.Direct {
+	if path := p.path(p.ByID(p.Self), listener); r.Path == routes.Direct {
 		r.Target.Via = path.Address
 	} else {
 		r.Target.MTU = path.MTU

@@ -51,7 +51,7 @@ func (p Planner) activePorts(m Machine) (active []ipam.PortForward) {
 // because both ports lose their destination together when c stops.
 func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 	isSame := func(other Container) bool { return keyOf(other.Host) == keyOf(c.Host) }
-	return slices.ContainsFunc(p.activePorts(p.byID(c.Node)), func(active ipam.PortForward) bool {
+	return slices.ContainsFunc(p.activePorts(p.ByID(c.Node)), func(active ipam.PortForward) bool {
 		samePort := active.Protocol == f.Protocol && active.TargetPort == f.TargetPort
 		return samePort && slices.ContainsFunc(p.Containers(active), isSame)
 	})

@@ -53,9 +53,9 @@ func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	case client.IsValid():
 		return client, client.Is4() && !client.IsLoopback() && !in.isInsideCluster(client)
 	case in.route.Private:
-		return privateClient, true
+		return listedClient(in.route.AllowFrom, privateClient)
 	}
-	return publicClient, true
+	return listedClient(in.route.AllowFrom, publicClient)
 }
 
 // firewallDrop reports the first local firewall rule that is certain to drop a client's new connection.

@@ -121,9 +121,9 @@ func (in inspection) listenerAdmits(context.Context) cause.Finding {
 	needsLocalClient := r.Address.IsLoopback() && !client.IsLoopback()
 	needsPrivateClient := r.Private && !publish.IsPrivate(client)
 	if needsLocalClient || needsPrivateClient {
-		return finding(cause.AllowFrom, "remove the port, and add it without an address", "the port is not open to %s: its reach is %s", client, forwards.Range(r.PortForward).Reach())
+		return finding(cause.AllowFrom, in.reopenFix(), "the port is not open to %s: its reach is %s", client, forwards.Range(r.PortForward).Reach())
 	}
-	return cause.Finding{}
+	return in.allowListAdmits()
 }
 
 func (in inspection) targetAdmits(context.Context) cause.Finding {
@@ -195,9 +195,12 @@ func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 
 // probeFromOutside checks whether a hosting provider's firewall blocks the forwarded port. It runs on the target
 // container's node. Like an external client, it dials the public address of the node that listens on the port.
+//
+// A port with an allow-list drops this probe. Admitting the node's public address would also admit the strangers behind
+// a carrier's NAT, so such a port gets only the probes of probeTarget, which take the path between the two nodes.
 func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	r := in.route
-	isRestricted := r.Private || r.Address.IsValid()
+	isRestricted := r.Private || r.Address.IsValid() || r.AllowFrom != ""
 	if r.Protocol != unix.IPPROTO_TCP || isRestricted || !in.listener.Public.Is4() {
 		return cause.Finding{}
 	}

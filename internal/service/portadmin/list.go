@@ -118,6 +118,7 @@ func describe(r forwards.Route) api.PortForward {
 	ports := forwards.Range(r.PortForward)
 	return api.PortForward{
 		Node: r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
+		AllowFrom: r.AllowFrom,
 		PublishedPort: api.PublishedPort{
 			Protocol: ports.ProtocolName(), HostAddress: ports.Host, HostPort: int(ports.HostPort), ContainerPort: int(ports.Container), Count: ports.Count, Reach: ports.Reach(),
 		},

@@ -39,7 +39,7 @@ func namesakeFinding(f api.PortForward, all []zone.Namesake, added bool) cause.F
 			unique.Target = strings.ToLower(n.Container + "-" + n.Node)
 			fix = fmt.Sprintf("for %s, recreate it with the label stellar.io/aliases=%s, and type", n, unique.Target)
 		}
-		command := fmt.Sprintf("stellar port add %s %s --network %s --node %s", f.Listen(), unique.Destination(), f.Network, f.Node)
+		command := addCommand(unique)
 		if added {
 			command = fmt.Sprintf("stellar port rm %s --node %s && %s", f.Listen(), f.Node, command)
 		}

@@ -57,8 +57,15 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if err != nil {
 		return api.PortForward{}, err
 	}
+	if s.AllowFrom, err = parseAllowFrom(s.AllowFrom); err != nil {
+		return api.PortForward{}, err
+	}
 	var exists bool
 	p.Read(func(v replica.View) { f, exists, err = accept(v, f, strings.ToLower(strings.TrimSpace(s.Network))) })
+	if err == nil && s.AllowFrom != "" {
+		p.View(func(state *ipam.State) { err = refuseOlderMembers(state) })
+	}
+	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
 	if err == nil && !exists {
 		err = b.checkListener(ctx, p, f, s)
 	}
@@ -68,9 +75,19 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if s.DryRun {
 		return b.withNamesakes(p, Describe(f), exists), nil
 	}
-	if err := p.Propose(ctx, ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort}); err != nil {
+	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
+	if err := p.Propose(ctx, add); err != nil {
 		return api.PortForward{}, err
 	}
+	out := b.awaitAnswer(ctx, p, f)
+	if exists && s.AllowFrom != "" {
+		noteUnconfirmedList(out)
+	}
+	return b.withNamesakes(p, out, true), nil
+}
+
+// awaitAnswer probes a port that was just added until it answers or settleTime has passed, and returns its status.
+func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.PortForward) api.PortForward {
 	query := api.PortForwardQuery{Probe: true, Index: indexOf(p)}
 	for deadline := time.Now().Add(settleTime); ; {
 		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
@@ -81,7 +98,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		}
 		isSilent := out.Problem != nil && out.Problem.Code == cause.PortSilent
 		if !isSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
-			return b.withNamesakes(p, out, true), nil
+			return out
 		}
 	}
 }
@@ -91,8 +108,8 @@ func indexOf(p *service.Parts) (index uint64) {
 	return index
 }
 
-// accept fills in a forwarded port's network, and validates the port against the replicated state. exists is true if an
-// identical port is already stored.
+// accept fills in a forwarded port's network, and validates the port against the replicated state. If the port is already
+// stored with the same target, accept returns the stored port, and exists is true.
 func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForward, exists bool, err error) {
 	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
 	listener := d.ByName(f.Node)
@@ -103,8 +120,8 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 		return f, false, err
 	}
 	if i := slices.IndexFunc(d.Ports, func(o ipam.PortForward) bool { return o.Overlaps(f.ListenPort) }); i >= 0 {
-		if f.TransitPort = d.Ports[i].TransitPort; f == d.Ports[i] {
-			return f, true, nil
+		if f.SameTarget(d.Ports[i]) {
+			return d.Ports[i], true, nil
 		}
 		other := describe(forwards.Route{PortForward: d.Ports[i]})
 		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
