@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// attachTimeout limits how long a command waits for a service's endpoint.
-	attachTimeout = 25 * time.Second
+	// commandTimeout limits how long a command waits for the agent to attach or detach a service.
+	commandTimeout = 25 * time.Second
 	// maxServices limits the services of a node. Each listing probes all of them.
 	maxServices = 256
 )
@@ -54,7 +54,7 @@ func (k *Keeper) Add(ctx context.Context, s Service) error {
 		return err
 	}
 	defer k.Changed() // The first service starts the periodic rounds, and a round finishes a failed rollback.
-	if err = k.open(ctx, k.cfg.View(), s, attachTimeout); err == nil {
+	if err = k.open(ctx, k.cfg.View(), s, commandTimeout); err == nil {
 		err = k.save(with(k.Services(), s))
 	}
 	if err != nil {
@@ -70,7 +70,7 @@ func (k *Keeper) rollBack(ctx context.Context, name string) error {
 	view := k.cfg.View()
 	switch {
 	case !existed:
-		return k.prune(ctx, k.Services())
+		return k.prune(ctx, k.Services(), stepTimeout)
 	case view.admit(before) != nil:
 		return k.closePorts(name)
 	}
@@ -107,7 +107,7 @@ func (k *Keeper) Remove(ctx context.Context, name string) error {
 	if err := k.save(remaining); err != nil {
 		return err
 	}
-	if err := k.prune(context.WithoutCancel(ctx), remaining); err != nil {
+	if err := k.prune(context.WithoutCancel(ctx), remaining, commandTimeout); err != nil {
 		k.Changed()
 		return fmt.Errorf("external service %s is deleted, but the agent must still remove its endpoint: %w", name, err)
 	}

@@ -121,7 +121,7 @@ func (k *Keeper) round(ctx context.Context) (ok bool) {
 	if view.Removed != nil {
 		wanted = nil
 	}
-	pruneErr := k.prune(ctx, wanted)
+	pruneErr := k.prune(ctx, wanted, stepTimeout)
 	k.report(ctx, "", pruneErr)
 	ok = pruneErr == nil
 	for _, s := range k.Services() {
@@ -242,11 +242,11 @@ func (k *Keeper) closePorts(name string) error {
 }
 
 // prune removes the endpoints, leases and namespaces of all services that are not wanted. The caller has the turn.
-func (k *Keeper) prune(ctx context.Context, wanted []Service) error {
+func (k *Keeper) prune(ctx context.Context, wanted []Service, timeout time.Duration) error {
 	unwanted := func(name string) bool {
 		return !slices.ContainsFunc(wanted, func(s Service) bool { return s.Name == name })
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	// A failed detach does not keep the namespace, whose end stops the traffic too.
 	detachErr := k.detach(ctx, unwanted)
