@@ -66,6 +66,7 @@ nav:
           - Attaching containers: internals/containers.md
           - Placement and conversion: internals/projects.md
           - Networks and ports: internals/networks.md
+          - The namespace of an external service: internals/external-services.md
           - The DNS server: internals/dns.md
           - The discovery socket: internals/discovery.md
           - Paths between nodes: internals/paths.md

@@ -22,6 +22,7 @@ import (
 
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"
@@ -180,6 +181,11 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+	t.Cleanup(func() {
+		if err := external.Mounts(filepath.Join(dir, "run")).Clean(); err != nil {
+			t.Error(err)
+		}
+	})
 	n := &node{
 		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: o.flags,
 		log: filepath.Join(dir, "agent.log"), mode: cmp.Or(o.mode, suiteMode(host)), build: o.build,

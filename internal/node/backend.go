@@ -92,7 +92,7 @@ func (n *Node) newBackends() backends {
 	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, LocalDockerNetworks: n.ListDockerNetworks}
 	adminParts := func(m *cluster.Member) *admin.Parts {
 		p := m.AdminParts()
-		p.DockerAdvice = endpointBackend.DockerAdvice
+		p.DockerAdvice = endpointBackend.ReleaseAdvice
 		return p
 	}
 	return backends{

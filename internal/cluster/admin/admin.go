@@ -27,7 +27,7 @@ type Parts struct {
 	SecureCAKey func(ctx context.Context, leaving ipam.NodeID) error
 	// EnterRaft restarts this follower as a member of Raft.
 	EnterRaft func(context.Context) error
-	// DockerAdvice says which commands, typed on the node, release the leases that Docker's containers hold there.
+	// DockerAdvice says which commands, typed on the node, release the leases of Docker's containers and external services.
 	// The advice is "" if they hold none. others is the number of the remaining leases. DockerAdvice may be nil.
 	DockerAdvice func(ctx context.Context, node ipam.Node, leases []ipam.Lease) (advice string, others int)
 }

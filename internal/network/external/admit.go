@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/natns"
@@ -63,7 +64,7 @@ func (v View) admitNew(s Service) error {
 	if node, isPeer := v.Peers[s.Device]; isPeer {
 		device := s.Device
 		s.Device = netip.Addr{}
-		return api.Errorf(api.CodeInvalid, "%s is an address of node %s", device, node).WithHint("on " + node + ", run `" + s.AddCommand() + "`")
+		return api.Errorf(api.CodeInvalid, "%s is an address of node %s", device, node).WithHint(hint.Run(s.AddCommand()).On("node " + node).String())
 	}
 	return nil
 }
@@ -102,18 +103,18 @@ func (v View) admitNetwork(name string) error {
 // admitHostPorts keeps the agent and Stellar's DNS server out of reach. The DNS server would answer every client of the
 // service as it answers a local container.
 func (v View) admitHostPorts(ports Ports) error {
-	const hint = "list only the ports of your program"
+	const fix = "list only the ports of your program"
 	for _, protocol := range []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
 		for _, port := range []uint16{dnsPort, dnsrelay.Port} {
 			if ports.Contains(protocol, port) {
 				return api.Errorf(api.CodeInvalid, "port %s of the host leads to Stellar's DNS server", PortRange{protocol, port, port}).
-					WithHint(hint + "; a DNS server must run in a container, or listen at another port")
+					WithHint(fix + "; a DNS server must run in a container, or listen at another port")
 			}
 		}
 	}
 	for _, own := range v.AgentPorts {
 		if ports.Contains(own.Protocol, own.First) {
-			return api.Errorf(api.CodeInvalid, "port %s of the host belongs to Stellar's agent", own).WithHint(hint)
+			return api.Errorf(api.CodeInvalid, "port %s of the host belongs to Stellar's agent", own).WithHint(fix)
 		}
 	}
 	return nil
@@ -134,7 +135,7 @@ func (v View) admitDevice(s Service) error {
 	case natns.Host:
 		device := s.Device
 		s.Device = netip.Addr{}
-		return api.Errorf(api.CodeInvalid, "%s is an address of this machine", device).WithHint("run `" + s.AddCommand() + "`")
+		return api.Errorf(api.CodeInvalid, "%s is an address of this machine", device).WithHint(s.AddCommand())
 	case natns.Broadcast:
 		return api.Errorf(api.CodeInvalid, "%s is a broadcast address", s.Device)
 	case natns.DockerBridge:

@@ -10,10 +10,12 @@ package external
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/ipam"
 )
 
@@ -46,6 +48,15 @@ func (s Service) Target() string {
 // AddCommand returns the command that adds the service with these settings.
 func (s Service) AddCommand() string {
 	return "stellar service add " + s.Name + " " + s.Target() + " --network " + s.Network + " --port " + s.Ports.String()
+}
+
+// RemoveCommand returns the command that removes the named services of one node.
+func RemoveCommand(names ...string) string {
+	var commands []string
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		commands = append(commands, "stellar service rm "+runline.Quote(name)) // A name may come from another node.
+	}
+	return strings.Join(commands, " && ")
 }
 
 // Parse checks the syntax of a request. The error has the code api.CodeInvalid.

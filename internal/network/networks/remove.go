@@ -23,6 +23,11 @@ func (b *Backend) RemoveNetwork(ctx context.Context, name string, force bool) er
 	if !errors.Is(err, ipam.ErrNetworkInUse) {
 		return explain(err, name)
 	}
+	var services string
+	p.View(func(s *ipam.State) { services = externalServicesHint(s, name) })
+	if services != "" {
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint(services)
+	}
 	commands := b.disconnectCommands(ctx, p, name)
 	if len(commands) == 0 {
 		return explain(err, name)

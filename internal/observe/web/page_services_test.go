@@ -28,6 +28,10 @@ func TestPageServices(t *testing.T) {
 	wantEqual(t, "silent nodes", texts(".notice strong"), []string{"attic"})
 	f.set(func() { f.services = api.ServiceList{Items: f.services.Items[:1]} })
 	p.Until(timeout, "solved problems disappear", `!document.querySelector(".problems, .notice")`)
+	f.set(func() { f.services.External = sampleExternalServices() })
+	p.Until(timeout, "the external services appear", `document.querySelectorAll("tr.group").length === 2`)
+	wantEqual(t, "groups", texts("tr.group h3"), []string{"External services", "code"})
+	wantEqual(t, "the first target", texts("tbody .sub")[0], "192.168.1.50 5001/tcp in proxy")
 
 	show(p, "raft")
 	p.Eval(`performance.clearResourceTimings()`, nil)

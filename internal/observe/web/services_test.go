@@ -121,3 +121,25 @@ func TestServicesOnDemand(t *testing.T) {
 		wantEqual(t, "requests an hour after two pages have asked", f.serviceRequests(), 1)
 	})
 }
+
+func TestExternalServices(t *testing.T) {
+	t.Parallel()
+	f := cluster(3, 0)
+	f.services.External = sampleExternalServices()
+	h := handler(t, f)
+	for query, want := range map[string][]string{
+		"q=external":     {"nas answering", "printer silent"},
+		"state=silent":   {"printer silent"},
+		"q=192.168.1.50": {"nas answering"},
+		"q=631":          {"printer silent"},
+	} {
+		wantEqual(t, query, get[servicePage](t, h, "/api/services?"+query).column("service", "state"), want)
+	}
+}
+
+func sampleExternalServices() []api.ExternalService {
+	return []api.ExternalService{
+		{Name: "nas", Node: "home", Network: "proxy", Target: "192.168.1.50", Ports: []string{"5001/tcp"}, State: api.ExternalAnswering},
+		{Name: "printer", Node: "home", Network: "proxy", Target: "192.168.1.60", Ports: []string{"631/tcp"}, State: api.ExternalSilent, Reason: "no reply"},
+	}
+}

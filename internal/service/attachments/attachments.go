@@ -71,7 +71,7 @@ func (b *Backend) Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint
 	}
 	if external.IsOwner(all[0].Owner) {
 		name := all[0].Owner.ID
-		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s is an external service", name).WithHint("stellar service rm " + name)
+		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s is an external service", name).WithHint(external.RemoveCommand(name))
 	}
 	if slices.ContainsFunc(all, func(e agent.Endpoint) bool { return e.Source == agent.SourceCNI }) {
 		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s was attached through CNI, and only its CNI client can detach it", ref).

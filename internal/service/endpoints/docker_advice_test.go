@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
 )
 
@@ -27,6 +28,7 @@ func TestDockerAdvice(t *testing.T) {
 	}
 	shop, proxy, mesh := lease("moby", "shop-default"), lease("moby", "proxy"), lease("moby", "mesh")
 	labelled, ofNerdctl := lease("moby", ipam.DefaultNetwork), lease("default", "proxy")
+	nas := ipam.Lease{Owner: ipam.Owner{Kind: ipam.OwnerCNI, Namespace: external.Namespace, ID: "nas"}}
 	for _, tt := range []struct {
 		name    string
 		leases  []ipam.Lease
@@ -38,11 +40,12 @@ func TestDockerAdvice(t *testing.T) {
 		{name: "managed and connected", leases: []ipam.Lease{shop, mesh}, want: []string{"`stellar docker revert`"}},
 		{name: "label", leases: []ipam.Lease{labelled, shop}, want: []string{"`stellar docker disconnect shop_default`", "`docker stop 0123456789ab`"}},
 		{name: "no list", leases: []ipam.Lease{shop}, listErr: errors.New("denied"), want: []string{"`stellar docker revert`"}},
+		{name: "external service", leases: []ipam.Lease{nas, mesh}, want: []string{"`stellar docker revert`", "`stellar service rm nas`"}},
 		{name: "not Docker", leases: []ipam.Lease{ofNerdctl}, others: 1},
 		{name: "both engines", leases: []ipam.Lease{ofNerdctl, mesh}, want: []string{"`stellar docker revert`"}, others: 1},
 	} {
 		b := Backend{ID: "self", LocalDockerNetworks: func(context.Context) ([]api.DockerNetwork, error) { return networks, tt.listErr }}
-		advice, others := b.DockerAdvice(t.Context(), ipam.Node{ID: "self"}, tt.leases)
+		advice, others := b.ReleaseAdvice(t.Context(), ipam.Node{ID: "self"}, tt.leases)
 		commands := regexp.MustCompile("`[^`]*`").FindAllString(advice, -1)
 		if !cmp.Equal(commands, tt.want) || others != tt.others {
 			t.Errorf("%s: got %q and %d other leases, want %q and %d", tt.name, advice, others, tt.want, tt.others)
