@@ -212,6 +212,9 @@ func TestJoinRefusals(t *testing.T) {
 	}
 	token := a.token()
 	refused("a token of another cluster", "CA is not the one in the token", b, a, c.token())
+	if _, err := b.tryJoin(a, c.token(), "--wait"); err == nil || !strings.Contains(err.Error(), "exit status 3") {
+		t.Errorf("--wait does not end at a server of another cluster: %v", err)
+	}
 	refused("a damaged token", "token", b, a, token[:len(token)-3]+"AAA")
 	refused("nobody there", "cannot be reached", b, &node{name: "x"}, token)
 	refused("a member of another cluster", "already", c, a, token)

@@ -150,7 +150,9 @@ func (j *journey) choose(m *machine, hint string) (*machine, string) {
 var serviceStep = regexp.MustCompile(`(start|stop|restart) the service stellar`)
 
 // withSystemctl turns the steps that a hint gives in words or for OpenRC into the commands that journey.types knows.
+// It also drops the request for root privileges, which the test has.
 func withSystemctl(hint string) string {
+	hint = strings.NewReplacer("as root, ", "", "sudo ", "").Replace(hint)
 	hint = serviceStep.ReplaceAllString(hint, "`systemctl $1 stellar`")
 	return strings.NewReplacer("`, then `systemctl", " && systemctl", " stellar`, then `", " stellar && ", "rc-service stellar", "systemctl").Replace(hint)
 }

@@ -200,6 +200,8 @@ func (f *fakeAgent) do(args []string) error {
 			return nil
 		}
 		f.Fail(arg(1), api.Errorf(api.Code(arg(2)), "%s", arg(3)).WithHint(arg(4)))
+	case "wrong-ca":
+		f.Fail("JoinCluster", api.Errorf(api.CodeUnreachable, "%w", api.ErrWrongCA))
 	case "node":
 		return f.AddNode(arg(1), arg(2))
 	case "followed":
