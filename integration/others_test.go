@@ -101,7 +101,7 @@ func TestJoinAmongOthers(t *testing.T) {
 	}
 	for _, n := range []*node{a, b} { // as a firewall of the host closes it
 		n.host.Run(t, "nft", "table inet corp { chain input { type filter hook input priority 0; ct state established accept; tcp dport 9640 drop; }; }")
-		refused("9640", map[*node]string{a: "ufw allow from ", b: "nft 'insert rule inet corp input"}[n])
+		refused("9640", map[*node]string{a: "ufw prepend allow from ", b: "nft 'insert rule inet corp input"}[n])
 		n.host.Run(t, "nft", "delete table inet corp")
 	}
 	b.loggedIn()

@@ -220,7 +220,7 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 		return out, err
 	}
 	return out, api.Errorf(api.CodeUnreachable, "no reply from %s: %w", s.Address, err).
-		WithHint("if that host is up, its firewall blocks the port: " + check.OpenPort(server.Port()))
+		WithHint("if that host is up, its firewall closes the port or bans this machine's address; there, " + check.OpenPort(server.Port()))
 }
 
 // awaitParts returns when the node holds its subnet, or when the kernel refuses the host's network.

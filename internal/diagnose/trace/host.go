@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -248,6 +249,8 @@ func (p *path) source() {
 		v = fine("unchanged")
 	case certain:
 		v = fine("masqueraded (%s)", strings.TrimPrefix(rewrites[len(rewrites)-1].Where, "nftables chain "))
+	case byPlainBridge:
+		v = p.dockerMasquerade()
 	case len(rewrites) > 0:
 		v = doubt(cause.Masquerade, "", "may be masqueraded: %s: %s", rewrites[0].Where, rewrites[0].Rule)
 	case !f.Masquerade:
@@ -256,6 +259,20 @@ func (p *path) source() {
 		v = broken(cause.Masquerade, cause.FixRestart(), "the masquerade rule is missing: packets leave the cluster with the source address %s", f.Local.Address)
 	}
 	p.add(whatSource, f.Local.String(), v)
+}
+
+// dockerMasquerade evaluates packets that leave by the bridge of a connected network. Docker masquerades them, so a
+// restart of the agent would not restore the rule.
+func (p *path) dockerMasquerade() verdict {
+	f := p.f
+	bridge := firewall.DockerBridge{Name: f.BridgeName, Masqueraded: netip.PrefixFrom(f.Local.Address, f.Local.Address.BitLen())}
+	switch {
+	case f.Host.Filters.Masquerades(bridge, f.Host.Uplink.Name, f.Remote.Address):
+		return fine("masqueraded by Docker")
+	case len(f.Host.Filters.Doubts) > 0:
+		return unknown("%s", f.Host.Filters.Doubts[0])
+	}
+	return broken(cause.DockerRules, hint.Restart("docker").String(), "no rule masquerades the packets of %s: Docker's own firewall rules are gone, or turned off", f.BridgeName)
 }
 
 // uplink is the interface to the wire, and what drops on it.
