@@ -16,15 +16,10 @@ import (
 	"stellar.io/stellar/internal/testx/broken"
 )
 
-const (
-	brokenDoc = brokenDir + "/results.md"
-	// updateDocs has TestBroken write brokenDoc.
-	updateDocs = "STELLAR_UPDATE_DOCS"
-)
-
 // TestBroken applies every set-up of testdata/broken to real nodes, types the commands
 // and compares the cause that they name first with the right one. At least 28 of 30
-// must be right, none wrong, and nothing may be found where nothing is wrong.
+// must be right, none wrong, and nothing may be found where nothing is wrong. Each fix that is a
+// command must let the user's traffic pass, and open nothing else.
 func TestBroken(t *testing.T) {
 	t.Parallel()
 	list, err := broken.Load(brokenDir)
@@ -34,11 +29,18 @@ func TestBroken(t *testing.T) {
 	began := time.Now()
 	outcomes := make([]outcome, len(list.Broken)) // those that were not wanted stay empty
 	var wg sync.WaitGroup
+	setsClock := func(i int) bool {
+		return wanted(t, list.Broken[i].Name) && strings.Contains(list.Broken[i].Break, "$CLOCK")
+	}
 	run := func(l *lane) {
 		var b *brokenBed
 		bed := func() *brokenBed { // made when it is needed
 			if b == nil {
-				b = newBrokenBed(t, l.mode, l.ipv6, func(c *node) { c.clock(buildShifted(t)) })
+				b = newBrokenBed(t, l.mode, l.ipv6, func(c *node) {
+					if slices.ContainsFunc(l.wrong, setsClock) { // That needs another build of the agent.
+						c.clock(buildShifted(t))
+					}
+				})
 				b.healthy(t)
 				b.allNodes(t)
 				t.Logf("a bed of mode %q stands after %s", l.mode, time.Since(began).Round(time.Second))
@@ -62,9 +64,26 @@ func TestBroken(t *testing.T) {
 		wg.Go(func() { run(l) })
 	}
 	for _, s := range list.Healthy {
-		if s.Bed == "single" {
+		if s.Bed == broken.SingleBed {
 			wg.Go(func() {
 				t.Run("healthy/"+s.Name, func(t *testing.T) { newSingleBed(t, s.Containers).findsNothing(t, s) })
+			})
+		}
+	}
+	wg.Go(func() {
+		for _, s := range list.Healthy {
+			if s.Bed == broken.DockerBed {
+				t.Run("healthy/"+s.Name, func(t *testing.T) { newBrokenDockerBed(t, s).findsNothing(t, s) })
+			}
+		}
+	})
+	dockerBeds := make(chan struct{}, 2) // limits how many run at once
+	for i, s := range list.Broken {
+		if s.Bed == broken.DockerBed {
+			wg.Go(func() {
+				dockerBeds <- struct{}{}
+				defer func() { <-dockerBeds }()
+				t.Run(s.Name, func(t *testing.T) { outcomes[i] = newBrokenDockerBed(t, s).judges(t, s) })
 			})
 		}
 	}
@@ -74,14 +93,13 @@ func TestBroken(t *testing.T) {
 	for _, o := range outcomes {
 		count[o.verdict()]++
 	}
-	table := brokenTable(outcomes)
-	t.Logf("%d right, %d silent, %d wrong of %d, %d healthy ones, in %s\n%s", count["right"], count["silent"], count["wrong"], len(list.Broken), len(list.Healthy),
-		time.Since(began).Round(time.Second), table)
+	t.Logf("%d right, %d silent, %d wrong of %d, %d healthy ones, in %s", count["right"], count["silent"], count["wrong"], len(list.Broken), len(list.Healthy),
+		time.Since(began).Round(time.Second))
 	if len(outcomes) == len(list.Broken) && (count["right"]*30 < 28*len(list.Broken) || count["wrong"] > 0) {
 		t.Errorf("%d of %d are right, %d wrong; at least 28 of 30 must be right and none wrong", count["right"], len(list.Broken), count["wrong"])
 	}
-	if os.Getenv(updateDocs) != "" && len(outcomes) == len(list.Broken) {
-		writeBrokenDoc(t, list, outcomes, count)
+	if os.Getenv(updateDocs) != "" {
+		writeBrokenDoc(t, list, outcomes)
 	}
 }
 
@@ -108,14 +126,16 @@ func lanes(list broken.List) []*lane {
 		return last[kind]
 	}
 	for _, s := range list.Healthy {
-		if s.Bed != "single" {
+		if s.Bed == "" {
 			l := of(s)
 			l.healthy = append(l.healthy, s)
 		}
 	}
 	for i, s := range list.Broken {
-		l := of(s)
-		l.wrong = append(l.wrong, i)
+		if s.Bed == "" {
+			l := of(s)
+			l.wrong = append(l.wrong, i)
+		}
 	}
 	return all
 }
@@ -127,55 +147,11 @@ func wanted(t *testing.T, name string) bool {
 	if !some {
 		return true
 	}
-	first, _, _ := strings.Cut(sub, "/")
-	whole, _, _ := strings.Cut(name, "/")
-	ok, err := regexp.MatchString(first, whole)
-	return err != nil || ok
-}
-
-// brokenTable is the outcome as people read it.
-func brokenTable(outcomes []outcome) string {
-	var out strings.Builder
-	out.WriteString("| set-up | what is broken | right cause | check | trace | |\n|---|---|---|---|---|---|\n")
-	cell := func(o outcome, command string) string {
-		code, typed := o.by[command]
-		switch {
-		case !typed:
-			return ""
-		case code == "":
-			return "–"
+	patterns, parts := strings.Split(sub, "/"), strings.Split(name, "/")
+	for i := range min(len(patterns), len(parts)) {
+		if ok, err := regexp.MatchString(patterns[i], parts[i]); err == nil && !ok {
+			return false
 		}
-		return "`" + code + "`"
 	}
-	for _, o := range outcomes {
-		fmt.Fprintf(&out, "| `%s` | %s | `%s` | %s | %s | %s |\n", o.setup.Name, o.setup.About, o.setup.Code, cell(o, "check"), cell(o, "trace"), o.verdict())
-	}
-	return out.String()
-}
-
-func writeBrokenDoc(t *testing.T, list broken.List, outcomes []outcome, count map[string]int) {
-	t.Helper()
-	var out strings.Builder
-	fmt.Fprintf(&out, `<!-- Made by TestBroken of integration. -->
-# Broken set-ups
-
-%d set-ups that are broken on purpose, and the first cause that `+"`stellar check` and `stellar trace`"+` name.
-`+"`STELLAR_UPDATE_DOCS=1 go test -tags hashicorpmetrics,grpcnotrace,release -timeout 30m -run '^TestBroken$' ./integration`"+` makes this page.
-
-**%d of %d right, %d silent, %d wrong. %d healthy set-ups: nothing is found in any.**
-
-The test does not type a command whose cell is empty. A dash means that the command names no cause.
-
-%s
-## Healthy set-ups
-
-| set-up | what is there |
-|---|---|
-`, len(list.Broken), count["right"], len(list.Broken), count["silent"], count["wrong"], len(list.Healthy), brokenTable(outcomes))
-	for _, s := range list.Healthy {
-		fmt.Fprintf(&out, "| `%s` | %s |\n", s.Name, s.About)
-	}
-	if err := os.WriteFile(brokenDoc, []byte(out.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	return true
 }

@@ -1,23 +1,20 @@
 package integration
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/broken"
 	"stellar.io/stellar/internal/testx/wait"
@@ -33,6 +30,25 @@ type brokenBed struct {
 	mode   string
 	// hostMACs are the hardware addresses of the hosts' ends, by container.
 	hostMACs map[string]string
+	pids     map[string]int // by container
+	ipv6     bool
+	// closed are the probes that the bed never lets pass.
+	closed []broken.Probe
+	// deadContainerd has the nodes whose containerd a set-up has killed.
+	deadContainerd map[string]bool
+	stopFirewalld  func() // nil unless a set-up has started firewalld
+
+	// Only the Docker bed has these.
+	docker   map[string]*dockerBed // by node
+	workDirs map[string]string     // by node
+	home     *lanSite
+}
+
+func emptyBrokenBed(t *testing.T, lan *testx.LAN) *brokenBed {
+	return &brokenBed{
+		t: t, lan: lan, nodes: map[string]*node{}, eps: map[string]endpoint{}, builds: map[string]string{}, hostMACs: map[string]string{},
+		pids: map[string]int{}, deadContainerd: map[string]bool{}, workDirs: map[string]string{},
+	}
 }
 
 // brokenDisk is the size of the file systems of the data directories.
@@ -41,8 +57,9 @@ const brokenDisk = "192m"
 // newBrokenBed starts the nodes. If prepare is not nil, it gets node c before its agent starts.
 func newBrokenBed(t *testing.T, mode string, ipv6 bool, prepare func(c *node)) *brokenBed {
 	t.Helper()
-	b := &brokenBed{t: t, mode: mode, lan: testx.NewLAN(t, 3), nodes: map[string]*node{}, eps: map[string]endpoint{}, hostMACs: map[string]string{}, builds: map[string]string{}}
-	b.lan.Outside.Run(t, "ip", "address", "add", "198.51.100.1/32", "dev", "lo")
+	b := emptyBrokenBed(t, testx.NewLAN(t, 3))
+	b.mode, b.ipv6, b.closed = mode, ipv6, lanClosed
+	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")
 	create := newNode
 	if ipv6 {
 		create = newSiteNode
@@ -62,25 +79,63 @@ func newBrokenBed(t *testing.T, mode string, ipv6 bool, prepare func(c *node)) *
 		a.cli("cluster", "set", "ipv6-prefix="+clusterPrefix.String())
 		a.cli("cluster", "set", "ipv6=on", "--yes")
 	}
+	// The only voter cannot lose its quorum during these changes.
+	a.cli("network", "create", "other")
+	a.cli("network", "allow", "default", "other", "--port", "tcp/81")
 	for _, name := range []string{"b", "c"} {
 		b.nodes[name].startAgent()
 		b.nodes[name].join(a, a.token())
 	}
 	for _, id := range []string{"a1", "a2", "b1", "c1"} {
-		b.eps[id] = b.nodes[id[:1]].start(id)
-		b.hostMACs[id] = strings.Fields(b.nodes[id[:1]].host.Run(t, "ip", "-br", "link", "show", b.eps[id].HostIfname))[2]
+		b.start(id)
 	}
+	b.start("b2", "network", "other")
 	for _, n := range b.nodes {
 		n.routed(a, b.nodes["b"], b.nodes["c"])
 	}
 	awaitVoters(t, []*node{a, b.nodes["b"], b.nodes["c"]})
+	b.addBystanders()
+	b.awaitOpen(t, "in the healthy bed", lanOpen)
+	b.awaitClosed(t, "in the healthy bed", nil)
 	return b
+}
+
+// start starts a container on the node with which its name begins. It serves the ports 80 and 81.
+func (b *brokenBed) start(id string, labels ...string) {
+	b.t.Helper()
+	n := b.nodes[id[:1]]
+	b.eps[id], b.pids[id] = n.start(id, labels...), n.pidOf(id)
+	b.hostMACs[id] = strings.Fields(n.host.Run(b.t, "ip", "-br", "link", "show", b.eps[id].HostIfname))[2]
+	b.listen(id, 80, 81)
+}
+
+// addBystanders adds the hosts' own services, the web server on the internet, and the stranger.
+func (b *brokenBed) addBystanders() {
+	b.t.Helper()
+	for name := range b.nodes {
+		b.listen(name, hostServicePort)
+	}
+	b.listen(stranger, 80)
+	via := map[string]string{}
+	for id := range b.eps {
+		container, containerErr := b.addresses(id)
+		node, nodeErr := b.addresses(id[:1])
+		if err := errors.Join(containerErr, nodeErr); err != nil {
+			b.t.Fatal(err)
+		}
+		via[container[0]] = node[0]
+	}
+	if b.ipv6 {
+		b.addStranger(strangerIPv6, via)
+	} else {
+		b.addStranger(strangerIPv4, via)
+	}
 }
 
 // newSingleBed is one node with containers a1, a2 and more.
 func newSingleBed(t *testing.T, more int) *brokenBed {
 	t.Helper()
-	b := &brokenBed{t: t, lan: testx.NewLAN(t, 1), nodes: map[string]*node{}, eps: map[string]endpoint{}, builds: map[string]string{}}
+	b := emptyBrokenBed(t, testx.NewLAN(t, 1))
 	n := b.add(newNode(t, b.lan, 0, nodeOptions{}))
 	n.startAgent()
 	if more > 0 {
@@ -90,8 +145,7 @@ func newSingleBed(t *testing.T, more int) *brokenBed {
 	}
 	n.awaitReady()
 	for i := range 2 + more {
-		id := fmt.Sprintf("a%d", i+1)
-		b.eps[id] = n.start(id)
+		b.start(fmt.Sprintf("a%d", i+1))
 	}
 	return b
 }
@@ -118,121 +172,11 @@ func (b *brokenBed) add(n *node) *node {
 	n.agentEnv = []string{"STELLAR_CHECK_ROOT=" + n.root()}
 	n.mayLog = "level=ERROR" // a broken node may complain
 	b.nodes[n.name] = n
+	b.install(n, "stellar", binary)
 	return n
 }
 
 func (n *node) root() string { return filepath.Join(n.dir, "root") }
-
-// env are the variables of the set-ups' commands on a node.
-func (b *brokenBed) env(n *node) []string {
-	out := append(os.Environ(), "UPLINK=eth0", "BRIDGE=stellar0", "NETWORK=172.16.0.0/12", "ROUTER=192.0.2.254", "PORT=port2",
-		"DATA_DIR="+filepath.Join(n.dir, "data"), "ROOT="+n.root(), "CLOCK="+filepath.Join(n.dir, "clock"),
-		"STELLAR="+binary+" -a unix://"+filepath.Join(n.dir, "run", "stellar.sock"))
-	for i, name := range []string{"A", "B", "C"} {
-		gateway := fmt.Sprintf("172.16.%d.1", 4*i)
-		if b.mode == config.ModeRouted {
-			gateway = routedGateway
-		}
-		out = append(out, fmt.Sprintf("SUBNET_%s=172.16.%d.0/22", name, 4*i), fmt.Sprintf("NODE_%s=192.0.2.%d", name, i+1), fmt.Sprintf("GATEWAY_%s=%s", name, gateway))
-	}
-	for id, e := range b.eps {
-		up := strings.ToUpper(id)
-		out = append(out, up+"="+e.Address, "MAC_"+up+"="+e.MAC, "HOST_IF_"+up+"="+e.HostIfname, "MAC_HOST_"+up+"="+b.hostMACs[id], up+"_IPV6="+mappedAddr(e.Address))
-	}
-	return out
-}
-
-// sh runs commands where a set-up says.
-func (b *brokenBed) sh(on, script string) error {
-	n := b.nodes[on[:1]]
-	var cmd *exec.Cmd
-	var start func() error
-	switch {
-	case on == "switch":
-		n = b.nodes["b"]
-		cmd, start = b.lan.Outside.Command("sh", "-ec", script)
-	case len(on) > 1:
-		pid, err := n.containerd.TaskPID("default", on)
-		if err != nil {
-			return err
-		}
-		cmd = exec.Command("nsenter", "-t", fmt.Sprint(pid), "-n", "sh", "-ec", script)
-		start = cmd.Start
-	default:
-		cmd, start = n.host.Command("sh", "-ec", script)
-	}
-	var out bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = b.env(n), &out, &out
-	if err := start(); err != nil {
-		return err
-	}
-	if err := cmd.Wait(); err != nil {
-		return fmt.Errorf("on %s: %w\n%s", on, err, out.String())
-	}
-	return nil
-}
-
-// typed runs a command on a node as an administrator would; it exits with 0 or 5.
-func (b *brokenBed) typed(n *node, args ...string) (string, error) {
-	args = append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, args...)
-	cmd, start := n.host.Command(binary, args...)
-	var out, problems bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), raceOptions, "STELLAR_CHECK_ROOT="+n.root()), &out, &problems
-	if err := start(); err != nil {
-		return "", err
-	}
-	timer := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
-	defer timer.Stop()
-	err := cmd.Wait()
-	const problemsFound = 5
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == problemsFound {
-		err = nil
-	}
-	if err != nil {
-		err = fmt.Errorf("stellar %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(problems.String()))
-	}
-	return out.String(), err
-}
-
-// check is what `stellar check` finds on a node.
-func (b *brokenBed) check(n *node) ([]api.CheckFinding, error) {
-	text, err := b.typed(n, "check", "-o", "json", "--data-dir", filepath.Join(n.dir, "data"), "--run-dir", filepath.Join(n.dir, "run"),
-		"--containerd-address", n.containerd.Address)
-	if err != nil {
-		return nil, err
-	}
-	var r struct {
-		Kind  string
-		Items []api.CheckFinding
-	}
-	if err := json.Unmarshal([]byte(text), &r); err != nil || r.Kind != "CheckReport" {
-		return nil, fmt.Errorf("check -o json: kind %q, %v: %s", r.Kind, err, text)
-	}
-	return r.Items, nil
-}
-
-// traced is the code of the first broken hop, "" if none is.
-func (b *brokenBed) traced(s broken.Setup) (code, said string, err error) {
-	args := []string{"trace", "-o", "json"}
-	if s.Probe {
-		args = append(args, "--probe")
-	}
-	if s.IPv6 {
-		args = append(args, "-6")
-	}
-	text, err := b.typed(b.nodes[s.Trace[0][:1]], append(args, s.Trace...)...)
-	if err != nil {
-		return "", text, err
-	}
-	var r struct{ Cause *struct{ Code string } }
-	if err := json.Unmarshal([]byte(text), &r); err != nil {
-		return "", text, fmt.Errorf("trace -o json: %w", err)
-	}
-	if r.Cause == nil {
-		return "", text, nil
-	}
-	return r.Cause.Code, text, nil
-}
 
 // wreck sets a broken set-up up.
 func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
@@ -247,6 +191,7 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 		if err := b.nodes[name].containerd.Kill9(); err != nil {
 			t.Fatal(err)
 		}
+		b.deadContainerd[name] = true
 	}
 	for name, program := range s.Wrap {
 		n := b.nodes[name]
@@ -259,11 +204,20 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 		n.awaitReady()
 	}
 	b.awaitLeaderWithout(t, slices.Concat(s.Stop, s.Restart, s.Pause))
+	if s.Firewall != "" {
+		f := b.installFirewalls(b.nodes[s.On])
+		if s.Firewall == "firewalld" {
+			b.stopFirewalld = f.startFirewalld()
+		}
+	}
 	if err := b.sh(s.On, s.Break); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range s.Restart {
 		b.nodes[name].launch()
+	}
+	if s.Redial != 0 {
+		b.home.setPublic(s.Redial)
 	}
 }
 
@@ -285,20 +239,28 @@ func (b *brokenBed) awaitLeaderWithout(t *testing.T, away []string) {
 	}
 }
 
-// mend undoes a set-up and waits until no node finds anything any more.
-func (b *brokenBed) mend(t *testing.T, s broken.Setup) {
+// mend undoes a set-up and waits until no node finds anything any more. undo is the set-up's Undo or Reset.
+func (b *brokenBed) mend(t *testing.T, s broken.Setup, undo string) {
 	t.Helper()
-	if err := b.sh(s.On, s.Undo); err != nil {
+	if s.Bed == broken.DockerBed { // The bed is not used again.
+		return
+	}
+	if b.stopFirewalld != nil {
+		b.stopFirewalld()
+		b.stopFirewalld = nil
+	}
+	if err := b.sh(s.On, undo); err != nil {
 		t.Error(err)
 	}
 	for _, name := range s.Pause {
 		_ = b.nodes[name].agent.Process.Signal(syscall.SIGCONT)
 	}
-	for _, name := range s.Containerd {
+	for name := range b.deadContainerd {
 		if err := b.nodes[name].containerd.Start(); err != nil {
 			t.Fatal(err)
 		}
 	}
+	clear(b.deadContainerd)
 	for _, name := range s.Restart {
 		_ = b.nodes[name].stopAgent(syscall.SIGKILL)
 	}
@@ -309,7 +271,9 @@ func (b *brokenBed) mend(t *testing.T, s broken.Setup) {
 		again = append(again, name)
 	}
 	for _, name := range again {
-		b.nodes[name].startAgent()
+		if b.nodes[name].agent == nil { // The fix may have started it.
+			b.nodes[name].startAgent()
+		}
 	}
 	b.healthy(t)
 	b.awaitNoForwardRules(t)
@@ -341,6 +305,7 @@ func (b *brokenBed) awaitNoForwardRules(t *testing.T) {
 func (b *brokenBed) healthy(t *testing.T) {
 	t.Helper()
 	var wg sync.WaitGroup
+	var restless atomic.Bool
 	for _, n := range b.nodes {
 		wg.Go(func() {
 			deadline := time.Now().Add(quiet)
@@ -352,6 +317,7 @@ func (b *brokenBed) healthy(t *testing.T) {
 				}
 				if time.Now().After(deadline) {
 					t.Errorf("%s does not come to rest: %v %v", n.name, err, findingsText(found))
+					restless.Store(true)
 					return
 				}
 				time.Sleep(max(100*time.Millisecond, time.Since(began))) // as eventually
@@ -359,7 +325,7 @@ func (b *brokenBed) healthy(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if t.Failed() {
+	if restless.Load() {
 		for _, n := range b.nodes {
 			n.dump()
 		}

@@ -1,7 +1,10 @@
 package integration
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +23,7 @@ const (
 )
 
 // TestBrokenSample applies a few set-ups of testdata/broken to real nodes; each cause must be
-// named. TestBroken, in the release tier, applies all.
+// named, and each fix must work. TestBroken, in the release tier, applies all.
 func TestBrokenSample(t *testing.T) {
 	t.Parallel()
 	list, err := broken.Load(brokenDir)
@@ -53,6 +56,11 @@ func TestBrokenSample(t *testing.T) {
 type outcome struct {
 	setup broken.Setup
 	by    map[string]string // command: the code it named, "" for none
+	// advice has the fix of each command that has named the right cause.
+	advice map[string]advice
+	failed bool // the set-up's subtest has failed
+	// run and prose list the commands whose fix was run, and those whose fix is no command.
+	run, prose []string
 }
 
 // verdict is right, silent or wrong.
@@ -83,6 +91,7 @@ func (b *brokenBed) judges(t *testing.T, s broken.Setup) outcome {
 	case "silent":
 		t.Logf("silent: want %s, have %v", s.Code, o.by)
 	}
+	o.failed = t.Failed()
 	return o
 }
 
@@ -99,35 +108,95 @@ func (b *brokenBed) allNodes(t *testing.T) {
 	}
 }
 
-// finds breaks, types and mends.
+// finds breaks the bed, types the commands and proves their fixes. If check and trace print different fixes, it breaks the bed
+// once for each.
 func (b *brokenBed) finds(t *testing.T, s broken.Setup) outcome {
 	t.Helper()
-	o := outcome{s, map[string]string{}}
-	if len(s.Find) == 0 {
-		return o
+	o, other := b.round(t, s, s.Find)
+	if other != "" {
+		if s.Bed == broken.DockerBed {
+			t.Fatalf("check and trace print different fixes: %v", o.advice)
+		}
+		second, _ := b.round(t, s, []string{other})
+		if len(second.run) == 0 {
+			t.Errorf("the fix of %s was not run", other)
+		}
+		o.run = append(o.run, second.run...)
 	}
-	defer b.mend(t, s) // also of what was broken by half: the set-ups after this one need the bed
+	switch {
+	case len(o.prose) > 0 && s.Prose == "":
+		t.Errorf("the fix of %v is no command, and the set-up's field prose gives no reason", o.prose)
+	case len(o.prose) == 0 && s.Prose != "":
+		t.Error("the set-up has the field prose, but no command has printed prose")
+	}
+	return o
+}
+
+// round breaks the bed, types the commands, proves the first fix that is a command, and mends the bed. other is the command
+// whose different fix is still to be proved, if there is one.
+func (b *brokenBed) round(t *testing.T, s broken.Setup, commands []string) (o outcome, other string) {
+	t.Helper()
+	undo := s.Undo
+	defer func() { b.mend(t, s, undo) }() // also of what was broken by half: the set-ups after this one need the bed
 	b.wreck(t, s)
+	o = b.diagnose(t, s, commands)
+	var first broken.Fix
+	for _, command := range commands {
+		a, named := o.advice[command]
+		if !named {
+			continue
+		}
+		switch fix, isCommand := b.resolve(t, a); {
+		case !isCommand:
+			o.prose = append(o.prose, command)
+		case s.NotRun != "":
+		case len(o.run) == 0 || reflect.DeepEqual(fix, first):
+			o.run, first = append(o.run, command), fix
+		default:
+			other = command
+		}
+	}
+	if len(o.run) > 0 {
+		undo = cmp.Or(s.Reset, s.Undo)
+		b.proves(t, s, o.run, first)
+	}
+	return o, other
+}
+
+// diagnose types the commands until one of them names a cause.
+//
+// In the Docker bed, a machine notices a silent peer only after some time, and may name a consequence until then. There diagnose
+// waits until all commands name the right cause.
+func (b *brokenBed) diagnose(t *testing.T, s broken.Setup, commands []string) outcome {
+	t.Helper()
 	if !s.Now {
 		time.Sleep(notice)
 	}
 	for deadline := time.Now().Add(wait.Timeout); ; time.Sleep(200 * time.Millisecond) {
-		said := b.ask(t, &o)
-		if o.verdict() != "silent" || time.Now().After(deadline) {
-			if o.verdict() != "right" {
-				t.Log(said)
+		o, said := b.ask(t, s, commands)
+		done := o.verdict() != "silent"
+		if s.Bed == broken.DockerBed {
+			done = len(o.advice) == len(commands)
+		}
+		if done && o.verdict() == "right" {
+			return o
+		}
+		if done || time.Now().After(deadline) {
+			t.Log(said)
+			if s.Bed == broken.DockerBed {
+				t.Errorf("want %s of each command, have %v", s.Code, o.by)
 			}
 			return o
 		}
 	}
 }
 
-// ask types the commands of a set-up.
-func (b *brokenBed) ask(t *testing.T, o *outcome) (said string) {
+// ask types commands of a set-up.
+func (b *brokenBed) ask(t *testing.T, s broken.Setup, commands []string) (o outcome, said string) {
 	t.Helper()
-	s := o.setup
+	o = outcome{setup: s, by: map[string]string{}, advice: map[string]advice{}}
 	var found []api.CheckFinding
-	if slices.Contains(s.Find, "check") {
+	if slices.Contains(commands, "check") {
 		var err error
 		found, err = b.check(b.nodes[s.At])
 		if err != nil {
@@ -135,26 +204,41 @@ func (b *brokenBed) ask(t *testing.T, o *outcome) (said string) {
 		}
 		o.by["check"] = ""
 		if len(found) > 0 {
-			o.by["check"] = found[0].Code
-			if s.Subject != "" && found[0].Subject != s.Subject && found[0].Code == s.Code {
-				o.by["check"] = found[0].Code + " of " + found[0].Subject
+			f := found[0]
+			code := f.Code
+			if s.Subject != "" && f.Subject != s.Subject && f.Code == s.Code {
+				code += " of " + f.Subject
 			}
-			if found[0].Message == "" || found[0].Mend == "" || found[0].Mend == hint.Unknown || found[0].Node == "" {
-				t.Errorf("a finding without a message or a mend: %+v", found[0])
+			if f.Message == "" || f.Mend == "" || f.Mend == hint.Unknown || f.Node == "" {
+				t.Errorf("a finding without a message or a mend: %+v", f)
 			}
+			o.record("check", code, f.Message, advice{s.At, f.Mend})
 		}
 		said += "check finds:" + findingsText(found) + "\n"
 	}
-	if slices.Contains(s.Find, "trace") {
-		code, text, err := b.traced(s)
+	if slices.Contains(commands, "trace") {
+		cause, text, err := b.traced(s)
 		if err != nil {
 			text = err.Error()
 		}
-		o.by["trace"] = code
+		o.record("trace", cause.Code, text, advice{cause.Node, cause.Mend})
 		said += "trace says: " + text
 		wantSameFix(t, found, text)
 	}
-	return said
+	return o, said
+}
+
+// record notes the cause that a command has named. The cause is not the right one if the output lacks one of the set-up's texts.
+func (o outcome) record(command, code, output string, a advice) {
+	for _, text := range o.setup.Says {
+		if code == o.setup.Code && !strings.Contains(output+"\n"+a.text, text) {
+			code += fmt.Sprintf(" without %q", text)
+		}
+	}
+	o.by[command] = code
+	if code == o.setup.Code {
+		o.advice[command] = a
+	}
 }
 
 // wantSameFix compares the fix of a trace's cause with that of check, if check has found the same cause on the same
@@ -184,7 +268,7 @@ func (b *brokenBed) findsNothing(t *testing.T, s broken.Setup) {
 	if err := b.sh(s.On, s.Setup); err != nil {
 		t.Fatal(err)
 	}
-	defer b.mend(t, s)
+	defer b.mend(t, s, s.Undo)
 	time.Sleep(2 * notice) // the agent may have something to do about it
 	for _, n := range b.nodes {
 		if found, err := b.check(n); err != nil {
@@ -193,18 +277,16 @@ func (b *brokenBed) findsNothing(t *testing.T, s broken.Setup) {
 			t.Errorf("check on %s:%s", n.name, findingsText(found))
 		}
 	}
-	code, text, err := b.traced(s)
+	cause, text, err := b.traced(s)
 	if err != nil {
 		t.Errorf("trace: %v\n%s", err, text)
-	} else if code != "" {
-		t.Errorf("trace names %s:\n%s", code, text)
+	} else if cause.Code != "" {
+		t.Errorf("trace names %s:\n%s", cause.Code, text)
 	}
-	from := b.nodes[s.Trace[0][:1]]
-	to := b.eps[s.Trace[1]].Address
-	if s.IPv6 {
-		to = mappedAddr(to)
+	for _, want := range s.Says {
+		if !strings.Contains(text, want) {
+			t.Errorf("trace does not say %q:\n%s", want, text)
+		}
 	}
-	if out, err := from.exec(s.Trace[0], "ping", "-c", "2", "-i", "0.1", "-w", "3", to); err != nil {
-		t.Errorf("it is not healthy: %v\n%s", err, out)
-	}
+	b.awaitOpen(t, "in the healthy set-up", s.Traffic)
 }

@@ -17,20 +17,25 @@ type plainDockerPair struct {
 	server, home *dockerBed
 }
 
+func newPlainDockerPair(t *testing.T, version string, images []testx.Image) *plainDockerPair {
+	t.Helper()
+	p := &plainDockerPair{t: t, in: newInternet(t)}
+	p.site = p.in.newSite(10)
+	p.server = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atPublic(1) })
+	p.home = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atSite(p.site, 12) })
+	p.server.startAgent("--init")
+	p.server.awaitReady()
+	p.home.startAgent()
+	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	return p
+}
+
 // withEachDockerPair runs a subtest for each tested version of Docker.
 func withEachDockerPair(t *testing.T, images []testx.Image, test func(*plainDockerPair)) {
 	for _, version := range []string{debianDocker, newDocker} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			p := &plainDockerPair{t: t, in: newInternet(t)}
-			p.site = p.in.newSite(10)
-			p.server = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atPublic(1) })
-			p.home = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atSite(p.site, 12) })
-			p.server.startAgent("--init")
-			p.server.awaitReady()
-			p.home.startAgent()
-			p.home.machine.joinAt(p.server.machine, "192.0.2.1")
-			test(p)
+			test(newPlainDockerPair(t, version, images))
 		})
 	}
 }

@@ -4,6 +4,7 @@ package broken
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,6 +29,7 @@ type Setup struct {
 	Containerd []string          `toml:"containerd"`
 	Restart    []string          `toml:"restart"`
 	Wrap       map[string]string `toml:"wrap"`
+	Firewall   string            `toml:"firewall"` // ufw or firewalld, which the node of On gets
 	Break      string            `toml:"break"`
 	Setup      string            `toml:"setup"` // of a healthy one
 	Undo       string            `toml:"undo"`
@@ -42,39 +44,106 @@ type Setup struct {
 	Mode       string            `toml:"mode"` // of the bed's nodes: "", as they are without a configuration, or routed
 	IPv6       bool              `toml:"ipv6"` // the bed has IPv6 on, and trace is given -6
 	Containers int               `toml:"containers"`
+
+	Before  []Script `toml:"before"`  // of the Docker bed, which is still healthy afterwards
+	Redial  int      `toml:"redial"`  // of the Docker bed: the home's next public address is 192.0.2.Redial
+	Says    []string `toml:"says"`    // texts in the output of each command that names the cause
+	Traffic []Probe  `toml:"traffic"` // what the user needs
+	Closed  []Probe  `toml:"closed"`  // what no fix may open
+	Passes  bool     `toml:"passes"`  // the fault does not stop Traffic
+	Then    []string `toml:"then"`    // the codes of further causes, whose fixes are run next
+	Reset   string   `toml:"reset"`   // replaces Undo after a fix has run
+	Prose   string   `toml:"prose"`   // why the fix is no command
+	NotRun  string   `toml:"not-run"` // why the bed cannot run the fix
 }
 
-// Load reads setups.toml in the directory, with the defaults filled in. What is not
-// known, and what is not complete, is an error.
+// Script is a shell script, and the machine that runs it.
+type Script struct {
+	On  string `toml:"on"`
+	Run string `toml:"run"`
+}
+
+// Values of Setup.Bed. The zero value stands for three nodes on a LAN.
+const (
+	SingleBed = "single"
+	DockerBed = "docker"
+)
+
+// Load reads setups.toml and docker.toml in the directory, and fills in the defaults. An unknown field and an incomplete
+// set-up are errors.
 func Load(dir string) (List, error) {
-	var l List
-	data, err := os.ReadFile(filepath.Join(dir, "setups.toml"))
-	if err != nil {
-		return l, err
-	}
-	if err := toml.NewDecoder(bytes.NewReader(data)).DisallowUnknownFields().Decode(&l); err != nil {
-		return l, fmt.Errorf("setups.toml: %w", err)
+	var all List
+	for _, file := range []string{"setups.toml", "docker.toml"} {
+		data, err := os.ReadFile(filepath.Join(dir, file))
+		if err != nil {
+			return all, err
+		}
+		var l List
+		if err := toml.NewDecoder(bytes.NewReader(data)).DisallowUnknownFields().Decode(&l); err != nil {
+			return all, fmt.Errorf("%s: %w", file, err)
+		}
+		all.Broken, all.Healthy = append(all.Broken, l.Broken...), append(all.Healthy, l.Healthy...)
 	}
 	names := map[string]bool{}
-	for _, list := range [][]Setup{l.Broken, l.Healthy} {
+	for _, list := range [][]Setup{all.Broken, all.Healthy} {
 		for i := range list {
 			s := &list[i]
-			if s.At == "" {
-				s.At = "a"
+			s.fillDefaults()
+			if err := s.validate(); err != nil {
+				return all, fmt.Errorf("set-up %q: %w", s.Name, err)
 			}
-			if len(s.Trace) == 0 {
-				s.Trace = []string{"a1", "b1"}
-			}
-			if s.Name == "" || names[s.Name] || s.About == "" || s.On == "" || s.Undo == "" || len(s.Trace) != 2 {
-				return l, fmt.Errorf("setups.toml: %q is not complete, or there twice", s.Name)
+			if names[s.Name] {
+				return all, fmt.Errorf("two set-ups have the name %q", s.Name)
 			}
 			names[s.Name] = true
 		}
 	}
-	for _, s := range l.Broken {
-		if s.Code == "" || s.Break == "" || len(s.Find) == 0 || slices.ContainsFunc(s.Find, func(f string) bool { return f != "check" && f != "trace" }) {
-			return l, fmt.Errorf("setups.toml: %q is not complete", s.Name)
+	for _, s := range all.Broken {
+		if err := s.validateBroken(); err != nil {
+			return all, fmt.Errorf("set-up %q: %w", s.Name, err)
 		}
 	}
-	return l, nil
+	return all, nil
+}
+
+func (s *Setup) fillDefaults() {
+	if s.At == "" {
+		s.At = "a"
+	}
+	if s.Bed == DockerBed {
+		return
+	}
+	if len(s.Trace) == 0 {
+		s.Trace = []string{"a1", "b1"}
+	}
+	if len(s.Traffic) == 0 && len(s.Trace) == 2 {
+		s.Traffic = []Probe{{From: s.Trace[0], To: s.Trace[1], Port: 80}}
+	}
+}
+
+func (s *Setup) validate() error {
+	switch {
+	case s.Name == "" || s.About == "" || s.On == "":
+		return errors.New("name, about and on are required")
+	case s.Undo == "" && s.Bed != DockerBed: // Each set-up has a Docker bed of its own.
+		return errors.New("undo is required")
+	case len(s.Trace) != 2 && !slices.Equal(s.Find, []string{"check"}):
+		return errors.New("trace needs a source and a destination")
+	case len(s.Traffic) == 0:
+		return errors.New("traffic is required")
+	}
+	return nil
+}
+
+func (s *Setup) validateBroken() error {
+	isUnknown := func(command string) bool { return command != "check" && command != "trace" }
+	switch {
+	case s.Code == "" || s.Break == "":
+		return errors.New("code and break are required")
+	case len(s.Find) == 0 || slices.ContainsFunc(s.Find, isUnknown):
+		return errors.New("find needs check, trace or both")
+	case s.Prose != "" && s.NotRun != "":
+		return errors.New("prose and not-run exclude each other")
+	}
+	return nil
 }

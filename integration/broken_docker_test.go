@@ -1,0 +1,69 @@
+//go:build release
+
+package integration
+
+import (
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/broken"
+)
+
+// serveScript is the command `serve NAME NETWORK [FLAG…]`. It starts a container that answers with $WHO, or else with its name,
+// at the ports 80 and 5432.
+const serveScript = `name=$1 network=$2; shift 2
+exec docker run -d --name "$name" --network "$network" --restart unless-stopped --stop-signal KILL -e WHO="${WHO:-$name}" "$@" ` + testx.BusyboxName +
+	` sh -c 'echo $WHO >/tmp/index.html; httpd -p 5432 -h /tmp; exec httpd -f -h /tmp'`
+
+// brokenDiary has an app for the server, and its database for the home machine.
+const brokenDiary = `x-server: &server
+  image: ` + testx.BusyboxName + `
+  pull_policy: never
+  stop_signal: SIGKILL
+  command: [sh, -c, 'echo $$WHO >/tmp/index.html; httpd -p 5432 -h /tmp; exec httpd -f -h /tmp']
+services:
+  app: {<<: *server, environment: [WHO=app], networks: [default, edge], depends_on: [db]}
+  db: {<<: *server, environment: ["WHO=db-on-${MACHINE}"]}
+networks: {edge: {external: true}}
+`
+
+// newBrokenDockerBed starts the Docker bed of testdata/broken/README.md, and runs the set-up's first scripts.
+func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
+	t.Helper()
+	pair := newPlainDockerPair(t, debianDocker, nil)
+	b := emptyBrokenBed(t, pair.in.lan)
+	b.home = pair.site
+	b.docker = map[string]*dockerBed{"a": pair.server, "b": pair.home}
+	for name, m := range b.docker {
+		m.mayLog = "level=ERROR"
+		b.nodes[name] = m.node
+		diary := m.project("diary", brokenDiary)
+		diary.write(".env", "MACHINE="+name)
+		b.workDirs[name] = diary.path
+		b.install(m.node, "stellar", binary)
+		b.install(m.node, "serve", b.script(serveScript))
+	}
+	b.installFirewalls(pair.server.node)
+	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")
+	b.addStranger(strangerIPv4, map[string]string{"172.16.0.0/12": "192.0.2.1"})
+	b.listen(stranger, 80)
+	b.listen("a", hostServicePort)
+
+	edge := []broken.Script{
+		{On: "a", Run: "docker network create edge; docker network create office; serve proxy edge; serve blog office; stellar docker connect edge office --yes"},
+		{On: "b", Run: "docker network create edge; serve wiki edge; stellar docker connect edge --join --yes"},
+	}
+	for _, script := range append(edge, s.Before...) {
+		if err := b.sh(script.On, script.Run); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.closed = []broken.Probe{
+		{From: "a/blog", To: "a/proxy", Port: 80}, {From: "a/blog", To: "b/wiki", Port: 80}, {From: "b/wiki", To: "a/blog", Port: 80},
+		{From: stranger, To: "a/proxy", Port: 80}, {From: stranger, To: "b/wiki", Port: 80},
+	}
+	b.awaitOpen(t, "in the healthy bed", []broken.Probe{{From: "a/proxy", To: "b/wiki", Port: 80}, {From: "b/wiki", To: "a/proxy", Port: 80}})
+	b.awaitClosed(t, "in the healthy bed", nil)
+	b.healthy(t)
+	return b
+}

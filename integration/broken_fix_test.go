@@ -1,0 +1,149 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/broken"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// advice is a fix as a command has printed it.
+type advice struct {
+	node string // the node of the finding, or of the trace's cause
+	text string
+}
+
+// resolve returns the commands of a printed fix. If the fix refers to another node's `stellar check`, resolve returns the fix
+// of that node's first finding. The second result is false for prose, and for a second referral.
+func (b *brokenBed) resolve(t *testing.T, a advice) (broken.Fix, bool) {
+	t.Helper()
+	t.Logf("%s advises: %s", a.node, a.text)
+	fix, isCommand := broken.ParseFix(a.text)
+	if fix.Refers() {
+		a = advice{fix.Node, b.awaitFinding(t, fix.Node, "").Mend}
+		t.Logf("%s advises: %s", a.node, a.text)
+		fix, isCommand = broken.ParseFix(a.text)
+	}
+	if !isCommand || fix.Refers() {
+		return broken.Fix{}, false
+	}
+	if fix.Node == "" {
+		fix.Node = a.node
+	}
+	return fix, true
+}
+
+// awaitFinding waits until `stellar check` on the node has a finding with the code. An empty code stands for any.
+func (b *brokenBed) awaitFinding(t *testing.T, node, code string) (finding api.CheckFinding) {
+	t.Helper()
+	wait.Until(t, "check on "+node+" finds "+code, func() error {
+		found, err := b.check(b.nodes[node])
+		i := slices.IndexFunc(found, func(f api.CheckFinding) bool { return code == "" || f.Code == code })
+		if i < 0 {
+			return errors.Join(err, fmt.Errorf("it finds:%s", findingsText(found)))
+		}
+		finding = found[i]
+		return nil
+	})
+	return finding
+}
+
+// proves runs the fix that the commands have printed, and those of the set-up's further causes. Then the user's traffic must pass,
+// the commands must be content, and nothing else may have opened.
+func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
+	t.Helper()
+	if !s.Passes {
+		b.awaitCut(t, s.Traffic)
+	}
+	b.apply(t, fix)
+	for _, code := range s.Then {
+		next, isCommand := b.resolve(t, advice{fix.Node, b.awaitFinding(t, fix.Node, code).Mend})
+		if !isCommand {
+			t.Fatalf("the fix of %s is no command", code)
+		}
+		b.apply(t, next)
+	}
+	when := "after the fix of " + strings.Join(commands, " and ")
+	b.awaitOpen(t, when, s.Traffic)
+	for _, command := range commands {
+		if err := wait.Poll(func() error { return b.content(s, command) }); err != nil {
+			t.Errorf("%s: %v", when, err)
+		}
+	}
+	b.awaitClosed(t, when, s.Closed)
+}
+
+// content returns an error while trace names a cause, or while check finds an error or the set-up's cause. Other warnings may
+// remain, such as that of a published port which the set-up's firewall closes on purpose.
+func (b *brokenBed) content(s broken.Setup, command string) error {
+	if command == "trace" {
+		cause, text, err := b.traced(s)
+		if err == nil && cause.Code != "" {
+			return fmt.Errorf("trace still says: %s", text)
+		}
+		return err
+	}
+	found, err := b.check(b.nodes[s.At])
+	if slices.ContainsFunc(found, func(f api.CheckFinding) bool { return f.Severity == api.SeverityError || f.Code == s.Code }) {
+		return fmt.Errorf("check still finds:%s", findingsText(found))
+	}
+	return err
+}
+
+// apply runs a fix in a root shell of its node. The bed stands in for the service manager. The user confirms each question,
+// and knows the address of the router.
+func (b *brokenBed) apply(t *testing.T, fix broken.Fix) {
+	t.Helper()
+	nodes := []string{fix.Node}
+	if fix.Node == broken.EveryNode {
+		nodes = slices.Sorted(maps.Keys(b.nodes))
+	}
+	for _, node := range nodes {
+		for _, command := range fix.Commands {
+			t.Logf("%s# %s", node, command)
+			if service, isRestart := strings.CutPrefix(command, "systemctl restart "); isRestart {
+				b.restart(t, node, service)
+				continue
+			}
+			if strings.HasPrefix(command, "stellar ") && !strings.HasPrefix(command, "stellar compose ") {
+				command += " --yes"
+			}
+			command = strings.ReplaceAll(command, " via ROUTER", " via $ROUTER")
+			if err := b.sh(node, "set +e; "+command); err != nil {
+				t.Fatalf("the fix fails: %v", err)
+			}
+		}
+	}
+}
+
+// restart restarts a service as systemd does, which also ends a stopped process.
+func (b *brokenBed) restart(t *testing.T, node, service string) {
+	t.Helper()
+	n := b.nodes[node]
+	switch {
+	case service == "stellar":
+		if n.agent != nil {
+			_ = n.agent.Process.Signal(syscall.SIGTERM) // Both fail if the agent has ended.
+			_ = n.agent.Process.Signal(syscall.SIGCONT)
+		}
+		_ = n.stopAgent(syscall.SIGCONT) // It only waits. How the agent ends does not matter.
+		n.startAgent()
+	case service == "containerd":
+		if err := n.containerd.Start(); err != nil { // Only a dead containerd gets this fix.
+			t.Fatal(err)
+		}
+		delete(b.deadContainerd, node)
+	case service == "docker" && b.docker[node] != nil:
+		b.docker[node].daemon.stop(syscall.SIGTERM)
+		b.docker[node].daemon.start(n)
+	default:
+		t.Fatalf("node %s has no service %q", node, service)
+	}
+}
