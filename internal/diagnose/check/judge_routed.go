@@ -90,9 +90,10 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 				at = append(at, r)
 			}
 		}
-		mend := f.repair(cause.FixHostRoute(e.Addr, e.HostIfname))
+		// An agent that starts restores a missing route, but it replaces no other program's route.
+		mend := cause.FixHostRoute(e.Addr, e.HostIfname)
 		if len(at) == 0 {
-			j.error(cause.HostRoute, who, fmt.Sprintf("the host has no route to %s of %s by %s", e.Addr, who, e.HostIfname), mend)
+			j.error(cause.HostRoute, who, fmt.Sprintf("the host has no route to %s of %s by %s", e.Addr, who, e.HostIfname), f.repair(mend))
 		} else if best := slices.MinFunc(at, func(a, b nlx.TableRoute) int { return cmp.Compare(a.Metric, b.Metric) }); best.Index != e.HostIndex || best.Type != unix.RTN_UNICAST {
 			j.error(cause.HostRoute, who, fmt.Sprintf("the host's route to %s of %s does not use %s: ip route show %s", e.Addr, who, e.HostIfname, e.Addr), mend)
 		} else if w, ok := f.Homeward[e.Addr]; ok && (w.Err != nil || w.Index != e.HostIndex) {

@@ -108,3 +108,16 @@ func TestJudgeRouted(t *testing.T) {
 		})
 	}
 }
+
+// An agent does not start while another program's route has a container's address, so a restart is no fix.
+func TestForeignHostRouteIsReplacedWithoutAgent(t *testing.T) {
+	t.Parallel()
+	f := healthyRouted()
+	f.AgentDown = "the socket does not exist"
+	i := slices.IndexFunc(f.Tables, func(r nlx.TableRoute) bool { return r.Dst == netip.MustParsePrefix("172.16.0.2/32") })
+	f.Tables[i].Index = 2
+	found := Judge(f)
+	if len(found) == 0 || found[0].Code != cause.HostRoute || !strings.Contains(found[0].Mend, "ip route replace 172.16.0.2 dev vethx") {
+		t.Errorf("got %+v", found)
+	}
+}
