@@ -124,6 +124,12 @@ type TraceSideSpec struct {
 	// Connect makes the node open a TCP connection from Local to Port of Remote, and return only the result, in
 	// TraceSide.Port. Probe must be set too.
 	Connect bool
+	// LAN asks only whether Local's address is on a LAN of the node. If it is, the answer has one hop, whose fix lets
+	// Remote reach that address.
+	LAN bool
+	// External asks only for the hops behind the lease of Local, which is an external service. They concern Port, or
+	// all ports of the service if that is 0.
+	External bool
 }
 
 // TraceSide is a node's part of the way.

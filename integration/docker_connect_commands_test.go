@@ -81,7 +81,7 @@ func (c dockerConsole) refusesToConnect(server dockerConsole) {
 	c.types("for n in proxy a_b a-b vault; do docker network create $n; done; docker network create -o com.docker.network.bridge.enable_icc=false apart", 0)
 	c.types("serve app proxy; serve typo proxy --label stellar.io/mtu=huge", 0)
 	c.types("stellar docker connect proxy bridge", 2, "built-in")
-	c.types("stellar docker connect host", 2, "relay container")
+	c.types("stellar docker connect host", 2, "stellar service add")
 	c.types("stellar docker connect proxy porxy", 4, "no network named", "did you mean proxy?")
 	c.followsHint(c.types("stellar docker connect proxy nowhere", 4, "no network named"), "stellar docker ls")
 	c.types("stellar docker connect proxy apart", 7, "enable_icc=false")

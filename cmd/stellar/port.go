@@ -29,8 +29,8 @@ func (a *app) portAddCommand() *cobra.Command {
 			"With --allow-from, the port admits only those clients from outside the cluster. Repeat the\n" +
 			"command to replace the list, which cuts the connections of removed clients. Without the flag\n" +
 			"the list stays, and --allow-from any removes it.\n\n" +
-			"A program of a host, a container in host mode and a LAN device need a relay container: see\n" +
-			"/usr/share/doc/stellar/forwarded-ports.md.",
+			"A program of a host, a container in host mode and a LAN device need a name first: see\n" +
+			"`stellar service add`. They do not see their clients' addresses.",
 		Example: "  stellar port add 2222 git:22 --network code-default\n" +
 			"  stellar port add 27015-27020/udp game\n" +
 			"  stellar port add 2222 git:22 --allow-from 203.0.113.7,198.51.100.0/24\n" +
@@ -96,7 +96,7 @@ func (a *app) portLsCommand() *cobra.Command {
 		}
 		var closed []api.CheckFinding
 		for _, f := range items {
-			if f.Problem != nil && f.Problem.Code == cause.PortDropped {
+			if f.Problem != nil && (f.Problem.Code == cause.PortDropped || f.Problem.Code == cause.HostFilter) {
 				closed = append(closed, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend})
 			}
 		}

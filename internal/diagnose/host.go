@@ -44,10 +44,14 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 	}
 	var services api.ServiceList
 	var collecting sync.WaitGroup
-	collecting.Go(func() { services, _ = b.node.Services(ctx, "") }) // It fails only while the node is not ready.
+	var external []api.CheckFinding
+	collecting.Go(func() {
+		services, _ = b.node.Services(ctx, "") // It fails only while the node is not ready.
+		external = b.checkExternal(ctx, services.External)
+	})
 	r, err := b.checkHosts(ctx, allNodes)
 	collecting.Wait()
-	return check.WithServices(r, services.Items), err
+	return check.WithExternal(check.WithServices(r, services.Items), external), err
 }
 
 // checkHosts checks this host, and with allNodes has the other nodes check theirs.

@@ -35,7 +35,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	d.preferred = b.id.ID
 	var port uint16
 	if host, portText, ok := splitPort(s.To); ok {
-		if node, ok := p.nodeCalled(d, host); ok {
+		if node, ok := p.nodeCalled(d, host); ok && !b.meansProgramOfHost(ctx, p, node, host, portText) {
 			return b.tracePort(ctx, p, d, s.From, node, portText)
 		}
 		if port, err = parseTCPPort(portText); err != nil {
@@ -55,7 +55,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	}
 	from, to, err := b.traceEnds(ctx, d, p, s)
 	if err != nil {
-		return api.Trace{}, err
+		return api.Trace{}, b.explainDetached(ctx, s.To, err)
 	}
 	if down := unavailableServices(to, from); len(down) > 0 {
 		return trace.Unavailable(from.shown(), to.shown(), down...), nil
@@ -66,6 +66,8 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		return api.Trace{}, err
 	}
 	t = w.withIsolationFix(ctx, d, t, from, to)
+	t = w.withOtherLAN(ctx, t)
+	t = w.withExternal(ctx, t)
 	return trace.WithServices(t, from.service, to.service), nil
 }
 

@@ -105,10 +105,10 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 
 // inspectListeners checks whether the local container listens on the traced port, and returns the answer as a hop. If
 // the trace has no port, the hop names the port on which the container listens. The result is nil in these cases:
-//   - The container is not the destination.
+//   - The container is not the destination, or is an external service.
 //   - The sockets cannot be read. This is harmless, because the hop only adds detail to the connection test.
 func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
-	if !f.Answering || place.NS < 0 {
+	if !f.Answering || place.NS < 0 || trace.IsExternal(f.Local) {
 		return nil
 	}
 	sockets, err := procfs.BoundSockets(place.NS, "tcp")

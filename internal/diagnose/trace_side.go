@@ -3,16 +3,20 @@ package diagnose
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
 
@@ -21,6 +25,12 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	p, err := b.parts()
 	if err != nil {
 		return api.TraceSide{}, err
+	}
+	if s.LAN {
+		return b.lanSide(ctx, p, s), nil
+	}
+	if s.External {
+		return b.externalSide(ctx, p, s)
 	}
 	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
 	if ipv6 {
@@ -175,15 +185,22 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		}
 		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.isOutgoingEndpoint(e, all, f.Remote.Address)
 	}
-	if e.PID <= 0 {
-		f.GuestErr = "the container has no running process"
-		return done
-	}
-	ns, err := p.Net.OpenPID(e.PID, time.Time{})
+	ns, err := p.openNamespace(e)
 	if err != nil {
 		f.GuestErr = err.Error()
 		return done
 	}
 	place.NS, place.PID = ns.FD(), e.PID
 	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
+}
+
+// openNamespace opens the network namespace of a local endpoint. That of an external service has no process.
+func (p *parts) openNamespace(e agent.Endpoint) (*netsetup.Namespace, error) {
+	if e.PID > 0 {
+		return p.Net.OpenPID(e.PID, time.Time{})
+	}
+	if path := p.Agent.NetNSPath(e.Owner); path != "" && external.IsOwner(e.Owner) {
+		return p.Net.OpenPath(path)
+	}
+	return nil, errors.New("the container has no running process")
 }

@@ -557,7 +557,12 @@ type TraceSideRequest struct {
 	// The TCP port of the end that answers; 0: all traffic.
 	Port uint32 `protobuf:"varint,7,opt,name=port,proto3" json:"port,omitempty"`
 	// Only for Probe: connect from the local end to the port of the remote end, instead of sending echo requests.
-	Connect       bool `protobuf:"varint,8,opt,name=connect,proto3" json:"connect,omitempty"`
+	Connect bool `protobuf:"varint,8,opt,name=connect,proto3" json:"connect,omitempty"`
+	// Only say whether the local end's address is on a LAN of the node: with one hop if it is, and with none if not.
+	// Earlier releases answer with their whole part.
+	Lan bool `protobuf:"varint,9,opt,name=lan,proto3" json:"lan,omitempty"`
+	// Only inspect the external service that the local end is, and answer with its hops.
+	External      bool `protobuf:"varint,10,opt,name=external,proto3" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -644,6 +649,20 @@ func (x *TraceSideRequest) GetPort() uint32 {
 func (x *TraceSideRequest) GetConnect() bool {
 	if x != nil {
 		return x.Connect
+	}
+	return false
+}
+
+func (x *TraceSideRequest) GetLan() bool {
+	if x != nil {
+		return x.Lan
+	}
+	return false
+}
+
+func (x *TraceSideRequest) GetExternal() bool {
+	if x != nil {
+		return x.External
 	}
 	return false
 }
@@ -883,7 +902,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06rtt_ms\x18\x03 \x01(\x01R\x05rttMs\x12\x19\n" +
 	"\bpath_mtu\x18\x04 \x01(\x05R\apathMtu\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1a\n" +
-	"\bvanished\x18\x06 \x01(\tR\bvanished\"\x92\x02\n" +
+	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xc0\x02\n" +
 	"\x10TraceSideRequest\x12*\n" +
 	"\x05local\x18\x01 \x01(\v2\x14.stellar.v1.TraceEndR\x05local\x12,\n" +
 	"\x06remote\x18\x02 \x01(\v2\x14.stellar.v1.TraceEndR\x06remote\x12\x19\n" +
@@ -893,7 +912,10 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\tanswering\x18\x05 \x01(\bR\tanswering\x12\x1c\n" +
 	"\thandshake\x18\x06 \x01(\bR\thandshake\x12\x12\n" +
 	"\x04port\x18\a \x01(\rR\x04port\x12\x18\n" +
-	"\aconnect\x18\b \x01(\bR\aconnect\"\x8b\x03\n" +
+	"\aconnect\x18\b \x01(\bR\aconnect\x12\x10\n" +
+	"\x03lan\x18\t \x01(\bR\x03lan\x12\x1a\n" +
+	"\bexternal\x18\n" +
+	" \x01(\bR\bexternal\"\x8b\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +

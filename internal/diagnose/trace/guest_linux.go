@@ -36,7 +36,9 @@ func (k *collector) guest(ctx context.Context) (*Guest, error) {
 			g.Hop = there.neigh(g.Link.Name, g.HopAddr)
 		}
 	}
-	g.Filters = filters(ctx, k.p.NS, k.f.IPv6)
+	if !IsExternal(k.f.Local) { // An external service's rules are Stellar's own, and have a hop of their own.
+		g.Filters = filters(ctx, k.p.NS, k.f.IPv6)
+	}
 	g.TC = trafficControl(ctx, k.p.NS, k.f.IPv6)[g.Link.Name]
 	return g, nil
 }

@@ -17,6 +17,7 @@ type exception struct {
 	arp      bool
 	protocol string
 	port     uint16
+	lastPort uint16 // the end of a range that begins at port, or 0
 	// hostPorts matches the connection's original destination port, which is the published port on the host.
 	hostPorts PortRange
 	// established limits the rule to the conntrack states ESTABLISHED and RELATED. The rule then accepts replies, but
@@ -42,7 +43,7 @@ type link struct {
 func exceptions(h Hook, p Packet) []exception {
 	e := exception{
 		in: p.link(p.In), out: p.link(p.Out), src: p.scope(p.Src), dst: p.scope(p.Dst),
-		protocol: p.Protocol, port: p.Port, established: p.Established && h.Family == "ip",
+		protocol: p.Protocol, port: p.Port, lastPort: p.LastPort, established: p.Established && h.Family == "ip",
 	}
 	if p.AnyDestination {
 		e.dst = nil
@@ -160,7 +161,7 @@ func (e exception) nft() string {
 	}
 	w.add(len(e.src) > 0, "%s saddr %s", family, nftSetOf(e.src))
 	w.add(len(e.dst) > 0, "%s daddr %s", family, nftSetOf(e.dst))
-	w.add(e.port != 0, "%s dport %d", e.protocol, e.port)
+	w.add(e.port != 0, "%s dport %s", e.protocol, e.translatedPorts().format("-"))
 	w.add(e.established, "ct state established,related")
 	return append(w, "accept").String()
 }
@@ -183,13 +184,16 @@ func (e exception) iptables() string {
 	w.add(e.out.name != "", "-o %s", e.out.pattern())
 	w.add(len(e.src) > 0, "-s %s", strings.Join(addresses(e.src), ","))
 	w.add(len(e.dst) > 0, "-d %s", strings.Join(addresses(e.dst), ","))
-	w.add(e.port != 0, "-p %s --dport %d", e.protocol, e.port)
+	w.add(e.port != 0, "-p %s --dport %s", e.protocol, e.translatedPorts().format(":"))
 	w.add(e.established, "-m conntrack --ctstate ESTABLISHED,RELATED")
 	return append(w, "-j ACCEPT").String()
 }
 
 // translatedPorts returns the destination ports that the packets have in the forward hook.
 func (e exception) translatedPorts() PortRange {
+	if e.lastPort != 0 {
+		return PortRange{First: e.port, Last: e.lastPort}
+	}
 	return PortRange{First: e.port, Last: e.port + max(e.hostPorts.Last, e.hostPorts.First) - e.hostPorts.First}
 }
 

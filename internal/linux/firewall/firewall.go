@@ -41,6 +41,8 @@ type Packet struct {
 	// protocols.
 	Protocol string
 	Port     uint16
+	// LastPort makes a command that mends a firewall open all ports from Port to LastPort. It may be 0.
+	LastPort uint16
 	// DNS: it is a container's query to its node, and stands for those of all containers in Cluster, by UDP and TCP.
 	DNS bool
 	// Published: it came to a published port, so its destination has been translated.

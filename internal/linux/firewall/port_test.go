@@ -35,3 +35,17 @@ func TestForwardedPortRules(t *testing.T) {
 		}
 	}
 }
+
+func TestFixOpensAPortRange(t *testing.T) {
+	t.Parallel()
+	packet := Packet{In: "veth1", Src: netip.MustParseAddr("10.79.0.5"), Dst: netip.MustParseAddr("169.254.1.1"), Protocol: "udp", Port: 8000, LastPort: 8010}
+	for chains, want := range map[string]string{
+		":INPUT DROP [0:0]\n":                          "iptables-nft -A INPUT -s 10.79.0.5 -d 169.254.1.1 -p udp --dport 8000:8010 -j ACCEPT",
+		":INPUT DROP [0:0]\n:ufw-user-input - [0:0]\n": "ufw allow from 10.79.0.5 to 169.254.1.1 port 8000:8010 proto udp",
+	} {
+		rules := ParseIptables("iptables-nft", "*filter\n"+chains+"COMMIT\n")
+		if got := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{packet}); got != want {
+			t.Errorf("got the fix %q, want %q", got, want)
+		}
+	}
+}

@@ -243,7 +243,7 @@ func refuseKind(call api.DockerConnection, name string, h host) error {
 	case isBuiltIn(name):
 		hint := "put the containers into a network that you create with docker network create, and connect that network"
 		if name == "host" {
-			hint = "other machines can reach a container in host mode through a relay container: see /usr/share/doc/stellar/forwarded-ports.md"
+			hint = "to let other machines reach a container in host mode, type `stellar service add NAME host --network NETWORK --port PORTS`"
 		}
 		return api.Errorf(api.CodeInvalid, "Docker's built-in network %s cannot be connected", name).WithHint(hint)
 	case name == "" || len(name) > maxNameLength:

@@ -21,8 +21,10 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/externalcheck"
 )
 
 // probeTimeout lets a probe repeat its SYN once.
@@ -73,6 +75,7 @@ func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found
 		{listens && in.query.Client.IsValid(), api.SeverityError, in.listenerAdmits},
 		{!listens, api.SeverityError, in.targetAdmits},
 		{hasContainer, api.SeverityError, in.socket},
+		{hasContainer && in.query.Probe, api.SeverityError, in.externalService},
 		{listens && in.query.Probe, api.SeverityError, in.probeTarget},
 		{listens && in.query.Probe, api.SeverityWarning, in.listenerFirewall},
 		{!listens && in.query.Probe, api.SeverityWarning, in.targetFirewall},
@@ -164,6 +167,22 @@ func (in inspection) socket(context.Context) cause.Finding {
 	}
 	return finding(cause.PortForward, "look at the container's log, and compare the port with the program's configuration",
 		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())
+}
+
+// externalService follows the port to the device or the program of the host, if its target is an external service.
+func (in inspection) externalService(ctx context.Context) cause.Finding {
+	r := in.route
+	name, isExternal := externalName(r.Container.Owner)
+	s, exists := in.External.Lookup(name)
+	if !isExternal || !exists {
+		return cause.Finding{}
+	}
+	ports := external.PortRange{Protocol: r.Protocol, First: r.TargetPort, Last: r.TargetPort + uint16(forwards.Range(r.PortForward).Count) - 1}
+	found := externalcheck.Inspector{Parts: in.Parts, Node: in.node, Firewall: in.firewall}.Inspect(ctx, s, external.Ports{ports})
+	if len(found) == 0 {
+		return cause.Finding{}
+	}
+	return found[0]
 }
 
 // portConflict returns a finding if a program, container or NAT rule also uses the forwarded host port. The port was

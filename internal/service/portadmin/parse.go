@@ -43,7 +43,7 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 		return invalid("invalid target %.80q: type NAME or NAME:PORT", target)
 	}
 	if _, err := netip.ParseAddr(f.Target); err == nil {
-		return f, api.Errorf(api.CodeInvalid, "the target %s is an address: type the name of a container or a service", f.Target).WithHint(hintRelay)
+		return f, api.Errorf(api.CodeInvalid, "the target %s is an address: type the name of a container or a service", f.Target).WithHint(hintExternal)
 	}
 	if strings.Contains(listen+targetPorts+protocol+targetProtocol, ",") {
 		return invalid("add one port or range at a time")

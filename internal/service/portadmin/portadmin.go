@@ -73,7 +73,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return Describe(f), err
 	}
 	if s.DryRun {
-		return b.withNamesakes(p, Describe(f), exists), nil
+		return b.withWarnings(p, Describe(f), exists), nil
 	}
 	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
 	if err := p.Propose(ctx, add); err != nil {
@@ -83,7 +83,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if exists && s.AllowFrom != "" {
 		noteUnconfirmedList(out)
 	}
-	return b.withNamesakes(p, out, true), nil
+	return b.withWarnings(p, out, true), nil
 }
 
 // awaitAnswer probes a port that was just added until it answers or settleTime has passed, and returns its status.

@@ -1,18 +1,23 @@
 package portadmin
 
 import (
+	"fmt"
 	"slices"
-	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/ipam"
 	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/ipam"
 )
 
-// hintRelay is shown when a user tries to forward a port to a target outside the cluster's networks. It suggests a
-// container that proxies the connections, and points to a guide that is installed with Stellar's package.
-const hintRelay = "a program of a host, a container in host mode or a LAN device needs a relay container: " +
-	"see \"A host or a LAN device\" in /usr/share/doc/stellar/forwarded-ports.md"
+// hintExternal is shown when a user tries to forward a port to a target outside the cluster's networks.
+const hintExternal = "a LAN device, a program of a host or a container in host mode needs a name first: " +
+	"on its node, type `stellar service add NAME ADDRESS --network NETWORK --port PORTS`, with `host` as the ADDRESS of that machine"
 
 const hintConnect = "if it runs on plain Docker, type `stellar docker connect NETWORK` on its machine"
 
@@ -20,14 +25,14 @@ const hintConnect = "if it runs on plain Docker, type `stellar docker connect NE
 // node or a DNS record, the error says so.
 func refuseUnknownTarget(s *ipam.State, hosts []zone.Host, name string) error {
 	if _, isNode := s.NodeByName(name); isNode {
-		return api.Errorf(api.CodeNotFound, "%s is a node, and no running container has that name", name).WithHint(hintRelay)
+		return api.Errorf(api.CodeNotFound, "%s is a node, and no running container has that name", name).WithHint(hintExternal)
 	}
 	if s.Setting(ipam.SettingName+name) != "" {
-		return api.Errorf(api.CodeNotFound, "%s is a record of `stellar dns set`, and no running container has that name", name).WithHint(hintRelay)
+		return api.Errorf(api.CodeNotFound, "%s is a record of `stellar dns set`, and no running container has that name", name).WithHint(hintExternal)
 	}
 	hint := hintConnect
 	if looksLikeHost := name == "localhost" || strings.Contains(name, "."); looksLikeHost {
-		hint = hintRelay
+		hint = hintExternal
 	}
 	return api.Errorf(api.CodeNotFound, "no running container is called %s in a network of the cluster", name).
 		WithHint(input.Suggest(name, targetNames(hosts), hint))
@@ -53,4 +58,36 @@ func refuseUnknownNode(s *ipam.State, name string) error {
 		}
 	}
 	return api.Errorf(api.CodeNotFound, "no node %.64q", name).WithHint(input.Suggest(name, names, "`stellar node ls` lists the nodes"))
+}
+
+// externalName returns the name of the external service that a lease's owner, written as NAMESPACE/ID, stands for.
+func externalName(owner string) (name string, isExternal bool) {
+	return strings.CutPrefix(owner, external.Namespace+"/")
+}
+
+// withWarnings sets f.Warning for a port that is being added. added says whether the port is stored.
+func (b *Backend) withWarnings(p *service.Parts, f api.PortForward, added bool) api.PortForward {
+	var hosts []zone.Host
+	p.View(func(s *ipam.State) { hosts = feeder.HostsOf(s) })
+	return withExternalWarning(b.withNamesakes(p, f, added), hosts)
+}
+
+// withExternalWarning extends f.Warning if f leads to an external service, which does not see its clients' addresses.
+func withExternalWarning(f api.PortForward, hosts []zone.Host) api.PortForward {
+	isTarget := func(h zone.Host) bool {
+		_, isExternal := externalName(h.Owner)
+		return isExternal && h.Network == f.Network && h.IsCalled(f.Target)
+	}
+	if !slices.ContainsFunc(hosts, isTarget) {
+		return f
+	}
+	message := fmt.Sprintf("%s sees a local address in place of each client's, and so takes every visitor for a neighbour", f.Target)
+	if f.Warning != nil {
+		f.Warning.Message += "; " + message
+		return f
+	}
+	fix := "in " + f.Target + ", switch off each setting that trusts local addresses; --allow-from limits the port's clients"
+	f.Warning = problem(f, f.Node, cause.Finding{Code: cause.Masquerade, Message: message, Mend: fix})
+	f.Warning.Severity = api.SeverityWarning
+	return f
 }

@@ -3,19 +3,18 @@ package portadmin
 import (
 	"errors"
 	"net/netip"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
 )
 
 // TestTargetOutsideTheNetworks checks that a port cannot be forwarded to a host or a LAN device, no matter how the user
-// specifies that target. The error must suggest a relay container, which proxies connections to the target.
+// specifies that target. The error must suggest an external service.
 func TestTargetOutsideTheNetworks(t *testing.T) {
 	t.Parallel()
 	const id = ipam.NodeID("00112233445566778899aabbccddeeff")
@@ -46,20 +45,30 @@ func TestTargetOutsideTheNetworks(t *testing.T) {
 		if err == nil {
 			_, _, err = accept(replica.View{State: s}, f, "")
 		}
-		if refusal, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(err.Error(), want) || refusal.Hint != hintRelay {
-			t.Errorf("%s: got %#v, want %q and the hint of the relay container", target, err, want)
+		if refusal, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(err.Error(), want) || refusal.Hint != hintExternal {
+			t.Errorf("%s: got %#v, want %q and the hint of an external service", target, err, want)
 		}
 	}
 }
 
-func TestRelayHintNamesASection(t *testing.T) {
+func TestExternalTargetGetsAWarning(t *testing.T) {
 	t.Parallel()
-	m := regexp.MustCompile(`"(.+)" in /usr/share/doc/stellar/(\S+)$`).FindStringSubmatch(hintRelay)
-	if m == nil {
-		t.Fatalf("the hint names no page: %s", hintRelay)
+	hosts := []zone.Host{
+		{Name: "nas", Network: "proxy", Owner: external.Namespace + "/nas"},
+		{Name: "nas", Network: "backup", Owner: "moby/1234"},
 	}
-	if page, err := os.ReadFile("../../../docs/" + m[2]); !strings.Contains(string(page), "\n## "+m[1]+"\n") {
-		t.Errorf("docs/%s has no section %q: %v", m[2], m[1], err)
+	const notice = "takes every visitor for a neighbour"
+	port := api.PortForward{Node: "server", Target: "nas", Network: "proxy"}
+	if w := withExternalWarning(port, hosts).Warning; w == nil || w.Severity != api.SeverityWarning || !strings.Contains(w.Message, notice) {
+		t.Errorf("the warning for an external service is %+v", w)
+	}
+	port.Warning = &api.CheckFinding{Message: "namesakes"}
+	if w := withExternalWarning(port, hosts).Warning; !strings.HasPrefix(w.Message, "namesakes; ") || !strings.Contains(w.Message, notice) {
+		t.Errorf("together with another warning, the message is %q", w.Message)
+	}
+	port.Network, port.Warning = "backup", nil
+	if w := withExternalWarning(port, hosts).Warning; w != nil {
+		t.Errorf("a container of the same name gets the warning %+v", w)
 	}
 }
 
@@ -70,7 +79,7 @@ func TestUnknownTargetGetsOneHint(t *testing.T) {
 		"photo":        "did you mean photos?",
 		"photos.porxy": "did you mean photos.proxy?",
 		"wiki":         hintConnect,
-		"printer.lan":  hintRelay,
+		"printer.lan":  hintExternal,
 	} {
 		_, _, err := findNetwork(ipam.New(), hosts, typed, "")
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Hint != want {
