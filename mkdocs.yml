@@ -19,7 +19,9 @@ nav:
       - Split a project with git and profiles: guides/git.md
       - One proxy for all projects: proxy.md
       - Route by Traefik's labels: guides/traefik.md
+      - Move Traefik to the server: guides/move-traefik.md
       - Forward a port: forwarded-ports.md
+      - Reach a NAS or a program of the host: external-services.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md
       - Back up, replace or move the server: guides/replace-server.md

@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestGuidesForMoreProjects types the guides for the shared proxy, with the real Caddy, and for forwarded ports, with the
-// real socat. Its reader has typed `docker compose up -d` on the server before the tutorial said so.
+// TestGuidesForMoreProjects types the guides for the shared proxy, with the real Caddy, and for forwarded ports.
+// Its reader has typed `docker compose up -d` on the server before the tutorial said so.
 // At the end the proxy runs without Stellar.
 func TestGuidesForMoreProjects(t *testing.T) {
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	r.awaitSite(server, "blog", regexp.MustCompile(`^app db [0-9a-f]{32}$`).MatchString)
 
 	r.forwardPorts(server, home)
-	r.relayPorts(t, server, home)
+	r.forwardToDevice(t, server, home)
 
 	server.saveProject("wiki", wiki.script)
 	server.enter(startWiki)
@@ -127,24 +127,14 @@ func (r *guideReader) forwardPorts(server, home *terminal) {
 	typeSteps(home.t, steps[last:], terminals)
 }
 
-// relayPorts types the recipe for relay containers, and reaches a container in host mode and a LAN device from the internet.
-func (r *guideReader) relayPorts(t *testing.T, server, home *terminal) {
-	steps := readSection(t, "forwarded-ports.md", "A host or a LAN device")
-	home.daemon.load(imageWith(t, "docker.io/alpine/socat:latest", "socat"),
-		scriptImage(t, "docker.io/library/hass:latest", "echo hass >/tmp/index.html; exec httpd -f -p 0.0.0.0:8123 -h /tmp"))
-	home.docker("run", "-d", "--name", "hass", "--network", "host", "hass")
-	device := r.newMachine(nodeOptions{}).atSite(r.site, 50)
-	device.background(device.host, probe, "respond", "device", "5001", "3074")
-	server.refuses(4, "no running container", "port", "add", "8123", "hass")
-	server.refuses(4, "relay container", "port", "add", "8123", home.name)
-
-	home.saveProject("relay", steps[0].script)
-	typeSteps(t, steps[1:], map[string][]*terminal{"on the server": {server}, "at home": {home}})
-	server.serves(r.lan.Outside, "192.0.2.1:8123", "hass")
+// forwardToDevice types the recipe for a LAN device, and reaches the device from the internet.
+func (r *guideReader) forwardToDevice(t *testing.T, server, home *terminal) {
+	server.background(r.site.newDevice(50), probe, "respond", "device", "5001", "3074")
+	server.refuses(4, "stellar service add", "port", "add", "8123", home.name)
+	typeSteps(t, readSection(t, "forwarded-ports.md", "A host or a LAN device"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	client := r.newVisitor(77)
-	client.address = "192.168.1.12" // the device sees the host of the relay container
+	client.address = "192.168.1.12" // The device sees the address of its node.
 	client.gets("tcp", "192.0.2.1:5001", "device 5001")
 	client.gets("udp", "192.0.2.1:3074", "device 3074")
-
-	home.enter(tutorialStep{script: "sudo stellar compose down\nsudo docker rm -f hass\ncd ~/code\n"})
+	home.cli("service", "rm", "nas", "--yes")
 }

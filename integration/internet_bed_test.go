@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
@@ -193,7 +194,8 @@ func (m *machine) powerOff() {
 		ip route flush proto 147; ip rule flush protocol 147; ip -4 address flush dev lo; ip address add 127.0.0.1/8 dev lo
 		ip -6 route flush proto 147 table all; ip -6 rule flush protocol 147; ip -6 address flush dev lo scope global
 		nft flush ruleset; ss -tK; conntrack -F; true`)
-	if err := os.RemoveAll(filepath.Join(m.dir, "run")); err != nil {
+	run := filepath.Join(m.dir, "run")
+	if err := errors.Join(external.Mounts(run).Clean(), os.RemoveAll(run)); err != nil {
 		m.t.Fatal(err)
 	}
 }
