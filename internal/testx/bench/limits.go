@@ -115,6 +115,8 @@ var targets = []target{
 		[]string{"Forward: CPU time for a gigabyte, forwarded port / HAProxy"}, Limit{Floor: 1.25, Goal: 1, Less: true}},
 	{"CPU time for a connection through a forwarded port / HAProxy",
 		[]string{"Forward: CPU time for a connection, forwarded port / HAProxy"}, Limit{Floor: 1.25, Goal: 1, Less: true}},
+	{"TCP to an external service / a container of the same node",
+		[]string{"External: TCP, LAN device / container", "External: TCP, program of the host / container"}, Limit{Goal: 0.9}},
 	{"time of an attach with IPv6 / IPv4 alone",
 		inBothModes("IPv6: attach with IPv6 / with IPv4 alone, mode "), Limit{Floor: 1.6, Goal: 1.4, Less: true}},
 	{"TCP to a published port by IPv6 / IPv4", inBothModes("IPv6: published port, IPv6 / IPv4, mode "), Limit{Floor: 0.7, Goal: 0.95}},
