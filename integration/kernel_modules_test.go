@@ -73,7 +73,7 @@ func unloadModule(name string) error {
 	return errors.Join(err, unix.DeleteModule(name, unix.O_NONBLOCK))
 }
 
-var modprobeCommand = regexp.MustCompile("`modprobe (\\w+)`")
+var modprobeCommand = regexp.MustCompile("`(?:sudo )?modprobe (\\w+)`")
 
 // checkNamesModules expects `stellar check` to ask for exactly these modules.
 func (n *node) checkNamesModules(want ...string) {

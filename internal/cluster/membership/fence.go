@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/raftstore/holder"
 )
 
@@ -154,5 +153,5 @@ func (n *Self) fenceHint(err error) string {
 		}
 		return fmt.Sprintf("rejoin refused: %v", why)
 	}
-	return "this node rejoins automatically when it reaches the new leader; if you recovered two nodes, recover the one that you want to keep again, or reset this one: " + hint.AsRoot("stellar agent reset").Quoted()
+	return "this node rejoins automatically when it reaches the new leader; if you recovered two nodes, recover the one that you want to keep again, or reset this one: " + resetCommand.Quoted()
 }

@@ -111,8 +111,8 @@ func readIdentity(dir string) (id Identity, known bool, err error) {
 	}
 	machine, err := machineHash()
 	if err == nil && id.Machine != "" && machine != "" && id.Machine != machine {
-		err = fmt.Errorf("%w: %s was created for node %s (%s); on a cloned machine: stellar agent reset; if this is the original machine and only its /etc/machine-id has changed: stellar agent same-machine",
-			ErrForeignMachine, dir, id.Name, id.ID.Short())
+		err = fmt.Errorf("%w: %s was created for node %s (%s); on a cloned machine: %s; if this is the original machine and only its /etc/machine-id has changed: %s",
+			ErrForeignMachine, dir, id.Name, id.ID.Short(), resetCommand, hint.AsRoot("stellar agent same-machine"))
 	}
 	return id, true, err
 }
@@ -125,7 +125,7 @@ func parseIdentity(dir string) (id Identity, err error) {
 		return id, fmt.Errorf("read node identity: %w", err)
 	}
 	if err != nil || !id.ID.Valid() || id.Name == "" {
-		return id, fmt.Errorf("node identity in %s is damaged: restore the file, or start as a new node: stellar agent reset", path)
+		return id, fmt.Errorf("node identity in %s is damaged: restore the file, or start as a new node: %s", path, resetCommand)
 	}
 	return id, nil
 }

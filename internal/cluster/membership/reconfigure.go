@@ -51,7 +51,7 @@ func wasRemoved(dir string) bool {
 func renameHint(dir, name, newName string) string {
 	leave := "`stellar cluster leave`"
 	if _, err := os.Lstat(filepath.Join(dir, routerFile)); !errors.Is(err, fs.ErrNotExist) {
-		leave = fmt.Sprintf("on a server: `stellar node rm %s`; here: %s", name, hint.AsRoot("stellar agent reset").Quoted())
+		leave = fmt.Sprintf("on a server: `stellar node rm %s`; here: %s", name, resetCommand.Quoted())
 	}
 	return fmt.Sprintf("to join again as %s: %s, then %s, then `stellar cluster join --ssh USER@SERVER`, or `stellar cluster init` if this was the only member",
 		newName, leave, hint.SetConfig("node-name", newName).Quoted())
@@ -74,10 +74,10 @@ func checkNoStore(dir string, member bool) error {
 	if has, _ := raftstore.Initialized(filepath.Join(dir, "raft")); !has {
 		return nil
 	}
-	steps := "stellar agent reset"
+	steps := resetCommand
 	if member {
-		steps = "stellar cluster leave && " + steps
+		steps = leaveAndReset
 	}
 	return api.Errorf(api.CodeConflict, "%s belongs to a node with containers, which cannot become a router", dir).
-		WithHint("first: `" + steps + "`, then repeat the command")
+		WithHint("first: " + steps.Quoted() + ", then repeat the command")
 }

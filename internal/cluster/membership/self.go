@@ -57,10 +57,15 @@ type Options struct {
 	TuneStore func(*raftstore.Config)
 }
 
+var (
+	resetCommand  = hint.AsRoot("stellar agent reset")
+	leaveAndReset = hint.Run("stellar cluster leave").Then(resetCommand)
+)
+
 // ResetHint tells the operator how to disconnect running containers from their old cluster. It is shown when their
 // addresses block an operation, such as joining another cluster.
 func ResetHint() string {
-	return "disconnect them with " + hint.AsRoot("stellar agent reset").Quoted() + ": they keep running, and get new addresses in the next cluster"
+	return "disconnect them with " + resetCommand.Quoted() + ": they keep running, and get new addresses in the next cluster"
 }
 
 // Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
@@ -248,7 +253,8 @@ func (n *Self) loadRouter(member bool) (joined bool, err error) {
 	}
 	configured := n.opts.Config.Role == config.RoleRouter
 	if configured && member {
-		return false, fmt.Errorf("%s belongs to a node with containers, which cannot become a router (--router, or role in the configuration): without that setting, type `stellar cluster leave && stellar agent reset` first", n.opts.Config.DataDir)
+		return false, fmt.Errorf("%s belongs to a node with containers, which cannot become a router (--router, or role in the configuration): without that setting, first: %s",
+			n.opts.Config.DataDir, leaveAndReset.Quoted())
 	}
 	n.router = configured || joined
 	return joined, nil

@@ -51,7 +51,8 @@ func (l *Local) canLead() error {
 	follows, err := raftstore.Follows(l.self.RaftDir())
 	if follows && err == nil {
 		return api.Errorf(api.CodeConflict, "node %s follows a server and has no Raft log to recover", l.self.Identity().Name).
-			WithHint("recover a voting server instead, and this node rejoins automatically; if no server is left, restore one on a fresh machine: stellar cluster restore FILE")
+			WithHint("recover a voting server instead, and this node rejoins automatically; if no server is left, restore one " +
+				hint.AsRoot("stellar cluster restore FILE").On("a fresh machine").String())
 	}
 	if err != nil {
 		return recoverError(err)
@@ -101,7 +102,7 @@ func recoverError(err error) error {
 	case errors.Is(err, raftstore.ErrForeign), errors.Is(err, raftstore.ErrVersion), errors.Is(err, raftstore.ErrRefused):
 		return api.Errorf(api.CodeConflict, "%w", err)
 	case errors.Is(err, raftstore.ErrCorrupt):
-		return api.Errorf(api.CodeUnhealthy, "%w", err).WithHint("recover another survivor, or restore a backup: stellar cluster restore FILE")
+		return api.Errorf(api.CodeUnhealthy, "%w", err).WithHint("recover another survivor, or restore a backup: " + hint.AsRoot("stellar cluster restore FILE").String())
 	}
 	return fmt.Errorf("recover: %w", err)
 }

@@ -15,7 +15,7 @@ func TestMessagesAndRemedies(t *testing.T) {
 		{arp.Error(), "the kernel lacks CONFIG_NF_TABLES_ARP,"},
 		{bpf.Error(), "the kernel refuses BPF,"},
 		{Remedy(false, socket), "`modprobe nft_socket`"},
-		{Remedy(true, socket, veth), "on this container's host: `modprobe -a nft_socket veth`"},
+		{Remedy(true, socket, veth), "on this container's host: as root, `modprobe -a nft_socket veth`"},
 		{Remedy(false, veth, arp), "boot a kernel with CONFIG_NF_TABLES_ARP; then `modprobe veth`"},
 		{Remedy(false, bpf), "allow BPF in the agent's"},
 		{Remedy(true, bpf), "on this container's host: allow BPF in the container's"},

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // OnHost is the prefix of a suggested fix that must be run on the container's host, which owns the kernel.
@@ -34,7 +36,7 @@ func Remedy(inContainer bool, missing ...Missing) string {
 		steps = append(steps, fmt.Sprintf("allow %s in %s", strings.Join(refused, " and "), policy))
 	}
 	if len(modules) > 0 {
-		steps = append(steps, loadModules(modules))
+		steps = append(steps, loadModules(modules, inContainer))
 	}
 	remedy := strings.Join(steps, "; then ")
 	if inContainer {
@@ -43,11 +45,16 @@ func Remedy(inContainer bool, missing ...Missing) string {
 	return remedy
 }
 
-func loadModules(names []string) string {
-	if len(names) == 1 {
-		return fmt.Sprintf("`modprobe %s`, and list it in /etc/modules-load.d/stellar.conf (if it is not found, boot a kernel that has it)", names[0])
+func loadModules(names []string, inContainer bool) string {
+	line, rest := "modprobe "+names[0], ", and list it in /etc/modules-load.d/stellar.conf (if it is not found, boot a kernel that has it)"
+	if len(names) > 1 {
+		line, rest = "modprobe -a "+strings.Join(names, " "), ", and list them in /etc/modules-load.d/stellar.conf (if one is not found, boot a kernel that has it)"
 	}
-	return fmt.Sprintf("`modprobe -a %s`, and list them in /etc/modules-load.d/stellar.conf (if one is not found, boot a kernel that has it)", strings.Join(names, " "))
+	command := hint.AsRoot(line)
+	if inContainer {
+		command = command.Elsewhere()
+	}
+	return command.Quoted() + rest
 }
 
 // InContainer reports whether this process runs in a container, such as one of LXC.
