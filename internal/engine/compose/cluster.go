@@ -40,8 +40,9 @@ type Cluster struct {
 	Keep  []string       // this node stays in these networks even after Down
 	Local *LocalServices // which services belong to which machine; set by Locate
 
-	before project.Project     // the project's state before Select changed it
-	change api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
+	before  project.Project     // the project's state before Select changed it
+	change  api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
+	pending consent             // set by Select, cleared by Approve
 	// dockerAllowFrom is the --allow-from value that a Docker project's new networks get by default. Down needs it to
 	// warn when a custom value is lost with a deleted network. The agent reports the default in its response to
 	// DownProject, so the field is empty until Leave has made that call.
@@ -61,12 +62,16 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 	if err != nil {
 		return nil, err
 	}
-	specs, err := c.projectSpecs(networks, existing)
+	requests, err := c.planRequests(networks, existing)
 	if err != nil {
 		return nil, err
 	}
+	for _, warning := range requests.warnings {
+		c.Env.Warn("%s", warning)
+	}
+	c.change.Uses = append(c.change.Uses, requests.uses...)
 	added := map[string][]string{}
-	for _, spec := range specs {
+	for _, spec := range requests.specs {
 		result, err := cl.UpProject(ctx, spec)
 		if err != nil {
 			return added, err
@@ -81,10 +86,17 @@ func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Netw
 	return added, nil
 }
 
-// projectSpecs builds the UpProject requests that put this node on the given networks. The first request covers the
+// projectRequests is the result of planRequests.
+type projectRequests struct {
+	specs    []api.ProjectSpec
+	uses     []string // the other projects whose networks this project uses
+	warnings []string
+}
+
+// planRequests builds the UpProject requests that put this node on the given networks. The first request covers the
 // project's own networks. A network of another project needs a separate request, because the node must join that
 // project to get a subnet.
-func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
+func (c *Cluster) planRequests(networks []Network, existing []api.Network) (r projectRequests, err error) {
 	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Local.project.MayShareNetworks()}
 	if c.Namespace == dockerstate.Namespace {
 		// Use nerdctl's containerd namespace even for Docker, so that machines with nerdctl can join the project. Docker's
@@ -92,38 +104,37 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 		own.Namespace = nerdctlNamespace
 		own.Docker = true
 	}
-	var shared []api.ProjectSpec
 	for _, n := range networks {
 		have, exists := NetworkNamed(existing, n.Name)
 		switch {
 		case n.Owner != "" && !exists:
 			// The network belongs to another project, but does not exist yet. Create it on that project's behalf. Claiming
 			// the network for the current project would make the other project's `up` fail.
-			c.change.Uses = append(c.change.Uses, n.Owner)
-			shared = append(shared, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
+			r.uses = append(r.uses, n.Owner)
+			r.specs = append(r.specs, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
 			continue
 		case n.External && !exists:
-			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
+			return r, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
 				WithHint(missingNetworkHint(n, existing))
 		case n.External:
 		case !exists || !n.Named || have.Project == own.Name:
 			own.Networks = append(own.Networks, n.ProjectNetwork)
 			continue
 		case n.Internal && !have.Internal:
-			return nil, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
+			return r, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
 				WithHint("give it another name in the file")
 		default:
-			c.Env.Warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
+			r.warnings = append(r.warnings, fmt.Sprintf("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name))
 		}
 		if !admits(have, c.Namespace) {
-			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.Namespace, n.Name).
+			return r, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.Namespace, n.Name).
 				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace " + strings.Join(append(have.Namespaces, c.Namespace), ",") + "`")
 		}
 		// Join the project that owns the network, so that this node gets a subnet. Skip networks with a fixed `ipam`
 		// subnet, because they cannot be divided among nodes.
 		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
 			if have.Project != own.Name {
-				c.change.Uses = append(c.change.Uses, have.Project)
+				r.uses = append(r.uses, have.Project)
 			}
 			// Join allows this node to share the network with other machines that run its owner, have.Project. The
 			// compose file may have picked the same network name by accident, so set Join only if sharing is clearly
@@ -131,16 +142,16 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 			//   - The user passed --join.
 			//   - The compose file declares the network as `external`.
 			//   - The current project has used the owner's networks before.
-			shared = append(shared, api.ProjectSpec{
+			r.specs = append(r.specs, api.ProjectSpec{
 				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Local.own.Uses, have.Project),
 				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}}, Docker: own.Docker,
 			})
 		}
 	}
-	if len(own.Networks) == 0 {
-		return shared, nil
+	if len(own.Networks) > 0 {
+		r.specs = slices.Insert(r.specs, 0, own)
 	}
-	return append([]api.ProjectSpec{own}, shared...), nil
+	return r, nil
 }
 
 // missingNetworkHint returns the hint for an external network that the cluster does not have.

@@ -109,8 +109,8 @@ func IsAlone(networks []api.Network) bool {
 }
 
 // Select returns the services that a command such as `up` starts on this machine. It tells the user where the other
-// services are, and warns of settings that do not work across machines. On a terminal, it may ask for confirmation (see
-// announce).
+// services are, and warns of settings that do not work across machines. It asks and changes nothing; the caller must
+// call Approve before Create or Record.
 func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
 	s := c.Local
 	if c.maySplit(ctx, cl) {
@@ -134,55 +134,14 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 		source.Docker = nil
 	}
 	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
-	if err := c.announce(d, hazards, source.Hazards); err != nil {
-		return nil, err
-	}
+	c.announce(d, hazards, source.Hazards)
 	isAccepted := func(hazard string) bool {
 		return slices.ContainsFunc(union(source.Hazards, hazards), sameProblem(hazard))
 	}
 	source.Storage, source.Hazards = s.storage(), filter(s.Hazards(), isAccepted)
 	d.change.Source, s.own.Source = &source, &source
 	c.change = d.change
-	return d.services, c.acceptExisting(ctx, cl, d.copies)
-}
-
-// announce prints the notes and warnings in d, followed by the hazards. A hazard is a warning about a setting that does
-// not work across machines. The user is asked to confirm in two cases:
-//   - The command would start a second copy of a service with a volume.
-//   - A hazard is not yet in `accepted`.
-func (c *Cluster) announce(d decision, hazards, accepted []string) error {
-	for _, note := range d.notes {
-		c.Env.Say("%s", note)
-	}
-	for _, warning := range slices.Concat(d.warnings, hazards) {
-		c.Env.Warn("%s", warning)
-	}
-	isNew := func(hazard string) bool { return !slices.ContainsFunc(accepted, sameProblem(hazard)) }
-	switch {
-	case c.Line.Switch("dry-run"):
-	case len(d.copies) > 0:
-		return c.Env.Confirm("start a second copy of " + strings.Join(d.copies, ", "))
-	case slices.ContainsFunc(hazards, isNew):
-		return c.Env.Confirm("run " + cmp.Or(strings.Join(d.services, ", "), "the project") + " on this machine")
-	}
-	return nil
-}
-
-// acceptExisting calls c.Record early if the user has chosen to keep local copies of other machines' services. copies
-// lists these services, whose data is on another machine. Each must already have a local container, or nothing is
-// recorded.
-//
-// Normally c.Record runs after steps that may need a Raft leader. Calling it first saves the user's choice even if the
-// cluster has no leader.
-func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
-	if len(copies) == 0 || c.Local.project.MarksJoin() || c.Line.Switch("dry-run") {
-		return nil
-	}
-	existing, err := c.Services(ctx)
-	if err != nil || len(without(copies, existing)) > 0 {
-		return err
-	}
-	return c.Record(ctx, cl)
+	return d.services, nil
 }
 
 // Source returns what this machine has recorded about the project's files.

@@ -12,13 +12,12 @@ import (
 	"stellar.io/stellar/internal/engine/runline"
 )
 
-// approve shows the user the effects of a plan. `recreated` lists the containers whose labels change. On a terminal,
-// approve asks one question if any of the following would happen:
+// announce shows the user the effects of a plan. `recreated` lists the containers whose labels change. The result lists
+// the actions that the user must confirm. It is empty unless one of the following would happen:
 //   - A container restarts or is recreated.
 //   - A firewall rule or a setting refers to the old addresses, and breaks.
 //   - A network's discovery shows more containers.
-func (c *Compose) approve(j *joining, recreated []string, exposure engine.Exposure) error {
-	var actions []string
+func (c *Compose) announce(j *joining, recreated []string, exposure engine.Exposure) (actions []string) {
 	if restarts := c.sayRestarts(j); len(restarts) > 0 {
 		actions = append(actions, "restart "+containerNames(restarts))
 	}
@@ -33,11 +32,7 @@ func (c *Compose) approve(j *joining, recreated []string, exposure engine.Exposu
 			c.env.Say("Network %s would be connected in place, because %s.", n.Name, j.causes[n.Name])
 		}
 	}
-	actions = append(actions, exposure.Announce(c.env)...)
-	if c.line.Switch("dry-run") {
-		return nil
-	}
-	return c.env.ConfirmAll(actions)
+	return append(actions, exposure.Announce(c.env)...)
 }
 
 // exposure returns the containers that the plan would newly reveal to reverse proxies through discovery. It considers

@@ -56,7 +56,8 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 		return err
 	}
 	unlabelled := c.droppingOldLabels(services, j.unconnectable)
-	if err := c.approve(j, c.sayRecreations(ctx, services, unlabelled), exposure); err != nil {
+	actions := c.announce(j, c.sayRecreations(ctx, services, unlabelled), exposure)
+	if err := c.cluster.Approve(ctx, cl, j.networks, actions); err != nil {
 		return err
 	}
 	if c.line.Switch("dry-run") {

@@ -53,6 +53,26 @@ func (a joiningAgent) ConnectDocker(_ context.Context, call api.DockerConnection
 	return api.DockerConnectionResult{Networks: []api.DockerConnectionOutcome{{DockerNetwork: n, Changed: true}}}, a.refusal
 }
 
+func (a joiningAgent) CheckProjects(context.Context, []api.ProjectSpec) error {
+	return a.clusterRefusal
+}
+
+func (a joiningAgent) Placements(context.Context) ([]api.Placement, error) {
+	if !a.hasDataElsewhere {
+		return nil, nil
+	}
+	all := splitShop()
+	all[1].Services, all[1].Volumes = []string{"app"}, []string{"app"}
+	return all, nil
+}
+
+func (a joiningAgent) ChangePlacement(context.Context, api.PlacementChange) error {
+	if a.hasDataElsewhere {
+		a.changes <- "record "
+	}
+	return nil
+}
+
 func (a joiningAgent) ListDocker(context.Context, string) ([]api.DockerNetwork, error) {
 	return []api.DockerNetwork{{Name: "shop_default", State: cmp.Or(a.state, api.DockerPlain)}}, nil
 }
@@ -67,6 +87,8 @@ type joinCase struct {
 	others           []api.DockerContainer
 	hasOldLabels     bool
 	hasUncertainMAC  bool
+	hasDataElsewhere bool  // The project is split, and app has its data on the other machine.
+	clusterRefusal   error // the cluster's answer to a request for the project's networks
 	refusal, answer  error // the agent's answer to a connection, and the user's answer to a question
 
 	changes, question, message string
@@ -178,6 +200,31 @@ func TestJoinNetworks(t *testing.T) {
 		"labels, refusal":           {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
 		"user's labels": {
 			network: subnet, service: "labels: {stellar.io/network: shop-default, stellar.io/aliases.shop-default: api}", hasOldLabels: true, changes: "connect",
+		},
+	} {
+		t.Run(name, tt.run)
+	}
+}
+
+// TestRefusalPrecedesQuestion checks that `up` asks one question, and only if it will not refuse anyway.
+func TestRefusalPrecedesQuestion(t *testing.T) {
+	const secondCopy = "start a second copy of app"
+	needsJoin := api.Errorf(api.CodeConflict, "add --join")
+	for name, tt := range map[string]joinCase{
+		"restart, refused by the cluster": {clusterRefusal: needsJoin, message: "add --join"},
+		"copy, refused by the cluster":    {args: "up app", hasDataElsewhere: true, clusterRefusal: needsJoin, message: "add --join"},
+		"copy, refused conversion": {
+			args: "up app", hasDataElsewhere: true, managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`,
+			message: "nothing was changed",
+		},
+		"copy and restart, declined": {
+			args: "up app", hasDataElsewhere: true, answer: errors.New("no"), question: secondCopy + ", and restart shop-app-1", message: "error: no",
+		},
+		"copy without a network, declined": {
+			args: "up app", hasDataElsewhere: true, service: "network_mode: none", answer: errors.New("no"), question: secondCopy, message: "error: no",
+		},
+		"copy and restart, accepted": {
+			args: "up app", hasDataElsewhere: true, question: secondCopy + ", and restart shop-app-1", changes: "record convert",
 		},
 	} {
 		t.Run(name, tt.run)

@@ -47,6 +47,10 @@ func (c *Compose) up(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
+	// Without the agent, prepare has ended before its question.
+	if err := c.cluster.Approve(ctx, cl, nil, nil); err != nil {
+		return err
+	}
 	if err := c.findManaged(ctx); err != nil {
 		return err
 	}

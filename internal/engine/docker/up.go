@@ -45,11 +45,11 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	call, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	status, err := cl.Status(call)
-	skipsRecord := err != nil || c.line.Switch("dry-run")
-	if len(need.Networks) == 0 && skipsRecord {
-		return nil
-	}
 	if len(need.Networks) == 0 {
+		skipsRecord := err != nil || c.line.Switch("dry-run")
+		if err := c.cluster.Approve(ctx, cl, nil, nil); err != nil || skipsRecord {
+			return err
+		}
 		return c.cluster.Record(ctx, cl)
 	}
 	if err == nil {

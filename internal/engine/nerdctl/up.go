@@ -31,6 +31,9 @@ func (c *Compose) up(ctx context.Context) error {
 		return err
 	}
 	if len(d.services) == 0 && c.cluster.Local.Split() {
+		if err := c.cluster.Approve(ctx, cl, nil, nil); err != nil {
+			return err
+		}
 		return errors.Join(c.cluster.Record(ctx, cl), c.cluster.UpWithoutServices(ctx, cl))
 	}
 	need, err := c.plan.Select(d.services)
@@ -49,6 +52,8 @@ func (c *Compose) up(ctx context.Context) error {
 		}
 		defer d.watch.Close()
 		added, err = d.prepareNetworks(ctx, cl, need)
+	} else {
+		err = c.cluster.Approve(ctx, cl, nil, nil)
 	}
 	if err == nil {
 		err = c.cluster.Record(ctx, cl)
@@ -119,7 +124,11 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	if err := errors.Join(d.env.CheckMappings(ctx, need.Mappings, d.env.Warn), d.checkPorts(ctx, cl, need.Ports)); err != nil {
 		return nil, err
 	}
-	if err := d.approveExposure(ctx, cl); err != nil {
+	actions, err := d.announceExposure(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.cluster.Approve(ctx, cl, need.Networks, actions); err != nil {
 		return nil, err
 	}
 	added, err := d.cluster.Create(ctx, cl, need.Networks)
@@ -131,17 +140,18 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	return added, err
 }
 
-// approveExposure announces the containers that the deployment adds to discovery. On a terminal, it asks for confirmation.
-func (d *deployment) approveExposure(ctx context.Context, cl *client.Client) error {
+// announceExposure announces the containers that the deployment adds to discovery. It returns the actions that the user
+// must confirm.
+func (d *deployment) announceExposure(ctx context.Context, cl *client.Client) (actions []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	existing, _, err := cl.Networks(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	exposure := d.plan.Exposure(d.services, d.scale, existing)
 	exposure.DropListed(ctx, cl)
-	return d.env.ConfirmAll(exposure.Announce(d.env))
+	return exposure.Announce(d.env), nil
 }
 
 // start implements `compose start` and `compose restart`. It skips dependencies that have no container, because they may run
