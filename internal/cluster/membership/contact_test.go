@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/lone"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
 
@@ -161,4 +162,29 @@ func testSilentNodePicksNothing(t *testing.T) {
 	if err := bind("new"); err != nil {
 		t.Errorf("after contact: %v", err)
 	}
+}
+
+// TestLeaderlessPromisesNoAddressesPastLimit checks the text that `status` and `check` show without a leader.
+func TestLeaderlessPromisesNoAddressesPastLimit(t *testing.T) {
+	lone.Simulate(t, testLeaderlessPromisesNoAddressesPastLimit)
+}
+
+func testLeaderlessPromisesNoAddressesPastLimit(t *testing.T) {
+	n, m := loneNode(t), newMachine(t)
+	n.contact = m.open()
+	p, _ := runStore(t, n)
+	withHolder(t, p)
+	want := func(when, text string) {
+		t.Helper()
+		if got := p.Undecided(p.Voters()); !strings.Contains(got, text) {
+			t.Errorf("%s: %q, want %q in it", when, got, text)
+		}
+	}
+	want("within the limit", "containers still get their networks")
+	m.pass(13 * time.Hour)
+	want("past the limit", "new containers get no address")
+	p.NoteLeaderContact()
+	want("after a contact", "containers still get their networks")
+	lone.Propose(t, p.Store, ipam.DrainNode{Node: n.id.ID, Drain: true})
+	want("on a drained node", "new containers get no address")
 }

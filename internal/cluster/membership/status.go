@@ -51,8 +51,20 @@ func (n *Member) checkRaft(add AddCheck) {
 // leaderless says what goes on without a leader, and who could become one.
 func (n *Member) leaderless() string {
 	voters := n.Voters()
-	return fmt.Sprintf("no leader answers: containers still get their networks, but membership changes wait; quorum needs %d of the voters %s (stellar raft peers)",
-		len(voters)/2+1, strings.Join(voters, ", "))
+	effect := "containers still get their networks, but membership changes wait"
+	if !n.allocates() {
+		effect = "new containers get no address, and membership changes wait"
+	}
+	return fmt.Sprintf("no leader answers: %s; quorum needs %d of the voters %s (stellar raft peers)", effect, len(voters)/2+1, strings.Join(voters, ", "))
+}
+
+// allocates reports whether this node may give out addresses, and can record them in its journal.
+func (n *Member) allocates() bool {
+	if n.Barred() != nil || n.Holder == nil {
+		return false
+	}
+	_, err := n.Holder.Status()
+	return !holder.Unwritable(err) && !errors.Is(err, holder.ErrFenced)
 }
 
 // leaderHint says where this node dials the other voters, and what helps if they do not answer.

@@ -132,7 +132,7 @@ func (j *judgement) agent() {
 		switch {
 		case badDisk && storeFails && (c.Name == statusStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
 		case c.Name == api.CheckLeader && c.State != api.OK:
-			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes; containers still get addresses from this node's subnet", j.f.leaderMend())
+			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes", j.f.leaderMend())
 		case c.Name == "addresses" && c.State == api.Err:
 			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leaked addresses")
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
