@@ -81,7 +81,13 @@ func TestOpenRC(t *testing.T) {
 		}
 	}
 
-	sh("/usr/lib/stellar/setup uninstall; test ! -e /etc/init.d/stellar; test ! -L /etc/runlevels/default/stellar")
+	t.Log("the agent starts before a Docker in the runlevel boot, and does not wait for the containerd of a later runlevel")
+	sh("mkdir -p /etc/runlevels/boot; rc-update add docker boot; rc-service --nodeps stellar restart 2>&1 | grep 'rc-update add stellar boot'")
+	sh(install("v0.2.0") + "; for s in docker stellar containerd; do rc-service $s stop; done; rm /run/seen-by-docker")
+	sh("openrc boot; grep 'Agent: *v0' /run/seen-by-docker; if rc-service containerd status; then false; fi")
+	sh("stellar wait ready --ignore-containerd; openrc default; stellar wait ready")
+
+	sh(`/usr/lib/stellar/setup uninstall; test ! -e /etc/init.d/stellar; test -z "$(find /etc/runlevels -name stellar)"`)
 	wait.Until(t, "the agent and the DNS server end", func() error {
 		if pids := b.pidsOf(""); pids != "" {
 			return errors.New(pids)

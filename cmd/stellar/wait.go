@@ -29,7 +29,20 @@ func (a *app) waitCommand() *cobra.Command {
 			"failed and is not being restarted.",
 		a.waitEndpointCommand(), a.waitRouteCommand(),
 		a.waitStatusCommand("leader", "Wait until the cluster has a leader", "no leader", leaderNow),
-		a.waitStatusCommand("ready", "Wait until this node can attach containers", "the node is not ready", readyNow))
+		a.waitReadyCommand())
+}
+
+func (a *app) waitReadyCommand() *cobra.Command {
+	var ignoreContainerd bool
+	cmd := a.waitStatusCommand("ready", "Wait until this node can attach containers", "the node is not ready",
+		func(cl *client.Client, seen *api.StatusReport) condition {
+			if ignoreContainerd {
+				return readyExceptContainerd(cl)
+			}
+			return readyNow(cl, seen)
+		})
+	cmd.Flags().BoolVar(&ignoreContainerd, "ignore-containerd", false, "do not wait for a containerd that is not running")
+	return cmd
 }
 
 // condition looks once: nil when it is so, a notYet when to
@@ -102,6 +115,21 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 			return notYet{pending.Reason}
 		}
 		return nil
+	}
+}
+
+// readyExceptContainerd is like readyNow, but also holds when the node is up and containerd is not connected.
+func readyExceptContainerd(cl *client.Client) condition {
+	return func(ctx context.Context) error {
+		r, err := cl.Status(ctx)
+		if err != nil {
+			return err
+		}
+		// The agent reports this check only once the node is up.
+		if c, isUp := r.Check("containerd"); isUp && c.State != api.OK {
+			return nil
+		}
+		return readyNow(cl, nil)(ctx)
 	}
 }
 

@@ -2,7 +2,10 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -61,12 +64,20 @@ func (b *Backend) awaitReady(ctx context.Context, member <-chan struct{}) {
 	defer cancel()
 	for b.Router() == nil {
 		if p, _ := b.Parts(); p != nil {
-			chans.Wait(ctx, p.Agent.Settled())
+			b.awaitScan(ctx, p.Agent.Settled())
 			return
 		}
 		if !chans.Sleep(ctx, 10*time.Millisecond) {
 			return
 		}
+	}
+}
+
+// awaitScan waits until the agent has looked at the containers once. It does not wait for a containerd without a
+// socket, because that containerd may be Docker's own, and systemd starts Docker only after READY.
+func (b *Backend) awaitScan(ctx context.Context, settled <-chan struct{}) {
+	if _, err := os.Stat(b.Config.Containerd.Address); !errors.Is(err, fs.ErrNotExist) {
+		chans.Wait(ctx, settled)
 	}
 }
 
