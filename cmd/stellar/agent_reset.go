@@ -37,6 +37,9 @@ func (a *app) agentResetCommand() *cobra.Command {
 	}
 	flags.add(cmd, "data-dir", "run-dir")
 	return a.attach(cmd, noTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+		if err := a.precheck(func() error { return a.checkReset(ctx, &flags) }); err != nil {
+			return err
+		}
 		if err := a.confirm("delete this node's keys and its copy of the cluster's state, and disconnect its containers"); err != nil {
 			return err
 		}
@@ -51,6 +54,32 @@ func (a *app) agentResetCommand() *cobra.Command {
 		_, err := fmt.Fprintln(stdout, "reset; next: stellar cluster init, stellar cluster join or stellar cluster restore")
 		return err
 	})
+}
+
+// checkReset returns the error with which a running agent would refuse a reset.
+func (a *app) checkReset(ctx context.Context, flags *agentFlags) error {
+	cfg, err := flags.resolve(a)
+	if err != nil || *flags.set["data-dir"] != "" {
+		return err
+	}
+	cl, err := client.New(cfg.SocketAddress())
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	status, statusErr := cl.Status(ctx)
+	_, alone, nodesErr := thisNode(ctx, cl)
+	if statusErr != nil || nodesErr != nil {
+		return nil // A reset is the remedy for an agent in trouble.
+	}
+	member, _ := status.Check(membership.CheckName)
+	isWorking := member.State != api.Err && checkOK(status, api.CheckLeader) == nil
+	if isWorking && !alone {
+		return recovery.ResetRefusal()
+	}
+	return nil
 }
 
 // reset asks the agent to delete the node's state. If no agent runs, reset deletes the state itself. With --data-dir it

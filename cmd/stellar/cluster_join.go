@@ -228,6 +228,9 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := a.precheck(func() error { return cl.CheckRemoval(ctx, api.NodeRemoval{Node: self.ID, Force: force}) }); err != nil {
+			return err
+		}
 		departure{node: self, force: force}.warnOfLosses(ctx, cl, stderr)
 		fate := "becomes free"
 		if force {

@@ -138,14 +138,27 @@ func (a *app) endpointDetachCommand() *cobra.Command {
 	cmd.Flags().StringVar(&network, "network", "", "detach only from this network (default: all)")
 	cmd.Flags().StringVar(&ifname, "ifname", "", "detach only this interface")
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		refOf := func(arg string) api.EndpointRef {
+			ref := refs.ref(arg)
+			ref.Ifname, ref.Network = ifname, network
+			return ref
+		}
+		err := a.precheck(func() error {
+			found, err := callEach(ctx, args, func(ctx context.Context, arg string) (api.EndpointDetail, error) { return cl.Endpoint(ctx, refOf(arg)) })
+			if len(found) > 0 {
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
 		question := strings.TrimSpace("detach the network "+cmp.Or(network, ifname)) + " from " + strings.Join(args, ", ")
 		if err := a.confirm(printable(question)); err != nil {
 			return err
 		}
 		done, err := callEach(ctx, args, func(ctx context.Context, arg string) ([]api.Endpoint, error) {
-			ref := refs.ref(arg)
-			ref.Ifname, ref.Network = ifname, network
-			return detach(ctx, cl, ref)
+			return detach(ctx, cl, refOf(arg))
 		})
 		list := endpointList(time.Now(), a.output == formatWide)
 		return errors.Join(err, list.print(a, stdout, slices.Concat(done...)))

@@ -247,6 +247,15 @@ func (a *app) networkSetCommand() *cobra.Command {
 	})
 }
 
+// checkRemovable returns an error if even --force cannot remove the network.
+func checkRemovable(ctx context.Context, cl *client.Client, name string) error {
+	if name == ipam.DefaultNetwork {
+		return api.Errorf(api.CodeInvalid, "%s is the cluster's default network and cannot be removed", name)
+	}
+	_, err := cl.Network(ctx, name)
+	return err
+}
+
 func (a *app) networkRmCommand() *cobra.Command {
 	force := false
 	cmd := &cobra.Command{
@@ -257,6 +266,9 @@ func (a *app) networkRmCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "remove the network even if it is in use; its containers are detached")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		if force {
+			if err := a.precheck(func() error { return checkRemovable(ctx, cl, args[0]) }); err != nil {
+				return err
+			}
 			if err := a.confirm("remove network " + printable(args[0]) + " and detach all its containers"); err != nil {
 				return err
 			}

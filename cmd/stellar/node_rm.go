@@ -68,11 +68,15 @@ func (c *nodeRm) run(ctx context.Context, cl *client.Client, args []string, stdo
 	if err != nil {
 		return err
 	}
+	removal := api.NodeRemoval{Node: n.ID, Force: c.force, Dead: c.dead}
+	if err := c.app.precheck(func() error { return cl.CheckRemoval(ctx, removal) }); err != nil {
+		return err
+	}
 	departure{node: n, force: c.force, dead: c.dead}.warnOfLosses(ctx, cl, stderr)
 	if err := c.app.confirm(c.action(n)); err != nil {
 		return err
 	}
-	got, err := cl.RemoveNode(ctx, api.NodeRemoval{Node: n.ID, Force: c.force, Dead: c.dead})
+	got, err := cl.RemoveNode(ctx, removal)
 	if err != nil {
 		return err
 	}

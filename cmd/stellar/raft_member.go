@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -65,6 +67,17 @@ var (
 	}
 )
 
+// checkRaftTarget returns an error if neither a member of Raft nor a node has the name, or an ID that begins with it.
+func checkRaftTarget(ctx context.Context, cl *client.Client, name string) error {
+	peers, err := cl.RaftPeers(ctx)
+	isTarget := func(p api.RaftPeer) bool { return p.Node == name || strings.HasPrefix(p.ID, name) }
+	if err != nil || slices.ContainsFunc(peers, isTarget) {
+		return err
+	}
+	_, err = cl.Node(ctx, name)
+	return err
+}
+
 func (a *app) raftMemberCommand(v memberVerb) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
@@ -74,6 +87,9 @@ func (a *app) raftMemberCommand(v memberVerb) *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "proceed, if possible, even if quorum would be lost or have no spare voter")
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		if v.asks || force {
+			if err := a.precheck(func() error { return checkRaftTarget(ctx, cl, args[0]) }); err != nil {
+				return err
+			}
 			if err := a.confirm(fmt.Sprintf(v.action, args[0])); err != nil {
 				return err
 			}

@@ -99,7 +99,7 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 func (l *Local) ForceReset(m *membership.Member) error {
 	hasLeader := m != nil && m.CutOff() == nil && m.Store.Stats().Leader != ""
 	if hasLeader && !m.Alone() {
-		return api.Errorf(api.CodeConflict, "this node is a member of a working cluster").WithHint("leave it first: `stellar cluster leave`")
+		return ResetRefusal()
 	}
 	if err := atomicfile.Write(l.self.Path(ResetFile), nil, 0o600); err != nil {
 		return err
@@ -108,6 +108,11 @@ func (l *Local) ForceReset(m *membership.Member) error {
 	l.self.Logger().Info("deleting what is left of the former cluster")
 	l.self.StartAnew()
 	return nil
+}
+
+// ResetRefusal returns the error with which ForceReset refuses a member of a working cluster.
+func ResetRefusal() error {
+	return api.Errorf(api.CodeConflict, "this node is a member of a working cluster").WithHint("leave it first: `stellar cluster leave`")
 }
 
 // Resetting reports whether the node is about to restart for a reset.
