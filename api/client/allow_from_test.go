@@ -42,3 +42,43 @@ func TestAllowFromOldAgent(t *testing.T) {
 		t.Errorf("an old agent's network allows %q (%v), want any", d.AllowFrom, err)
 	}
 }
+
+// recordingPorts counts the ports that it is asked to open. If isOld is true, it ignores allow-lists.
+type recordingPorts struct {
+	stellarv1connect.PortsClient
+	isOld  bool
+	opened int
+}
+
+func (p *recordingPorts) Add(_ context.Context, m *stellarv1.PortsAddRequest) (*stellarv1.PortsAddResponse, error) {
+	if !m.GetDryRun() {
+		p.opened++
+	}
+	port := &stellarv1.PortForward{}
+	if !p.isOld {
+		port.AllowFrom = m.GetAllowFrom()
+	}
+	return &stellarv1.PortsAddResponse{Port: port}, nil
+}
+
+// TestPortAllowFromOldAgent: an agent that would ignore a port's allow-list is not asked to open the port.
+func TestPortAllowFromOldAgent(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		isOld  bool
+		list   ipam.AllowFrom
+		opened int
+	}{
+		{true, ipam.AllowPrivate, 0},
+		{true, ipam.AllowAny, 1},
+		{true, "", 1},
+		{false, ipam.AllowPrivate, 1},
+	} {
+		ports := &recordingPorts{isOld: tt.isOld}
+		c := &Client{ports: ports}
+		_, err := c.AddPortForward(t.Context(), api.PortForwardSpec{Port: "2222", Target: "git", AllowFrom: tt.list})
+		if refused := api.CodeOf(err) == api.CodeConflict; ports.opened != tt.opened || refused != (tt.opened == 0) {
+			t.Errorf("%+v: %d ports are opened: %v", tt, ports.opened, err)
+		}
+	}
+}
