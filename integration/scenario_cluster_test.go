@@ -47,6 +47,7 @@ type scenarioNode struct {
 	guest      netnsRef     // on the default bridge of its Docker, if that has one
 	firewalls  *firewalls   // once it has run ufw or iptables
 	project    *composeDir  // once it has run compose
+	runsTarget bool         // the target of its external service was started
 }
 
 // buildSites builds the sites and starts agents that belong to no cluster yet.
@@ -238,17 +239,23 @@ func (c *scenarioCluster) changeGrant(server *scenarioNode, verb string, g scena
 	server.cli(args...)
 }
 
-// changeForward adds or removes the forwarded port, as w has it.
+// changeForward adds or removes the forwarded port, or changes its allow-list, as w has it.
 func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World) {
 	f := w.Forward
 	port, node := map[scenario.PortKind]string{
 		scenario.PortUDP: "%d/udp", scenario.PortRange: "%d-" + strconv.Itoa(scenario.SecondPort), scenario.PortPrivate: "private:%d", scenario.PortLoopback: "127.0.0.1:%d",
 	}[f.Kind], "--node="+w.Nodes[f.Node].Name
-	if port = fmt.Sprintf(cmp.Or(port, "%d"), scenario.FirstPort); f.Open {
-		server.forward(port, w.Containers[f.Container].Name, "--network", w.Networks[f.Network].Name, node)
-	} else {
+	port = fmt.Sprintf(cmp.Or(port, "%d"), scenario.FirstPort)
+	if !f.Open {
 		server.cli("port", "rm", port, node, "--timeout", wait.Timeout.String())
+		return
 	}
+	args := []string{port, w.Containers[f.Container].Name, "--network", w.Networks[f.Network].Name, node}
+	if f.Clients != scenario.NoList || c.world.Forward.Clients != scenario.NoList {
+		list := map[scenario.AllowList]string{scenario.NoList: "any", scenario.OnlyStranger: routerAddress}[f.Clients]
+		args = append(args, "--allow-from", cmp.Or(list, string(f.Clients)))
+	}
+	server.forward(args...)
 }
 
 func laptopName(w *scenario.World) string { return fmt.Sprint("laptop", w.Laptop.ID) }

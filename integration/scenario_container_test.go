@@ -20,7 +20,7 @@ import (
 // scenarioContainer is read from the kernel, not from the product.
 type scenarioContainer struct {
 	pid       int
-	netns     netnsRef
+	netns     netnsRef           // for an external service, that of its target
 	addresses map[int]netip.Addr // by network; replaced, never changed
 	// onInterface has Docker's addresses of a container on its bridges. Those in addresses are the agent's word then.
 	onInterface map[int]netip.Addr
@@ -94,6 +94,10 @@ func settingsOf(c scenario.Container) (labels map[string]string, ports []string)
 
 // startContainer creates a container with its client, and waits until it has its addresses.
 func (c *scenarioCluster) startContainer(i int) {
+	if c.world.IsExternal(i) {
+		c.startExternal(c.world, i)
+		return
+	}
 	container := c.world.Containers[i]
 	m, networks := c.nodes[container.Node], c.world.NetworkNames(container)
 	labels, ports := settingsOf(container)
@@ -186,6 +190,10 @@ func (c *scenarioCluster) composeFile() string {
 // findContainer waits until a container has one address in each of its networks, and no other. It
 // keeps those that it had.
 func (c *scenarioCluster) findContainer(w *scenario.World, i int) {
+	if w.IsExternal(i) {
+		c.findExternal(w, i)
+		return
+	}
 	container, found := w.Containers[i], &c.containers[i]
 	m := c.nodes[container.Node]
 	if container.Client == scenario.Ctr {
@@ -241,6 +249,8 @@ func (r netnsRef) addresses(family func(netip.Addr) bool) (out []netip.Addr, err
 func (c *scenarioCluster) removeContainer(i int) {
 	container := c.world.Containers[i]
 	switch m := c.nodes[container.Node]; container.Client {
+	case scenario.External:
+		c.removeExternal(i)
 	case scenario.Compose:
 		c.project(container.Node).compose("rm", "--stop", "--force", container.Name)
 	case scenario.Ctr:

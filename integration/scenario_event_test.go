@@ -41,6 +41,8 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 	case scenario.Recreate:
 		c.removeContainer(e.Container)
 		c.startContainer(e.Container)
+	case scenario.ToggleExternalPort:
+		c.startExternal(next, e.Container)
 	case scenario.Attach, scenario.Detach:
 		verb, _, _ := strings.Cut(string(e.Kind), " ")
 		if name, network := next.Containers[e.Container].Name, next.Networks[e.Network].Name; next.Containers[e.Container].Client == scenario.DockerBridge {
@@ -132,7 +134,7 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 		server.cli("cluster", "set", map[bool]string{true: "encrypt=always", false: "encrypt=auto"}[next.Encrypt], timeout)
 	case scenario.ToggleIPv6:
 		c.switchIPv6(server, next.IPv6)
-	case scenario.ToggleForward:
+	case scenario.ToggleForward, scenario.SetAllowList:
 		c.changeForward(server, next)
 	case scenario.AddLaptop:
 		c.addLaptop(next)
@@ -180,7 +182,7 @@ func (c *scenarioCluster) powerOff(node int) {
 		})
 	}
 	for _, i := range c.containersOn(node) {
-		if c.world.Containers[i].Client != scenario.Ctr {
+		if c.world.Containers[i].Client != scenario.Ctr && !c.world.IsExternal(i) {
 			c.must(syscall.Kill(c.containers[i].pid, syscall.SIGKILL))
 		}
 	}
@@ -192,7 +194,7 @@ func (c *scenarioCluster) powerOn(node int) {
 	m.boot()
 	c.startGuest(node)
 	for _, i := range c.containersOn(node) {
-		if container := c.world.Containers[i]; container.Client != scenario.Ctr {
+		if container := c.world.Containers[i]; container.Client != scenario.Ctr && !c.world.IsExternal(i) {
 			m.eventually(container.Name+" starts", func() error { // CNI fails until the agent is ready
 				out, err := c.restart(container)
 				if pid := m.pid(container.Name); err == nil && (pid == 0 || pid == c.containers[i].pid) {

@@ -82,7 +82,7 @@ func (c *scenarioCluster) switchIPv6(server *scenarioNode, on bool) {
 func (c *scenarioCluster) addressesIPv6() (out []expectation) {
 	w := c.world
 	for i, container := range w.Containers {
-		if !w.On(container.Node) {
+		if !w.On(container.Node) || w.IsExternal(i) {
 			continue
 		}
 		found := c.containers[i]

@@ -217,7 +217,7 @@ func hostOf(addr netip.Addr) string {
 }
 
 // reaches returns an error unless the right port of the right container answers in full, and sees
-// another container and the stranger under their own addresses.
+// another container and the stranger under their own addresses. The target of an external service sees seenByTarget.
 func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
 	return o.reachesWithSends(maxSends, p, timeout)
 }
@@ -242,6 +242,9 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 	}
 	if p.From.Kind == scenario.FromInternet && !o.world.SeesGateway(p) {
 		want += hostOf(o.hostAddress(0, scenario.AtInternet, p.IPv6))
+	}
+	if p.At != scenario.AtInternet && o.world.IsExternal(p.To) {
+		want = fmt.Sprintf("%s %d %s", container.Name, p.Port, hostOf(o.seenByTarget(p.To)))
 	}
 	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {
 		return fmt.Errorf("%s answers %q in %d bytes, want %q", o.target(p), strings.TrimSpace(reply), len(reply), want)

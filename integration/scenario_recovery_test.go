@@ -73,6 +73,10 @@ func (c *scenarioCluster) rejoin(node int, next *scenario.World) {
 	}
 	c.join(next, node)
 	for _, i := range c.containersOn(node) {
+		if next.IsExternal(i) { // The reset has deleted the service.
+			c.startExternal(next, i)
+			continue
+		}
 		c.containers[i] = scenarioContainer{}
 		c.findContainer(next, i)
 	}

@@ -145,7 +145,7 @@ func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
 	m := c.nodes[node]
 	if m.neighbor != nil {
 		m.host.Run(c.t, "sh", "-ec", fmt.Sprintf("ip link add eth1 type veth peer name eth0 netns %s; ip address add %s/24 dev eth1; ip link set eth1 up", m.neighbor.Name, secondAddress(node)))
-		m.neighbor.Run(c.t, "sh", "-ec", fmt.Sprintf("ip address add 10.7.%d.2/24 dev eth0; ip link set eth0 up; ip route add 172.16.0.0/12 via %s", node, secondAddress(node)))
+		m.neighbor.Run(c.t, "sh", "-ec", fmt.Sprintf("ip address add %s/24 dev eth0; ip link set eth0 up; ip route add 172.16.0.0/12 via %s", neighborAddress(node), secondAddress(node)))
 		m.host.Run(c.t, "ip", "address", "add", secondAddressIPv6(node)+"/64", "dev", "eth1", "nodad")
 		m.neighbor.Run(c.t, "sh", "-ec", fmt.Sprintf("ip address add fd07:%d::2/64 dev eth0 nodad; ip route add %s via %s", node, scenarioPrefix, secondAddressIPv6(node)))
 	}
@@ -153,6 +153,8 @@ func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
 }
 
 func secondAddress(node int) string { return fmt.Sprintf("10.7.%d.1", node) }
+
+func neighborAddress(node int) string { return fmt.Sprintf("10.7.%d.2", node) }
 
 // loadFirewall replaces all rules of a host by its own: none, or a firewall with those of the manual.
 func (c *scenarioCluster) loadFirewall(node int) {

@@ -28,37 +28,39 @@ const (
 
 // These events are over when their commands return.
 const (
-	Repair            Kind = "repair"
-	Recreate          Kind = "recreate container"
-	Attach            Kind = "attach container"
-	Detach            Kind = "detach container"
-	RestartAgent      Kind = "restart agent"
-	KillAgent         Kind = "kill agent"
-	RestartContainerd Kind = "restart containerd"
-	Reboot            Kind = "reboot"
-	RebootElsewhere   Kind = "reboot with a new address"
-	NewLease          Kind = "new LAN address"
-	NewPublicAddress  Kind = "new public address"
-	Move              Kind = "move to another home"
-	FlushFirewall     Kind = "reload firewall"
-	RestoreFirewall   Kind = "save and load all rules"
-	Join              Kind = "join"
-	Promote           Kind = "promote"
-	Leave             Kind = "leave"
-	Remove            Kind = "remove dead node"
-	ChangeGrant       Kind = "change grant"
-	SetAllowFrom      Kind = "set allow-from"
-	ToggleEncrypt     Kind = "toggle encryption"
-	ToggleIPv6        Kind = "toggle IPv6"
-	ToggleForward     Kind = "add or remove the forwarded port"
-	AddLaptop         Kind = "add laptop"
-	RemoveLaptop      Kind = "remove laptop"
-	DamageStore       Kind = "damage store"
-	DamageJournal     Kind = "damage journal"
-	MakeBackup        Kind = "make backup"
-	Restore           Kind = "restore lost server"
-	RestoreElsewhere  Kind = "restore lost server at a new address"
-	Upgrade           Kind = "upgrade all nodes"
+	Repair             Kind = "repair"
+	Recreate           Kind = "recreate container"
+	Attach             Kind = "attach container"
+	Detach             Kind = "detach container"
+	RestartAgent       Kind = "restart agent"
+	KillAgent          Kind = "kill agent"
+	RestartContainerd  Kind = "restart containerd"
+	Reboot             Kind = "reboot"
+	RebootElsewhere    Kind = "reboot with a new address"
+	NewLease           Kind = "new LAN address"
+	NewPublicAddress   Kind = "new public address"
+	Move               Kind = "move to another home"
+	FlushFirewall      Kind = "reload firewall"
+	RestoreFirewall    Kind = "save and load all rules"
+	Join               Kind = "join"
+	Promote            Kind = "promote"
+	Leave              Kind = "leave"
+	Remove             Kind = "remove dead node"
+	ChangeGrant        Kind = "change grant"
+	SetAllowFrom       Kind = "set allow-from"
+	ToggleEncrypt      Kind = "toggle encryption"
+	ToggleIPv6         Kind = "toggle IPv6"
+	ToggleForward      Kind = "add or remove the forwarded port"
+	SetAllowList       Kind = "set the forwarded port's allow-list"
+	ToggleExternalPort Kind = "add or remove a port of external service"
+	AddLaptop          Kind = "add laptop"
+	RemoveLaptop       Kind = "remove laptop"
+	DamageStore        Kind = "damage store"
+	DamageJournal      Kind = "damage journal"
+	MakeBackup         Kind = "make backup"
+	Restore            Kind = "restore lost server"
+	RestoreElsewhere   Kind = "restore lost server at a new address"
+	Upgrade            Kind = "upgrade all nodes"
 )
 
 // These events happen only in the scenarios of GenerateConnected.
@@ -72,11 +74,12 @@ type Event struct {
 	Kind Kind
 	Node int // the affected node, or the node that runs the command
 
-	Container int    // for Recreate, Attach and Detach
-	Site      int    // for Move
-	Grant     Grant  // for ChangeGrant, which toggles this grant
-	Network   int    // for SetAllowFrom, Attach and Detach
-	AllowFrom string // for SetAllowFrom
+	Container int       // for Recreate, Attach, Detach and ToggleExternalPort
+	Site      int       // for Move
+	Grant     Grant     // for ChangeGrant, which toggles this grant
+	Network   int       // for SetAllowFrom, Attach and Detach
+	AllowFrom string    // for SetAllowFrom
+	Clients   AllowList // for SetAllowList
 }
 
 // DescribeEvent returns a readable description of an event. Call it before the event is applied.
@@ -85,7 +88,9 @@ func (w *World) DescribeEvent(e Event) string {
 	switch e.Kind {
 	case Repair:
 		text += " of " + string(w.Fault.Kind)
-	case Recreate:
+	case SetAllowList:
+		text += fmt.Sprintf(" to %q", e.Clients)
+	case Recreate, ToggleExternalPort:
 		text += " " + w.Containers[e.Container].Name
 	case Attach, Detach:
 		text += fmt.Sprintf(" %s, network %s", w.Containers[e.Container].Name, w.Networks[e.Network].Name)
@@ -156,6 +161,11 @@ func (w *World) apply(e Event) {
 		w.IPv6 = !w.IPv6
 	case ToggleForward:
 		w.Forward.Open = !w.Forward.Open
+	case SetAllowList:
+		w.Forward.Clients = e.Clients
+	case ToggleExternalPort:
+		c := &w.Containers[e.Container]
+		c.ListsSecondPort = !c.ListsSecondPort
 	case AddLaptop:
 		w.Laptop = Laptop{ID: w.Laptop.ID + 1, Via: e.Node}
 	case RemoveLaptop:
@@ -201,12 +211,18 @@ func (w *World) restore() {
 	w.Grants = slices.DeleteFunc(w.Grants, func(g Grant) bool { return !slices.Contains(backup.Grants, g) })
 	w.Encrypt, w.IPv6 = backup.Encrypt, backup.IPv6
 	w.Laptop.Removed = w.Laptop.Removed || w.Laptop.ID != backup.Laptop.ID
-	w.Forward.Open = w.Forward.Open && backup.Forward.Open
+	w.Forward = w.Forward.restored(backup.Forward)
 	w.Backup = nil
 }
 
 // MayOpen reports whether the manual allows a forbidden path to be open briefly during an event.
 func (w *World) MayOpen(e Event, p Path) bool {
+	// A host reaches all containers, but not an unlisted port of an external service. While the host lacks the cluster's
+	// routes, its probes of that port would take the default route.
+	hostToExternal := p.From.Kind == FromHost && p.At == AtContainer && w.IsExternal(p.To)
+	if hostToExternal && slices.Contains(w.disturbed(e), p.From.Index) {
+		return true
+	}
 	switch e.Kind {
 	case FlushFirewall: // firewalls.md, "Saving and reloading the firewall"
 		return slices.Contains(w.ends(p), e.Node)
@@ -215,7 +231,7 @@ func (w *World) MayOpen(e Event, p Path) bool {
 	case Restore, RestoreElsewhere: // Revocations are lost until a surviving node reports them (recovery.md).
 		backup := w.clone()
 		backup.Grants, backup.Laptop, backup.IPv6 = w.Backup.Grants, w.Backup.Laptop, w.IPv6 || w.Backup.IPv6
-		backup.Forward.Open = w.Backup.Forward.Open
+		backup.Forward.Open, backup.Forward.Clients = w.Backup.Forward.Open, w.Backup.Forward.Clients
 		return w.permits(p, backup) != Forbidden || w.reroutes(e, p)
 	}
 	return false

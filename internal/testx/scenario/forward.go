@@ -13,6 +13,7 @@ type Forward struct {
 	Container int
 	Network   int // the network in which the container's name is looked up
 	Open      bool
+	Clients   AllowList
 }
 
 // forwardStream selects a separate random stream for the forwarded port and its events, so that they do not affect the
@@ -27,6 +28,11 @@ func (w *World) addForward(r *rand.Rand) {
 	if w.Old || r.IntN(100) >= 70 {
 		return
 	}
+	w.setForward(f)
+}
+
+// setForward gives the first world its forwarded port, which is open if it can lead to its container.
+func (w *World) setForward(f Forward) {
 	whole := w.Backup != nil && w.Backup.Equal(w.Settings)
 	f.Network = w.primary(f.Container)
 	w.Forward = f
@@ -84,6 +90,9 @@ func (w *World) permitsForwarded(p Path, s Settings) Verdict {
 	c := w.Containers[p.To]
 	leftNetwork := !slices.Contains(c.Networks, s.Forward.Network) && w.Fault.Kind == ""
 	if !s.Forward.Open || p.IPv6 || leftNetwork || w.internal(Source{FromContainer, p.To}) {
+		return Forbidden
+	}
+	if !w.listAdmits(p, s.Forward) {
 		return Forbidden
 	}
 	v := w.permitsPort(p, Container{Node: s.Forward.Node, Publish: s.Forward.Kind})

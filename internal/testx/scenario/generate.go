@@ -6,12 +6,13 @@ import (
 	"slices"
 )
 
-// Events is the number of events in a scenario, not counting ToggleIPv6, ToggleForward and disk faults.
+// Events is the number of events in a scenario, not counting ToggleIPv6, disk faults, and the events of the forwarded
+// port and of external services.
 const Events = 10
 
 // FixedSeeds are seeds that together cover every kind of site, feature, client and event. CI runs the first SeedsInCI
 // of them.
-var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173}
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173, 1298, 2284}
 
 // SeedsInCI is the number of FixedSeeds that fit in CI's time limit. None of them needs the binary of an earlier
 // release.
@@ -39,6 +40,9 @@ func generate(seed uint64, events int, connected bool) Scenario {
 	w.addIptables(hosts)
 	ports := rand.New(rand.NewPCG(seed, forwardStream))
 	w.addForward(ports)
+	externals, lists := rand.New(rand.NewPCG(seed, externalStream)), rand.New(rand.NewPCG(seed, allowListStream))
+	w.addExternals(externals)
+	usesLists := w.addAllowList(lists)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
@@ -50,6 +54,12 @@ func generate(seed uint64, events int, connected bool) Scenario {
 		}
 		if ports.IntN(100) < map[bool]int{true: 8, false: 30}[w.Forward.Open] && w.mayToggleForward() {
 			add(Event{Kind: ToggleForward})
+		}
+		if e, ok := w.allowListEvent(lists); ok && usesLists {
+			add(e)
+		}
+		if e, ok := w.externalEvent(externals); ok {
+			add(e)
 		}
 		add(g.event(w))
 	}
@@ -312,7 +322,7 @@ var weights = []struct {
 
 // Kinds returns all kinds of events.
 func Kinds() []Kind {
-	kinds := []Kind{Repair, Upgrade, ToggleIPv6, ToggleForward, FullDisk, ReadOnlyDisk}
+	kinds := []Kind{Repair, Upgrade, ToggleIPv6, ToggleForward, SetAllowList, ToggleExternalPort, FullDisk, ReadOnlyDisk}
 	for _, w := range weights {
 		kinds = append(kinds, w.kind)
 	}
@@ -347,7 +357,7 @@ func (g generator) event(w *World) Event {
 		e.Node = g.IntN(len(w.Nodes))
 		switch e.Kind {
 		case Recreate, Attach, Detach:
-			e.Container, e.Network = g.IntN(len(w.Containers)), g.network(w)
+			e.Container, e.Network = g.IntN(len(w.realContainers())), g.network(w)
 			e.Node = w.Containers[e.Container].Node
 		case Move:
 			e.Site = g.IntN(len(w.Sites))

@@ -82,7 +82,7 @@ func (w *World) possibleDuringFault(e Event) bool {
 // survivorsKnowNetworks reports whether each network is in the backup or in use on another node.
 func (w *World) survivorsKnowNetworks() bool {
 	for i := len(w.Backup.Networks); i < len(w.Networks); i++ {
-		if !slices.ContainsFunc(w.Containers, func(c Container) bool { return slices.Contains(c.Networks, i) && c.Node != 0 && w.Nodes[c.Node].Member }) {
+		if !slices.ContainsFunc(w.realContainers(), func(c Container) bool { return slices.Contains(c.Networks, i) && c.Node != 0 && w.Nodes[c.Node].Member }) {
 			return false
 		}
 	}

@@ -110,7 +110,7 @@ func (w *World) sources() []Source {
 	if w.Laptop.ID != 0 {
 		out = append(out, Source{FromLaptop, w.Laptop.ID})
 	}
-	for i, c := range w.Containers {
+	for i, c := range w.realContainers() {
 		if w.On(c.Node) {
 			out = append(out, Source{FromContainer, i})
 		}
@@ -146,7 +146,7 @@ func (w *World) routesIPv6(p Path) bool {
 	usesBridge := w.Bridged(p.From) || p.At == AtContainer && w.Containers[p.To].Client == DockerBridge
 	bypassesBridge := w.ConnectsBridges && p.At == AtContainer // Stellar's interface has IPv6, and Docker's does not.
 	switch {
-	case p.From.Kind == FromGuest, usesBridge && !bypassesBridge:
+	case p.From.Kind == FromGuest, usesBridge && !bypassesBridge, p.At == AtContainer && w.IsExternal(p.To):
 		return false
 	case p.From.Kind == FromLaptop, !w.IPv6 && (p.From.Kind == FromContainer || p.At == AtContainer):
 		return false
@@ -256,6 +256,9 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	}
 	if p.At == AtInternet {
 		return verdict(!w.internal(p.From))
+	}
+	if w.isUnlisted(p) {
+		return Forbidden
 	}
 	if p.Forwarded {
 		return w.permitsForwarded(p, s)

@@ -65,6 +65,12 @@ func features(s Scenario) map[string]bool {
 		add("forwarded port "+string(f.Kind), true)
 		add("forwarded port on one site", to.Node != f.Node && w.SameSite(to.Node, f.Node))
 		add("forwarded port through the tunnel", !w.SameSite(to.Node, f.Node))
+		add("forwarded port to an external service", to.Client == External)
+		add("forwarded port with the allow-list "+string(f.Clients), true)
+	}
+	for _, c := range w.Containers[len(w.realContainers()):] {
+		add("external service to a "+string(c.Target), w.Nodes[c.Node].Member)
+		add("external service in a named network", w.Nodes[c.Node].Member && c.Networks[0] > 0)
 	}
 	add("two homes", len(homes) > 1)
 	add("grant", len(w.Grants) > 0)
@@ -80,6 +86,9 @@ func features(s Scenario) map[string]bool {
 			from, to := w.NodeOf(p.From), w.Containers[p.To].Node
 			return p.From.Kind == FromContainer && p.At == AtContainer && w.Nodes[to].Shaper && w.Nodes[to].FastPath && w.SitePath(from, to) == "direct" && w.Reach(p) == Allowed
 		}))
+		add("reboot with an external service", e.Kind == Reboot && slices.ContainsFunc(w.Containers, func(c Container) bool { return c.Client == External && c.Node == e.Node }))
+		add("reboot with an allow-list", e.Kind == Reboot && w.Forward.Open && w.Forward.Clients != NoList && w.Forward.Node == e.Node)
+		add("restore with an allow-list", e.Kind == Restore && w.Forward.Open && w.Forward.Clients != NoList)
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {
@@ -224,6 +233,43 @@ func TestReach(t *testing.T) {
 		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, true, false}, Forbidden},
 	} {
 		w := typical()
+		for _, e := range tt.events {
+			w = w.After(e)
+		}
+		if got := w.Reach(tt.path); got != tt.want {
+			t.Errorf("%s after %v: verdict %d, want %d", w.DescribePath(tt.path), tt.events, got, tt.want)
+		}
+	}
+}
+
+// TestAllowListAndExternalService forwards a port of the server to a device behind the first home.
+func TestAllowListAndExternalService(t *testing.T) {
+	const nas = 4
+	forwarded := func(from Source, at Address) Path {
+		return Path{From: from, To: nas, At: at, Proto: "tcp", Port: FirstPort, Forwarded: true}
+	}
+	stranger, proxy, home := forwarded(Source{Kind: FromInternet}, AtPublic), forwarded(Source{FromContainer, 0}, AtLAN), forwarded(Source{FromHost, 1}, AtPublic)
+	secondPort := Path{From: Source{FromContainer, 0}, To: nas, At: AtContainer, Proto: "udp", Port: SecondPort}
+	backup, restore := Event{Kind: MakeBackup}, Event{Kind: Restore}
+	setList := func(l AllowList) Event { return Event{Kind: SetAllowList, Clients: l} }
+	for _, tt := range []struct {
+		events []Event
+		path   Path
+		want   Verdict
+	}{
+		{nil, stranger, Allowed},
+		{nil, home, Forbidden},
+		{[]Event{setList(NoList)}, home, Allowed},
+		{[]Event{setList(OnlyPrivate)}, stranger, Forbidden},
+		{[]Event{setList(Nobody)}, proxy, Allowed},
+		{[]Event{backup, setList(NoList), restore}, home, Forbidden},
+		{[]Event{backup, setList(Nobody), restore}, proxy, Forbidden},
+		{nil, secondPort, Forbidden},
+		{[]Event{{Kind: ToggleExternalPort, Container: nas}}, secondPort, Allowed},
+	} {
+		w := typical()
+		w.Containers = append(w.Containers, Container{Name: "nas", Node: 1, Networks: []int{0}, Client: External, Target: Device})
+		w.Forward = Forward{Kind: PortTCP, Container: nas, Open: true, Clients: OnlyStranger}
 		for _, e := range tt.events {
 			w = w.After(e)
 		}

@@ -71,6 +71,7 @@ const (
 	Docker       Client = "docker"         // configured by labels, without a Docker network
 	DockerBridge Client = "docker-network" // in managed or connected Docker networks, without a network label
 	Compose      Client = "compose"        // a service of the project ProjectName
+	External     Client = "external"       // no container, but an external service; see external.go
 )
 
 // PortKind is a row of the table in ports.md.
@@ -108,6 +109,9 @@ type Container struct {
 	Publish  PortKind // empty if no port is published
 	HostPort int      // maps to FirstPort; in a range, HostPort+1 maps to SecondPort
 
+	Target          Target // only for the client External
+	ListsSecondPort bool   // likewise
+
 	Recreated bool // was recreated during the current fault
 }
 
@@ -119,7 +123,7 @@ func (w World) HasNeighbors(node int) bool {
 		bridged bool
 	}
 	seen := map[segment]bool{}
-	for i, c := range w.Containers {
+	for i, c := range w.realContainers() {
 		if w.InConnectedNetworks(i) { // Local traffic in these networks bypasses Stellar's links.
 			continue
 		}
@@ -291,6 +295,9 @@ func (w *World) String() string {
 		for _, c := range w.Containers {
 			if c.Node == i {
 				fmt.Fprintf(&b, "; %s in %s by %s", c.Name, strings.Join(w.NetworkNames(c), ","), c.Client)
+				if c.Client == External {
+					fmt.Fprintf(&b, ", to a %s, second port %t", c.Target, c.ListsSecondPort)
+				}
 				if c.Replica {
 					b.WriteString(", replica")
 				}
