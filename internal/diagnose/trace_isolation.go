@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/engine/docker/plainnet"
+	"stellar.io/stellar/ipam"
 )
 
 // maxMembersNamed is the maximum number of a network's members that a message lists.
@@ -22,6 +23,8 @@ type isolatedEnds struct {
 	fromNetwork, toNetwork string        // toNetwork is empty if the destination is a host or outside the cluster
 	port                   uint16        // the TCP port that the user has typed, or 0
 	listener               *api.TraceHop // the destination's trace.AnyListener; set only if port is 0
+	// onServer is the prefix of a command that only servers may run. It is empty if the source's node is a server.
+	onServer string
 }
 
 // withIsolationFix gives a trace between isolated networks the narrowest fix, and says what else that fix opens. from
@@ -31,6 +34,7 @@ func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace
 		return t
 	}
 	ends := isolatedEnds{from: from, to: to, port: w.port}
+	w.p.View(func(s *ipam.State) { ends.onServer = onServer(s, from.id) })
 	source, _ := w.p.networkOf(from.Address)
 	ends.fromNetwork = source.Name
 	if to.Kind == api.TraceContainer {
@@ -46,10 +50,25 @@ func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace
 	return trace.WithIsolationFix(t, note, fix)
 }
 
-// isolationFix returns a note for the user, and the fix. An empty fix keeps the one from the source's node.
+// onServer returns "on node NAME: " for one of the cluster's servers, or "" if the given node is a server itself.
+func onServer(s *ipam.State, node ipam.NodeID) (prefix string) {
+	for m := range s.Nodes() {
+		switch {
+		case m.Removed || m.Role != ipam.RoleServer:
+		case m.ID == node:
+			return ""
+		case prefix == "":
+			prefix = "on node " + m.Name + ": "
+		}
+	}
+	return prefix
+}
+
+// isolationFix returns a note for the user, and the fix.
 func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
 	if e.toNetwork == "" {
-		return fmt.Sprintf("the fix lets all of network %s connect to the outside: %s", e.fromNetwork, d.otherMembers(e.fromNetwork, e.from)), ""
+		note = fmt.Sprintf("the fix lets all of network %s connect to the outside (%s)", e.fromNetwork, d.otherMembers(e.fromNetwork, e.from))
+		return note, e.onServer + egressFix(e.fromNetwork)
 	}
 	if network := plainnet.Shared(d.networksOf(e.from), d.networksOf(e.to)); network != "" {
 		return d.sharedNetworkFix(e, network)
@@ -63,8 +82,10 @@ func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
 	}
 	note = fmt.Sprintf("a grant admits all of network %s (%s), and opens its port in all of network %s (%s)",
 		e.fromNetwork, d.otherMembers(e.fromNetwork, e.from), e.toNetwork, d.otherMembers(e.toNetwork, e.to))
-	return note, grantFix(e.fromNetwork, e.toNetwork, port)
+	return note, e.onServer + grantFix(e.fromNetwork, e.toNetwork, port)
 }
+
+func egressFix(network string) string { return "stellar network set " + network + " --internal=false" }
 
 // grantFix returns the command that grants one TCP port. If the port is 0, the user must fill it in.
 func grantFix(from, to string, port uint16) string {

@@ -75,7 +75,7 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 	case netsetup.NotGranted:
 		w.Mend = grantFix(v.From, v.To, f.Port)
 	case netsetup.NoWayOut:
-		w.Mend = "stellar network set " + v.From + " --internal=false"
+		w.Mend = egressFix(v.From)
 	}
 	return w
 }

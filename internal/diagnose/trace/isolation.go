@@ -14,17 +14,13 @@ func IsIsolated(t api.Trace) bool { return slices.ContainsFunc(t.Hops, isolates)
 
 func isolates(h api.TraceHop) bool { return h.Code == cause.NetworkApart && h.State == api.TraceBroken }
 
-// WithIsolationFix returns the trace with a note appended to the hop that isolates the two ends. If fix is not empty,
-// it replaces that hop's fix.
+// WithIsolationFix returns the trace with a note appended to the hop that isolates the two ends, and with that
+// hop's fix replaced.
 func WithIsolationFix(t api.Trace, note, fix string) api.Trace {
 	t.Hops = slices.Clone(t.Hops)
 	for i, h := range t.Hops {
-		if !isolates(h) {
-			continue
-		}
-		t.Hops[i].Detail += "; " + note
-		if fix != "" {
-			t.Hops[i].Mend = fix
+		if isolates(h) {
+			t.Hops[i].Detail, t.Hops[i].Mend = h.Detail+"; "+note, fix
 		}
 	}
 	t.Cause, t.Further, t.Unjudged = nil, nil, ""

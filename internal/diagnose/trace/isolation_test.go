@@ -16,9 +16,6 @@ func TestWithIsolationFix(t *testing.T) {
 	if c := WithIsolationFix(wide, "a note", narrow).Cause; c.Mend != narrow || c.Message != "isolated; a note" {
 		t.Errorf("the cause is %+v", c)
 	}
-	if c := WithIsolationFix(wide, "a note", "").Cause; c.Mend != wide.Cause.Mend {
-		t.Errorf("without a new fix, the cause is %+v", c)
-	}
 }
 
 func TestAnyListener(t *testing.T) {
