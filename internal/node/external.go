@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/service/attachments/owned"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -20,8 +21,9 @@ import (
 func (n *Node) newExternal(p *parts) *external.Keeper {
 	c := n.opts.Config
 	return external.New(external.Config{
-		File: filepath.Join(c.DataDir, external.File), Mounts: external.Mounts(c.RunDir), Agent: p.Agent, Logger: n.log,
-		View: func() external.View { return n.externalView(p) }, CanLease: p.canLease,
+		File: filepath.Join(c.DataDir, external.File), Mounts: external.Mounts(c.RunDir), Logger: n.log,
+		Endpoints: owned.Endpoints{Agent: p.Agent, CNINetwork: external.Namespace},
+		View:      func() external.View { return n.externalView(p) }, CanLease: p.canLease,
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/service/attachments/owned"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
@@ -137,7 +138,7 @@ func (b *bed) start() {
 		Dir: filepath.Join(b.dir, "requests"), Boot: fmt.Sprint("boot", b.boots),
 	})
 	b.keeper = New(Config{
-		File: filepath.Join(b.dir, File), Mounts: Mounts(b.dir), Agent: b.agent, Logger: log,
+		File: filepath.Join(b.dir, File), Mounts: Mounts(b.dir), Endpoints: owned.Endpoints{Agent: b.agent, CNINetwork: Namespace}, Logger: log,
 		View: b.currentView, CanLease: func(string) error { return nil },
 	})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -34,7 +34,7 @@ func (k *Keeper) Admit(s Service) error {
 	if !replaces && len(k.Services()) >= maxServices {
 		return api.Errorf(api.CodeExhausted, "too many external services on this node (maximum %d)", maxServices)
 	}
-	if view.inNetwork(k.endpoint(s.Name).Address, s.Network) {
+	if _, inNetwork := k.leasedIn(view, s); inNetwork {
 		return nil
 	}
 	return k.cfg.CanLease(s.Network)

@@ -11,13 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/natns"
 )
 
 const (
-	ifname = "eth0"
 	// roundInterval is the time between two checks of a node's services. retryInterval takes its place after a failure.
 	roundInterval = 10 * time.Second
 	retryInterval = 2 * time.Second
@@ -28,19 +26,23 @@ const (
 // errUnlocated is returned when the kernel does not say where an address leads. That proves nothing about the address.
 var errUnlocated = errors.New("cannot classify the device's address")
 
-// Agent attaches namespaces that belong to no container. *agent.Agent implements it.
-type Agent interface {
-	Add(ctx context.Context, r agent.Request) (agent.Endpoint, error)
-	CollectUnknown(ctx context.Context, network string, ipamOnly bool, valid func(containerID, ifname string) bool) ([]string, error)
-	EndpointsWith(wanted func(*agent.Endpoint) bool) []agent.Endpoint
+// Endpoints gives the services' namespaces their leases and interfaces. All methods are idempotent.
+type Endpoints interface {
+	// Attach returns when the namespace at path has an endpoint in a network, with name as its DNS name. It uses the
+	// lease that the name already has.
+	Attach(ctx context.Context, name, network, path string) error
+	// Detach removes the endpoints of the selected names, and releases their leases.
+	Detach(ctx context.Context, selected func(name string) bool) error
+	// Lookup returns zero values for a name without a lease. It does not block.
+	Lookup(name string) (lease netip.Addr, hostIfname string, up bool)
 }
 
 // Config is what a Keeper needs. It is not changed after New.
 type Config struct {
-	File   string // the path of the record
-	Mounts natns.Dir
-	Agent  Agent
-	View   func() View // must not block
+	File      string // the path of the record
+	Mounts    natns.Dir
+	Endpoints Endpoints
+	View      func() View // must not block
 	// CanLease returns why the node cannot give out an address in a network, or nil.
 	CanLease func(network string) error
 	Logger   *slog.Logger
@@ -178,8 +180,8 @@ func (k *Keeper) open(ctx context.Context, view View, s Service, timeout time.Du
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	// The service leaves its former network first, whose members must not reach the new target.
-	if lease := k.endpoint(s.Name).Address; lease.IsValid() && !view.inNetwork(lease, s.Network) {
-		if err := k.detach(ctx, func(name string) bool { return name == s.Name }); err != nil {
+	if leased, inNetwork := k.leasedIn(view, s); leased && !inNetwork {
+		if err := k.cfg.Endpoints.Detach(ctx, func(name string) bool { return name == s.Name }); err != nil {
 			return err
 		}
 	}
@@ -199,19 +201,12 @@ func (k *Keeper) open(ctx context.Context, view View, s Service, timeout time.Du
 	if err := k.translate(ns, s.Name, want); err != nil {
 		return err
 	}
-	if k.applied[s.Name].attached && isUp(k.endpoint(s.Name)) {
+	if _, _, up := k.cfg.Endpoints.Lookup(s.Name); up && k.applied[s.Name].attached {
 		return nil
 	}
-	_, err = k.cfg.Agent.Add(ctx, agent.Request{
-		Network: Namespace, ContainerID: s.Name, Ifname: ifname, NetNS: k.cfg.Mounts.Path(s.Name), Hostname: s.Name, Realm: s.Network,
-	})
+	err = k.cfg.Endpoints.Attach(ctx, s.Name, s.Network, k.cfg.Mounts.Path(s.Name))
 	k.applied[s.Name] = applied{translation: &want, attached: err == nil}
 	return err
-}
-
-func (v View) inNetwork(lease netip.Addr, network string) bool {
-	n, _ := v.network(network)
-	return n.Subnet.Contains(lease)
 }
 
 // translate writes a namespace's rules, unless it has them.
@@ -249,7 +244,7 @@ func (k *Keeper) prune(ctx context.Context, wanted []Service, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	// A failed detach does not keep the namespace, whose end stops the traffic too.
-	detachErr := k.detach(ctx, unwanted)
+	detachErr := k.cfg.Endpoints.Detach(ctx, unwanted)
 	names, err := k.cfg.Mounts.Names()
 	errs := []error{detachErr, err}
 	for _, name := range names {
@@ -261,21 +256,9 @@ func (k *Keeper) prune(ctx context.Context, wanted []Service, timeout time.Durat
 	return errors.Join(errs...)
 }
 
-// detach removes the endpoints of the selected services, and releases their leases.
-func (k *Keeper) detach(ctx context.Context, selected func(name string) bool) error {
-	_, err := k.cfg.Agent.CollectUnknown(ctx, Namespace, false, func(name, _ string) bool { return !selected(name) })
-	return err
-}
-
-// endpoint returns a service's endpoint, or the zero Endpoint.
-func (k *Keeper) endpoint(name string) agent.Endpoint {
-	list := k.cfg.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return IsOwner(e.Owner) && e.Owner.ID == name })
-	if len(list) == 0 {
-		return agent.Endpoint{}
-	}
-	return list[0]
-}
-
-func isUp(e agent.Endpoint) bool {
-	return e.State == agent.StateAttached || e.State == agent.StateProvisional
+// leasedIn reports whether a service has a lease, and whether that lease is in the service's network.
+func (k *Keeper) leasedIn(view View, s Service) (leased, inNetwork bool) {
+	lease, _, _ := k.cfg.Endpoints.Lookup(s.Name)
+	n, _ := view.network(s.Network)
+	return lease.IsValid(), n.Subnet.Contains(lease)
 }

@@ -78,12 +78,12 @@ type Status struct {
 
 // Status returns the state of one of the node's services. It sends no packets.
 func (k *Keeper) Status(s Service) Status {
-	e := k.endpoint(s.Name)
-	status := Status{Lease: e.Address, HostIfname: e.HostIfname, Destination: k.cfg.View().destination(s)}
+	lease, hostIfname, up := k.cfg.Endpoints.Lookup(s.Name)
+	status := Status{Lease: lease, HostIfname: hostIfname, Destination: k.cfg.View().destination(s)}
 	k.mu.Lock()
 	status.Problem = k.problems[s.Name]
 	k.mu.Unlock()
-	if status.Problem == nil && !isUp(e) {
+	if status.Problem == nil && !up {
 		status.Problem = errors.New("the agent has not attached the service yet")
 	}
 	return status
