@@ -172,20 +172,20 @@ func (j *judgement) ipv4Only(p IPv4Only) {
 func (j *judgement) filters6() {
 	f := j.f
 	guests, uplink := f.guests6(), f.uplink6()
+	var packets []firewall.Packet
 	for i, g := range guests {
 		for k, p := range f.IPv6.Peers {
 			tunnelled := p.Problem.Code == "" && f.Tunnel != ""
 			sampled := i == 0 || k == 0
 			if tunnelled && sampled {
-				j.meets(routed, f.packet(g.device, f.Tunnel, g.addr, p.sample()))
-				j.meets(routed, f.packet(f.Tunnel, g.device, p.sample(), g.addr))
+				packets = append(packets, f.packet(g.device, f.Tunnel, g.addr, p.sample()), f.packet(f.Tunnel, g.device, p.sample(), g.addr))
 			}
 		}
 		if first := guests[0]; i > 0 { // IPv6 is routed even between containers on the same bridge.
-			j.meets(routed, f.packet(first.device, g.device, first.addr, g.addr))
-			j.meets(routed, f.packet(g.device, first.device, g.addr, first.addr))
+			packets = append(packets, f.packet(first.device, g.device, first.addr, g.addr), f.packet(g.device, first.device, g.addr, first.addr))
 		}
 	}
+	j.meetAll(routed, packets, func(p firewall.Packet) string { return fmt.Sprintf("packets from %s to %s", p.Src, p.Dst) })
 	if uplink == "" {
 		return
 	}

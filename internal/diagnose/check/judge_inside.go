@@ -98,7 +98,8 @@ func (j *judgement) defaultsOf(in Inside, mend string) {
 		j.warn(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has no default route: it reaches no address outside of its networks", in.Who),
 			hint.AsRoot(fmt.Sprintf("nsenter --target %d --net ip route add default via %s dev %s", in.PID, j.f.gateway(), in.Ifname)).String())
 	case len(by) == 1 && by[0] == in.Ifname && j.f.Routed && in.Defaults()[0].Via != netsetup.RoutedGateway: // no other neighbour answers
-		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("the default route of %s does not lead through the gateway %s", in.Who, netsetup.RoutedGateway), mend)
+		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("the default route of %s does not lead through the gateway %s", in.Who, netsetup.RoutedGateway),
+			hint.AsRoot(fmt.Sprintf("nsenter -t %d -n ip route replace default via %s dev %s onlink", in.PID, netsetup.RoutedGateway, in.Ifname)).String())
 	case len(by) > 1:
 		j.error(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has %d default routes, through %s: replies may leave by the wrong interface", in.Who, len(by), strings.Join(by, " and ")),
 			hint.AsRoot(fmt.Sprintf("nsenter --target %d --net ip route delete default dev %s", in.PID, in.Ifname)).String())

@@ -29,6 +29,16 @@ func (p *path) inside(command string) string {
 	return hint.AsRoot(fmt.Sprintf("nsenter -t %d -n %s", p.f.Guest.PID, command)).String()
 }
 
+// fixNextHop returns the fix for a container's route with a wrong next hop. A repair leaves the container's own default route
+// alone, so that route needs another command.
+func (p *path) fixNextHop(r Route) string {
+	isDefault := r.Dst.Bits() == 0 && r.Dst.Addr().Is4()
+	if !isDefault || !p.f.Routed {
+		return p.repair()
+	}
+	return p.inside(fmt.Sprintf("ip route replace default via %s dev %s onlink", p.f.Gateway, p.f.Guest.Link.Name))
+}
+
 // fix returns the fix for an endpoint that is not up.
 func (e Endpoint) fix() string {
 	if e.Reason == "" && e.RejectCode == "" {
@@ -115,7 +125,7 @@ func (p *path) guestRoute() {
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container routes %s out of %s instead of %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)
 	case !f.Lease.IsValid() && (f.Routed || f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address))) && r.Via != f.Gateway:
-		v = broken(cause.ContainerRoute, p.repair(), "the container routes %s via %s instead of the gateway %s", f.Remote.Address, r.Via, f.Gateway)
+		v = broken(cause.ContainerRoute, p.fixNextHop(r), "the container routes %s via %s instead of the gateway %s", f.Remote.Address, r.Via, f.Gateway)
 	default:
 		v = fine("%s", r)
 	}
