@@ -30,7 +30,11 @@ networks: {edge: {external: true}}
 // newBrokenDockerBed starts the Docker bed of testdata/broken/README.md, and runs the set-up's first scripts.
 func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 	t.Helper()
-	pair := newPlainDockerPair(t, debianDocker, nil)
+	version := debianDocker
+	if s.NewDocker {
+		version = newDocker
+	}
+	pair := newPlainDockerPair(t, version, nil)
 	b := emptyBrokenBed(t, pair.in.lan)
 	b.home = pair.site
 	b.docker = map[string]*dockerBed{"a": pair.server, "b": pair.home}
@@ -58,9 +62,13 @@ func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 			t.Fatal(err)
 		}
 	}
+	// Both machines use the same addresses for Docker's own networks, so a probe of the other machine names its answer.
 	b.closed = []broken.Probe{
-		{From: "a/blog", To: "a/proxy", Port: 80}, {From: "a/blog", To: "b/wiki", Port: 80}, {From: "b/wiki", To: "a/blog", Port: 80},
-		{From: stranger, To: "a/proxy", Port: 80}, {From: stranger, To: "b/wiki", Port: 80},
+		{From: "a/blog", To: "a/proxy", Port: 80},
+		{From: "a/blog", To: "b/wiki", Port: 80, Answer: "wiki"},
+		{From: "b/wiki", To: "a/blog", Port: 80, Answer: "blog"},
+		{From: stranger, To: "a/proxy", Port: 80},
+		{From: stranger, To: "b/wiki", Port: 80, Answer: "wiki"},
 	}
 	b.awaitOpen(t, "in the healthy bed", []broken.Probe{{From: "a/proxy", To: "b/wiki", Port: 80}, {From: "b/wiki", To: "a/proxy", Port: 80}})
 	b.awaitClosed(t, "in the healthy bed", nil)

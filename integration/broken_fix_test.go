@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx/broken"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -63,14 +64,17 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 		b.awaitCut(t, s.Traffic)
 	}
 	b.apply(t, fix)
+	when := "after the fix of " + strings.Join(commands, " and ")
 	for _, code := range s.Then {
+		if code == cause.AgentDown { // An agent that starts may repair the fault by itself.
+			b.awaitOpen(t, when, s.Traffic)
+		}
 		next, isCommand := b.resolve(t, advice{fix.Node, b.awaitFinding(t, fix.Node, code).Mend})
 		if !isCommand {
 			t.Fatalf("the fix of %s is no command", code)
 		}
 		b.apply(t, next)
 	}
-	when := "after the fix of " + strings.Join(commands, " and ")
 	b.awaitOpen(t, when, s.Traffic)
 	for _, command := range commands {
 		if err := wait.Poll(func() error { return b.content(s, command) }); err != nil {
@@ -84,8 +88,8 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 // remain, such as that of a published port which the set-up's firewall closes on purpose.
 func (b *brokenBed) content(s broken.Setup, command string) error {
 	if command == "trace" {
-		cause, text, err := b.traced(s)
-		if err == nil && cause.Code != "" {
+		named, text, err := b.traced(s)
+		if err == nil && named.Code != "" {
 			return fmt.Errorf("trace still says: %s", text)
 		}
 		return err

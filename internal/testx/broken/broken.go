@@ -45,16 +45,17 @@ type Setup struct {
 	IPv6       bool              `toml:"ipv6"` // the bed has IPv6 on, and trace is given -6
 	Containers int               `toml:"containers"`
 
-	Before  []Script `toml:"before"`  // of the Docker bed, which is still healthy afterwards
-	Redial  int      `toml:"redial"`  // of the Docker bed: the home's next public address is 192.0.2.Redial
-	Says    []string `toml:"says"`    // texts in the output of each command that names the cause
-	Traffic []Probe  `toml:"traffic"` // what the user needs
-	Closed  []Probe  `toml:"closed"`  // what no fix may open
-	Passes  bool     `toml:"passes"`  // the fault does not stop Traffic
-	Then    []string `toml:"then"`    // the codes of further causes, whose fixes are run next
-	Reset   string   `toml:"reset"`   // replaces Undo after a fix has run
-	Prose   string   `toml:"prose"`   // why the fix is no command
-	NotRun  string   `toml:"not-run"` // why the bed cannot run the fix
+	Before    []Script `toml:"before"`     // of the Docker bed, which is still healthy afterwards
+	NewDocker bool     `toml:"new-docker"` // the Docker bed runs Docker 28 or later, not Debian's
+	Redial    int      `toml:"redial"`     // of the Docker bed: the home's next public address is 192.0.2.Redial
+	Says      []string `toml:"says"`       // texts in the output of each command that names the cause
+	Traffic   []Probe  `toml:"traffic"`    // what the user needs
+	Closed    []Probe  `toml:"closed"`     // what no fix may open
+	Passes    bool     `toml:"passes"`     // the fault does not stop Traffic
+	Then      []string `toml:"then"`       // the codes of further causes, whose fixes are run next
+	Reset     string   `toml:"reset"`      // replaces Undo after a fix has run
+	Prose     string   `toml:"prose"`      // why the fix is no command
+	NotRun    string   `toml:"not-run"`    // why the bed cannot run the fix
 }
 
 // Script is a shell script, and the machine that runs it.

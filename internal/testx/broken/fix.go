@@ -25,6 +25,8 @@ const checkCommand = "stellar check"
 var (
 	// program matches the start of a command.
 	program = regexp.MustCompile(`^(stellar|docker|systemctl|sysctl|ip|bridge|tc|nft|nsenter|ufw|firewall-cmd|fail2ban-client|ip6?tables(-nft|-legacy)?) `)
+	// sentence matches prose whose subject is a command, such as "stellar check tells why".
+	sentence = regexp.MustCompile(` (tells|shows) `)
 	// introduction matches the machine or the condition that precedes a command.
 	introduction = regexp.MustCompile(`^(?:on node ([\w.-]+)|on (every) node|on this node|if [^:]+): `)
 	referral     = regexp.MustCompile(`\bon node ([\w.-]+): ` + checkCommand + `($|[;,])`)
@@ -54,7 +56,7 @@ func ParseFix(text string) (Fix, bool) {
 		}
 	}
 	clause = strings.ReplaceAll(remark.ReplaceAllString(clause, ""), "`", "")
-	if program.MatchString(clause) {
+	if program.MatchString(clause) && !sentence.MatchString(clause) {
 		// A semicolon joins two calls of firewall-cmd if the first may fail.
 		for _, next := range clauses[1:] {
 			if !strings.HasPrefix(next, "firewall-cmd ") {

@@ -29,6 +29,7 @@ func TestParseFix(t *testing.T) {
 		{"check its cable and the switch's port: ip -br link show eth0", "", nil},
 		{"install the drop-in; then: systemctl restart NetworkManager", "", nil},
 		{"on node b: synchronize the clock by NTP", "", nil},
+		{"stellar check tells why", "", nil},
 		{"", "", nil},
 	} {
 		got, isCommand := ParseFix(tc.text)
