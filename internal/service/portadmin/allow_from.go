@@ -62,6 +62,16 @@ func noteUnconfirmedList(f api.PortForward) {
 	}
 }
 
+// takenHint returns the hint for a port that is forwarded to another target already. Removing that port deletes its
+// allow-list, so the hint names the list unless the user has given one.
+func takenHint(other api.PortForward, given ipam.AllowFrom) string {
+	removal := fmt.Sprintf("stellar port rm %s --node %s", other.Listen(), other.Node)
+	if other.AllowFrom == "" || given != "" {
+		return "choose another port, or first: " + removal
+	}
+	return fmt.Sprintf("choose another port, or first `%s`; that deletes its allow-list, so then add it with --allow-from %s", removal, other.AllowFrom)
+}
+
 // addCommand returns the `port add` that creates f with its allow-list.
 func addCommand(f api.PortForward) string {
 	command := fmt.Sprintf("stellar port add %s %s --network %s --node %s", f.Listen(), f.Destination(), f.Network, f.Node)

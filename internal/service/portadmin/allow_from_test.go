@@ -48,6 +48,23 @@ func TestReopenCommand(t *testing.T) {
 	}
 }
 
+// The hint to remove a port names the allow-list that the removal would delete.
+func TestTakenHint(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		stored, given ipam.AllowFrom
+		suffix        string
+	}{
+		{"private", "", "add it with --allow-from private"},
+		{"private", "none", "stellar port rm 2222/tcp --node server"},
+		{"", "", "stellar port rm 2222/tcp --node server"},
+	} {
+		if got := takenHint(restrictedPort(tt.stored), tt.given); !strings.HasSuffix(got, tt.suffix) {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}
+
 // The commands that give a port another target must not drop its allow-list.
 func TestNamesakeFixKeepsAllowList(t *testing.T) {
 	t.Parallel()

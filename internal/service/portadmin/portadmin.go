@@ -60,6 +60,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if s.AllowFrom, err = parseAllowFrom(s.AllowFrom); err != nil {
 		return api.PortForward{}, err
 	}
+	f.AllowFrom = s.AllowFrom
 	var exists bool
 	p.Read(func(v replica.View) { f, exists, err = accept(v, f, strings.ToLower(strings.TrimSpace(s.Network))) })
 	if err == nil && s.AllowFrom != "" {
@@ -125,7 +126,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 		}
 		other := describe(forwards.Route{PortForward: d.Ports[i]})
 		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
-			WithHint(fmt.Sprintf("choose another port, or first: stellar port rm %s --node %s", other.Listen(), f.Node))
+			WithHint(takenHint(other, f.AllowFrom))
 	}
 	d.Ports = append(d.Ports, f)
 	d.SetHosts(hosts)
