@@ -80,7 +80,7 @@ func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
 			return l.Detail, "trace the port that the client needs, as in: " + traceCommand(e.from.Address, e.to.Address, port)
 		}
 	}
-	note = fmt.Sprintf("a grant admits all of network %s (%s), and opens its port in all of network %s (%s)",
+	note = fmt.Sprintf("the grant lets every member of network %s (%s) reach this port of every member of network %s (%s)",
 		e.fromNetwork, d.otherMembers(e.fromNetwork, e.from), e.toNetwork, d.otherMembers(e.toNetwork, e.to))
 	return note, e.onServer + grantFix(e.fromNetwork, e.toNetwork, port)
 }

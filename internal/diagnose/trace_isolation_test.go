@@ -27,7 +27,7 @@ func TestIsolationFix(t *testing.T) {
 	detached := db
 	detached.service = &api.ServiceInstance{Networks: []string{"back", "edge"}}
 	redis, web := netip.MustParseAddrPort("0.0.0.0:6379"), netip.MustParseAddrPort("0.0.0.0:80")
-	const admits = "edge (also blog-web-1 on server, client:laptop on server, diary-api-1 on home), and opens its port in all of network back (also diary-api-1 on home)"
+	const admits = "edge (also blog-web-1 on server, client:laptop on server, diary-api-1 on home) reach this port of every member of network back (also diary-api-1 on home)"
 	for _, tt := range []struct {
 		name      string
 		ends      isolatedEnds

@@ -108,20 +108,20 @@ func (k *Keeper) takeTurn(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// round applies the whole record, and reports whether that succeeded. A damaged record changes nothing, because the
-// services in the kernel may all be wanted.
+// round applies the whole record, and reports whether that succeeded. While the node is a member, a damaged record
+// changes nothing, because the services in the kernel may all be wanted.
 func (k *Keeper) round(ctx context.Context) (ok bool) {
 	release, err := k.takeTurn(ctx)
 	if err != nil {
 		return false
 	}
 	defer release()
-	if k.reloadIfDamaged() != nil {
-		return false
-	}
+	damage := k.reloadIfDamaged()
 	view, wanted := k.cfg.View(), k.Services()
 	if view.Removed != nil {
 		wanted = nil
+	} else if damage != nil {
+		return false
 	}
 	pruneErr := k.prune(ctx, wanted, stepTimeout)
 	k.report(ctx, "", pruneErr)

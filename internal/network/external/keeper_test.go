@@ -239,6 +239,18 @@ func TestServiceFollowsTheView(t *testing.T) {
 	})
 }
 
+func TestRemovedNodeWithDamagedRecord(t *testing.T) {
+	t.Parallel()
+	onHost(t, func(b *bed) {
+		b.add("nas 192.168.1.50 default 80")
+		b.stop()
+		b.must(os.WriteFile(filepath.Join(b.dir, File), []byte("{"), 0o600))
+		b.start()
+		b.changeView(func(v *View) { v.Removed = errors.New("this node was removed") })
+		b.wantServices()
+	})
+}
+
 func TestRecordDecidesAfterARestart(t *testing.T) {
 	t.Parallel()
 	onHost(t, func(b *bed) {
