@@ -16,13 +16,13 @@ import (
 )
 
 func (a *app) serviceCommand() *cobra.Command {
-	return group("service", "Show the services of all nodes, and add LAN devices and host programs", "",
+	return group("service", "List services, and add LAN devices and programs of the host", "",
 		a.serviceLsCommand(), a.serviceAddCommand(), a.serviceRmCommand(), a.serviceForgetCommand())
 }
 
 func (a *app) serviceLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose services and external services with their node, state and ports",
+		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose and external services with node, state and ports",
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeProjects,
 		Long: "Lists one line for each container of a service, also if the container does not run.\n\n" +
 			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +

@@ -18,14 +18,14 @@ const externalKind = "ExternalService"
 func (a *app) serviceAddCommand() *cobra.Command {
 	var spec api.ExternalServiceSpec
 	cmd := &cobra.Command{
-		Use: "add NAME ADDRESS", Short: "Make a LAN device or a program of this machine a member of a network", Args: cobra.ExactArgs(2),
+		Use: "add NAME ADDRESS", Short: "Add a LAN device or a program of this machine to a network", Args: cobra.ExactArgs(2),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		Long: "ADDRESS is the IPv4 address of a device that this machine reaches, or `host` for a program of\n" +
 			"this machine. The network's members on all machines then reach the listed ports as NAME, and\n" +
 			"no other port. Grants, WireGuard clients and forwarded ports apply as for a container.\n\n" +
 			"A device sees this machine's address as its client, and a program of the host sees the\n" +
 			"service's address in the network. The program must listen at 0.0.0.0, and the host's firewall\n" +
-			"must admit that address.\n\n" +
+			"must admit connections from the service's address.\n\n" +
 			"Repeating the command replaces the settings, and cuts the connections that they no longer\n" +
 			"allow. On a terminal the command asks first.",
 		Example: "  stellar service add nas 192.168.1.50 --network proxy --port 5001\n" +
@@ -104,7 +104,7 @@ func (a *app) warnOfExternal(stderr io.Writer, s api.ExternalService) {
 
 func (a *app) serviceRmCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm NAME", Aliases: aliases("rm"), Short: "Remove an external service of this machine and cut its open connections",
+		Use: "rm NAME", Aliases: aliases("rm"), Short: "Remove an external service and cut its open connections",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeExternalServices,
 		Long:    "Undoes `stellar service add`, on the machine where that was typed. Forwarded ports stay.",
 		Example: "  stellar service rm nas",

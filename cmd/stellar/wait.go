@@ -41,6 +41,7 @@ func (a *app) waitReadyCommand() *cobra.Command {
 			}
 			return readyNow(cl, seen)
 		})
+	cmd.Example = "  stellar wait ready --timeout 2m"
 	cmd.Flags().BoolVar(&ignoreContainerd, "ignore-containerd", false, "do not wait for a containerd that is not running")
 	return cmd
 }
