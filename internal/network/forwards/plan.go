@@ -252,10 +252,10 @@ func (r Route) ProbeSource(listener Machine) netip.Addr {
 	if r.Address.IsLoopback() || !listener.Link.Is4() {
 		return netip.Addr{}
 	}
-	// A probe through the tunnel needs a public address. A private address could also exist on the destination's LAN.
-	publicThroughTunnel := r.Path == routes.Tunnel && !publish.IsPrivate(listener.Link)
-	if r.Path != routes.Direct && !publicThroughTunnel {
-		return netip.Addr{}
+	// The destination's tunnel admits no source from its own LAN, and any private address could exist on that LAN.
+	mayBeOnDestinationLAN := publish.IsPrivate(listener.Link) || listener.Side.LAN == r.Machine.Side.LAN
+	if r.Path == routes.Direct || r.Path == routes.Tunnel && !mayBeOnDestinationLAN {
+		return listener.Link
 	}
-	return listener.Link
+	return netip.Addr{}
 }
