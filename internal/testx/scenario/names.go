@@ -96,11 +96,26 @@ func (w *World) candidates(l Lookup) (out []Endpoint) {
 // Resolve returns the DNS answer that names.md specifies for a query.
 func (w *World) Resolve(l Lookup) Answer {
 	a := w.resolveIPv4(l)
+	if w.hasLostOwnName(l) {
+		a.Must, a.May, a.LastKnown, a.NotEmpty = nil, slices.Concat(a.Must, a.May), false, false
+	}
 	if l.AAAA {
 		ipv4Only := func(e Endpoint) bool { return !w.IPv6 || !w.Containers[e.Container].AAAA }
 		a.Must, a.May, a.Dead = slices.DeleteFunc(a.Must, ipv4Only), slices.DeleteFunc(a.May, ipv4Only), slices.DeleteFunc(a.Dead, ipv4Only)
 	}
 	return a
+}
+
+// hasLostOwnName reports whether all containers with the queried name in the client's project are on nodes that have
+// left the cluster. The name then has no address until the whole project has stopped once (internals/dns.md, "Projects
+// that share a network"), which the model does not track.
+func (w *World) hasLostOwnName(l Lookup) bool {
+	if l.From.Kind != FromContainer || w.Containers[l.From.Index].Client != Compose {
+		return false
+	}
+	own := slices.DeleteFunc(w.candidates(l), func(e Endpoint) bool { return w.Containers[e.Container].Client != Compose })
+	isOnMember := func(e Endpoint) bool { return w.Nodes[w.Containers[e.Container].Node].Member }
+	return len(own) > 0 && !slices.ContainsFunc(own, isOnMember)
 }
 
 func (w *World) resolveIPv4(l Lookup) Answer {
