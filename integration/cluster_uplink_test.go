@@ -67,7 +67,13 @@ func TestClusterUplinkChanges(t *testing.T) {
 	mac := strings.Fields(b.host.Run(t, "ip", "-br", "link", "show", "eth1"))[2]
 	a.host.Run(t, "ip", "neighbour", "replace", strings.TrimSuffix(b.address(), ":9640"), "lladdr", mac, "dev", "eth0", "nud", "permanent")
 	meet(a, b)
-	if out := b.cli("check"); strings.Contains(out, "eth1") {
+	// The agent restarts once to listen on the new card, which ends a check that is in progress.
+	var out string
+	b.eventually("check passes with the second card", func() (err error) {
+		out, err = b.run("check")
+		return err
+	})
+	if strings.Contains(out, "eth1") {
 		t.Errorf("check finds fault with the second card:\n%s", out)
 	}
 	a.host.Run(t, "ip", "neighbour", "del", strings.TrimSuffix(b.address(), ":9640"), "dev", "eth0")
