@@ -64,10 +64,11 @@ func (p *plainDockerPair) connectsAsPrinted() {
 // grantsOnePort traces without a port between two containers that would share no network on one host.
 func (p *plainDockerPair) grantsOnePort() {
 	fix := p.home.awaitTrace("panel", "db", "network-apart", "also metrics-store-1 on "+p.home.name)
-	if fix != "stellar network allow metrics-default diary-default --port tcp/80" {
+	const grant = "stellar network allow metrics-default diary-default --port tcp/80"
+	if fix != "on node "+p.server.name+": "+grant { // Only a server may change a grant.
 		p.t.Fatalf("the fix is %q", fix)
 	}
-	p.server.cli(strings.Fields(fix)[1:]...)
+	p.server.cli(strings.Fields(grant)[1:]...)
 	p.home.awaitTrace("panel", "db:80", "", ":80 is open")
 	p.home.awaitTrace("panel", "db:81", "network-apart")
 }
