@@ -139,8 +139,11 @@ func (b *brokenBed) check(n *node) ([]api.CheckFinding, error) {
 		Kind  string
 		Items []api.CheckFinding
 	}
-	if err := json.Unmarshal([]byte(text), &r); err != nil || r.Kind != "CheckReport" {
-		return nil, fmt.Errorf("check -o json: kind %q, %v: %s", r.Kind, err, text)
+	if err := json.Unmarshal([]byte(text), &r); err != nil {
+		return nil, fmt.Errorf("check -o json: %w: %s", err, text)
+	}
+	if r.Kind != "CheckReport" {
+		return nil, fmt.Errorf("check -o json prints the kind %q: %s", r.Kind, text)
 	}
 	return r.Items, nil
 }
