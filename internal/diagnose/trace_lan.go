@@ -20,7 +20,7 @@ import (
 // lanTimeout is how long a node may take to say whether an address is on its LAN.
 const lanTimeout = 5 * time.Second
 
-// isLANAddress reports whether an address can be that of a device on a private IPv4 LAN.
+// isLANAddress reports whether an address can belong to a device on a private IPv4 LAN.
 func isLANAddress(a netip.Addr) bool {
 	return a.Is4() && publish.IsPrivate(a) && !a.IsLinkLocalUnicast()
 }

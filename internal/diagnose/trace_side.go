@@ -194,7 +194,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
 }
 
-// openNamespace opens the network namespace of a local endpoint. That of an external service has no process.
+// openNamespace opens the network namespace of a local endpoint. An external service's namespace has no process.
 func (p *parts) openNamespace(e agent.Endpoint) (*netsetup.Namespace, error) {
 	if e.PID > 0 {
 		return p.Net.OpenPID(e.PID, time.Time{})

@@ -21,7 +21,7 @@ const whatLAN = "lan"
 // maxLANs is the maximum number of LANs for which a trace offers a fix.
 const maxLANs = 4
 
-// LAN is what one node knows about the destination of a trace that leads out of the cluster.
+// LAN holds one node's facts about the destination of a trace that leads out of the cluster.
 type LAN struct {
 	Node      string
 	Address   netip.Addr

@@ -74,7 +74,7 @@ func selectDependencies(gaps []plainnet.Gap, read func(project string) (map[depe
 }
 
 // readDependencies returns the dependencies in a project's compose files and in its local containers' labels. If the
-// files are unreadable, it returns those of the labels, and an error.
+// files are unreadable, it returns the labels' dependencies, and an error.
 func readDependencies(ctx context.Context, docker string, own api.Placement) (map[dependency]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*engine.CallTimeout)
 	defer cancel()

@@ -105,7 +105,7 @@ func applyToFirewalld(h Hook, c *Chain, permanent []string) string {
 		// The first command fails if the policy exists.
 		return asRoot("firewall-cmd --permanent --new-policy=stellar") + "; " + asRoot(slices.Concat(policy, permanent, []string{reload})...)
 	case isRichRuleDeny(c):
-		// A reload would lift all bans that exist only at run time, as those of fail2ban do.
+		// A reload would lift all bans that exist only at run time, as fail2ban's bans do.
 		commands := slices.Clone(permanent)
 		for _, command := range permanent {
 			commands = append(commands, strings.Replace(command, " --permanent", "", 1))

@@ -6,7 +6,7 @@ package lan
 
 import "net/netip"
 
-// Neighbour is what a host knows about an address.
+// Neighbour holds a host's facts about an address.
 type Neighbour struct {
 	// Link is the interface by which the host sends to the address, or which has the address.
 	Link string

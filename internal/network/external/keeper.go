@@ -37,7 +37,7 @@ type Endpoints interface {
 	Lookup(name string) (lease netip.Addr, hostIfname string, up bool)
 }
 
-// Config is what a Keeper needs. It is not changed after New.
+// Config holds a Keeper's dependencies. It is not changed after New.
 type Config struct {
 	File      string // the path of the record
 	Mounts    natns.Dir
@@ -64,7 +64,7 @@ type Keeper struct {
 	problems map[string]error
 }
 
-// applied is what this process has done for a service's present namespace.
+// applied holds the state that this process has set up in a service's present namespace.
 type applied struct {
 	translation *natns.Translation // nil if unknown
 	attached    bool

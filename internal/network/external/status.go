@@ -47,7 +47,7 @@ func (k *Keeper) Lookup(name string) (Service, bool) {
 }
 
 // Damage returns why the record cannot be read, or nil. With a damaged record, the Keeper lists no services, and leaves
-// those in the kernel alone.
+// the services in the kernel alone.
 func (k *Keeper) Damage() error {
 	if k == nil {
 		return nil

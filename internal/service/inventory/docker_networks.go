@@ -38,8 +38,8 @@ func hasNetwork(p *service.Parts, name string) (found bool) {
 }
 
 // visibleToPeers returns the Docker containers that other nodes may learn of:
-//   - those in a Stellar network;
-//   - those in a plain network whose name a Stellar network has;
+//   - the containers in a Stellar network;
+//   - the containers in a plain network whose name a Stellar network has;
 //   - the other containers of their compose projects.
 func visibleToPeers(all []api.ContainerNetworks, clusterHas func(network string) bool) []api.ContainerNetworks {
 	concernsCluster := func(c api.ContainerNetworks) bool {
