@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Checks the exported Go API of all packages outside internal/ against the latest release,
 # and the internal types that this API exposes (CONTRIBUTING.md, "Compatibility").
+#   apidiff.sh            check
+#   apidiff.sh install    only download what the check needs: apidiff and the release's modules
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -88,6 +90,12 @@ breaks() {
     exit 1
   }
 }
+
+if [ "${1:-}" = install ]; then
+  repo archive "$latest" go.mod go.sum | tar -x -C "$tmp"
+  go -C "$tmp" mod download
+  exit
+fi
 
 "$apidiff" -m -w "$tmp/now.api" "$module"
 

@@ -2,7 +2,7 @@
 # Runs the static checks of `make lint`. It goes on after a failed step and names all failures.
 #   lint.sh            all steps
 #   lint.sh STEP...    only these
-#   lint.sh tools      only install golangci-lint and actionlint in .cache
+#   lint.sh tools      only install the linters in .cache, and download the Go modules
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -33,7 +33,8 @@ install_golangci() { install_tool "$golangci" "$golangci_version" github.com/gol
 
 install_actionlint() { install_tool "$actionlint" "$actionlint_version" github.com/rhysd/actionlint/cmd/actionlint; }
 
-step_tools() { install_golangci && install_actionlint; }
+# CI runs the other steps at the lowest priority, where a TLS handshake can time out. So this step does the downloads.
+step_tools() { install_golangci && install_actionlint && go mod download && packaging/apidiff.sh install; }
 
 step_gofmt() {
   local file files=() unformatted
