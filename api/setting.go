@@ -23,4 +23,7 @@ type Setting struct {
 	// which others that cannot be called reach each other; the cluster chooses it).
 	Key   string `json:"key"`
 	Value string `json:"value"`
+	// Override is true for a DNS record that overrides the public record of its name. The agent decides that from the
+	// name, so a change ignores the field.
+	Override bool `json:"override,omitempty"`
 }

@@ -76,7 +76,13 @@ func (s *State) describe() map[label]string {
 		out[label{"client", c.Name}] = fmt.Sprintf("%s (key %s)", l.Addr, hex.EncodeToString(c.Key[:4]))
 	}
 	for key, value := range s.settings.all() {
+		if strings.HasPrefix(key, SettingOverride) {
+			continue // The mark is described with its record.
+		}
 		if name, ok := strings.CutPrefix(key, SettingName); ok {
+			if s.Overrides(name) {
+				value += " (overrides the public name)"
+			}
 			out[label{"record", name}] = value
 		} else if id, ok := strings.CutPrefix(key, SettingRouter); ok {
 			n, _ := s.nodes.get(NodeID(id))

@@ -41,6 +41,7 @@ func everyCommand() []Command {
 		JoinRouter{RegisterNode: registerCmd(3), TokenID: tokenID(1), SecretHash: hashOf(1), KeyHash: hashOf(2), Now: tokenNow},
 		DrainNode{nodeID(1), true},
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways}, SetIPv6{new(true), ulaA},
+		SetOverride{photos, "192.0.2.7"},
 		SetService{f, addr, o, Service{"web", 8080, true}},
 		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
@@ -83,7 +84,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
-		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{}, AddPortForward{}, RemovePortForward{},
+		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{}, AddPortForward{}, RemovePortForward{}, SetOverride{},
 	}}
 	data, err := want.Encode()
 	if err != nil {

@@ -110,6 +110,8 @@ func checkSizes(c Command) error {
 		return checkSize("token id", c.ID, maxID)
 	case Set:
 		return errors.Join(checkSize("name", strings.TrimPrefix(c.Key, SettingName), maxHostname), checkSize("value", c.Value, maxNameValue))
+	case SetOverride:
+		return errors.Join(checkSize("name", c.Name, maxHostname), checkSize("value", c.Value, maxNameValue))
 	case AddClient:
 		return errors.Join(c.checkSizes(), checkSize("client name", c.Name, maxName))
 	case RemoveClient:
@@ -168,6 +170,8 @@ func checkContent(c Command) error {
 		if name, ok := strings.CutPrefix(c.Key, SettingName); ok {
 			return asInvalid(checkRecord(name, c.Value))
 		}
+	case SetOverride:
+		return asInvalid(c.validate())
 	case SetIPv6:
 		return c.validate()
 	case AddClient:

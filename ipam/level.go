@@ -61,6 +61,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.SetNetwork.discovery":    DiscoveryLevel,
 
 	"stellar.ipam.v1.AddPortForward.allow_from": PortAllowFromLevel,
+
+	"stellar.ipam.v1.Command.set_override": OverrideLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

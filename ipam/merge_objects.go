@@ -84,6 +84,10 @@ func (m *merger) settings() error {
 				m.discovery(network)
 				continue
 			}
+			if name, ok := strings.CutPrefix(key, SettingOverride); ok {
+				m.override(name) // The record's key sorts before this key.
+				continue
+			}
 			o, value := object{kindSetting, key}, l
 			switch {
 			case key == SettingRelay:

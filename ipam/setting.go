@@ -47,6 +47,9 @@ func (c Set) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 	}
 	t.putSetting(c.Key, c.Value)
+	if name, ok := strings.CutPrefix(c.Key, SettingName); ok {
+		t.putSetting(SettingOverride+name, "")
+	}
 	return Result{}
 }
 
@@ -127,10 +130,13 @@ func (t *tables) checkSetting(key, value string) error {
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, CreateNetwork and AddPortForward too.
+// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, SetOverride, CreateNetwork and AddPortForward too.
 func (t *tables) checkStoredSetting(key, value string) error {
 	if key == settingIPv6 || key == settingIPv6Prefix {
 		return t.checkIPv6Setting(key, value)
+	}
+	if strings.HasPrefix(key, SettingOverride) {
+		return t.checkOverrideSetting(key, value)
 	}
 	if strings.HasPrefix(key, settingPort) {
 		return t.checkPortSetting(key, value)

@@ -384,6 +384,7 @@ type Command struct {
 	//	*Command_SetPlacement
 	//	*Command_AddPortForward
 	//	*Command_RemovePortForward
+	//	*Command_SetOverride
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -795,6 +796,15 @@ func (x *Command) GetRemovePortForward() *RemovePortForward {
 	return nil
 }
 
+func (x *Command) GetSetOverride() *SetOverride {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetOverride); ok {
+			return x.SetOverride
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -963,6 +973,10 @@ type Command_RemovePortForward struct {
 	RemovePortForward *RemovePortForward `protobuf:"bytes,43,opt,name=remove_port_forward,json=removePortForward,proto3,oneof"`
 }
 
+type Command_SetOverride struct {
+	SetOverride *SetOverride `protobuf:"bytes,44,opt,name=set_override,json=setOverride,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1044,6 +1058,8 @@ func (*Command_SetPlacement) isCommand_Kind() {}
 func (*Command_AddPortForward) isCommand_Kind() {}
 
 func (*Command_RemovePortForward) isCommand_Kind() {}
+
+func (*Command_SetOverride) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -2595,6 +2611,58 @@ func (x *Set) GetValue() string {
 	return ""
 }
 
+type SetOverride struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetOverride) Reset() {
+	*x = SetOverride{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetOverride) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetOverride) ProtoMessage() {}
+
+func (x *SetOverride) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetOverride.ProtoReflect.Descriptor instead.
+func (*SetOverride) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *SetOverride) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetOverride) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 type SetIPv6 struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	On            *bool                  `protobuf:"varint,1,opt,name=on,proto3,oneof" json:"on,omitempty"`
@@ -2605,7 +2673,7 @@ type SetIPv6 struct {
 
 func (x *SetIPv6) Reset() {
 	*x = SetIPv6{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[26]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2685,7 @@ func (x *SetIPv6) String() string {
 func (*SetIPv6) ProtoMessage() {}
 
 func (x *SetIPv6) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[26]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2698,7 @@ func (x *SetIPv6) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIPv6.ProtoReflect.Descriptor instead.
 func (*SetIPv6) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{26}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetIPv6) GetOn() bool {
@@ -2661,7 +2729,7 @@ type SetService struct {
 
 func (x *SetService) Reset() {
 	*x = SetService{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2741,7 @@ func (x *SetService) String() string {
 func (*SetService) ProtoMessage() {}
 
 func (x *SetService) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2754,7 @@ func (x *SetService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetService.ProtoReflect.Descriptor instead.
 func (*SetService) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetService) GetFence() *Fence {
@@ -2748,7 +2816,7 @@ type SetLeaseNames struct {
 
 func (x *SetLeaseNames) Reset() {
 	*x = SetLeaseNames{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2828,7 @@ func (x *SetLeaseNames) String() string {
 func (*SetLeaseNames) ProtoMessage() {}
 
 func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2841,7 @@ func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLeaseNames.ProtoReflect.Descriptor instead.
 func (*SetLeaseNames) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetLeaseNames) GetFence() *Fence {
@@ -2851,7 +2919,7 @@ type AddClient struct {
 
 func (x *AddClient) Reset() {
 	*x = AddClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2931,7 @@ func (x *AddClient) String() string {
 func (*AddClient) ProtoMessage() {}
 
 func (x *AddClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2944,7 @@ func (x *AddClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddClient.ProtoReflect.Descriptor instead.
 func (*AddClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddClient) GetFence() *Fence {
@@ -2917,7 +2985,7 @@ type RemoveClient struct {
 
 func (x *RemoveClient) Reset() {
 	*x = RemoveClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +2997,7 @@ func (x *RemoveClient) String() string {
 func (*RemoveClient) ProtoMessage() {}
 
 func (x *RemoveClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3010,7 @@ func (x *RemoveClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClient.ProtoReflect.Descriptor instead.
 func (*RemoveClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveClient) GetNode() string {
@@ -2975,7 +3043,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3055,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3068,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateNetwork) GetName() string {
@@ -3072,7 +3140,7 @@ type SetNetwork struct {
 
 func (x *SetNetwork) Reset() {
 	*x = SetNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3152,7 @@ func (x *SetNetwork) String() string {
 func (*SetNetwork) ProtoMessage() {}
 
 func (x *SetNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3165,7 @@ func (x *SetNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNetwork.ProtoReflect.Descriptor instead.
 func (*SetNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetNetwork) GetName() string {
@@ -3145,7 +3213,7 @@ type RemoveNetwork struct {
 
 func (x *RemoveNetwork) Reset() {
 	*x = RemoveNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3225,7 @@ func (x *RemoveNetwork) String() string {
 func (*RemoveNetwork) ProtoMessage() {}
 
 func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3238,7 @@ func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetwork.ProtoReflect.Descriptor instead.
 func (*RemoveNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemoveNetwork) GetName() string {
@@ -3198,7 +3266,7 @@ type GrowNetwork struct {
 
 func (x *GrowNetwork) Reset() {
 	*x = GrowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3278,7 @@ func (x *GrowNetwork) String() string {
 func (*GrowNetwork) ProtoMessage() {}
 
 func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3291,7 @@ func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowNetwork.ProtoReflect.Descriptor instead.
 func (*GrowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GrowNetwork) GetNode() string {
@@ -3261,7 +3329,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3341,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3354,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -3347,7 +3415,7 @@ type UpProject struct {
 
 func (x *UpProject) Reset() {
 	*x = UpProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3427,7 @@ func (x *UpProject) String() string {
 func (*UpProject) ProtoMessage() {}
 
 func (x *UpProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3440,7 @@ func (x *UpProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpProject.ProtoReflect.Descriptor instead.
 func (*UpProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpProject) GetNode() string {
@@ -3442,7 +3510,7 @@ type DownProject struct {
 
 func (x *DownProject) Reset() {
 	*x = DownProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3522,7 @@ func (x *DownProject) String() string {
 func (*DownProject) ProtoMessage() {}
 
 func (x *DownProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3535,7 @@ func (x *DownProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownProject.ProtoReflect.Descriptor instead.
 func (*DownProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DownProject) GetNode() string {
@@ -3507,7 +3575,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3587,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3600,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetPlacement) GetNode() string {
@@ -3599,7 +3667,7 @@ type ListenPort struct {
 
 func (x *ListenPort) Reset() {
 	*x = ListenPort{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3679,7 @@ func (x *ListenPort) String() string {
 func (*ListenPort) ProtoMessage() {}
 
 func (x *ListenPort) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3692,7 @@ func (x *ListenPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenPort.ProtoReflect.Descriptor instead.
 func (*ListenPort) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListenPort) GetNode() string {
@@ -3683,7 +3751,7 @@ type AddPortForward struct {
 
 func (x *AddPortForward) Reset() {
 	*x = AddPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3763,7 @@ func (x *AddPortForward) String() string {
 func (*AddPortForward) ProtoMessage() {}
 
 func (x *AddPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3776,7 @@ func (x *AddPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPortForward.ProtoReflect.Descriptor instead.
 func (*AddPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AddPortForward) GetListen() *ListenPort {
@@ -3755,7 +3823,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3835,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3848,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -3803,7 +3871,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3883,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3896,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Grant) GetFrom() string {
@@ -3868,7 +3936,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +3948,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +3961,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -3912,7 +3980,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +3992,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +4005,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -3957,7 +4025,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4037,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4050,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4008,7 +4076,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4088,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4101,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4052,7 +4120,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4132,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4145,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4096,7 +4164,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4176,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4189,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4142,7 +4210,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4222,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4235,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4206,7 +4274,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4286,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4299,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4349,7 +4417,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4429,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4442,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4443,7 +4511,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xbb\x15\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xfe\x15\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4499,7 +4567,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"joinRouter\x12D\n" +
 	"\rset_placement\x18) \x01(\v2\x1d.stellar.ipam.v1.SetPlacementH\x00R\fsetPlacement\x12K\n" +
 	"\x10add_port_forward\x18* \x01(\v2\x1f.stellar.ipam.v1.AddPortForwardH\x00R\x0eaddPortForward\x12T\n" +
-	"\x13remove_port_forward\x18+ \x01(\v2\".stellar.ipam.v1.RemovePortForwardH\x00R\x11removePortForwardB\x06\n" +
+	"\x13remove_port_forward\x18+ \x01(\v2\".stellar.ipam.v1.RemovePortForwardH\x00R\x11removePortForward\x12A\n" +
+	"\fset_override\x18, \x01(\v2\x1c.stellar.ipam.v1.SetOverrideH\x00R\vsetOverrideB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -4626,6 +4695,9 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\ano_ipv6\x18\a \x01(\bR\x06noIpv6\"-\n" +
 	"\x03Set\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"7\n" +
+	"\vSetOverride\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"V\n" +
 	"\aSetIPv6\x12\x13\n" +
 	"\x02on\x18\x01 \x01(\bH\x00R\x02on\x88\x01\x01\x12/\n" +
@@ -4828,7 +4900,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                 // 0: stellar.ipam.v1.Mode
 	(Role)(0),                 // 1: stellar.ipam.v1.Role
@@ -4860,32 +4932,33 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*JoinRouter)(nil),        // 27: stellar.ipam.v1.JoinRouter
 	(*SetFacts)(nil),          // 28: stellar.ipam.v1.SetFacts
 	(*Set)(nil),               // 29: stellar.ipam.v1.Set
-	(*SetIPv6)(nil),           // 30: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),        // 31: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),     // 32: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),         // 33: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),      // 34: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),     // 35: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),        // 36: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),     // 37: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),       // 38: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),    // 39: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),         // 40: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),       // 41: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),      // 42: stellar.ipam.v1.SetPlacement
-	(*ListenPort)(nil),        // 43: stellar.ipam.v1.ListenPort
-	(*AddPortForward)(nil),    // 44: stellar.ipam.v1.AddPortForward
-	(*RemovePortForward)(nil), // 45: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),             // 46: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),      // 47: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),       // 48: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),         // 49: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),   // 50: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),        // 51: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),         // 52: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),          // 53: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),    // 54: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),     // 55: stellar.ipam.v1.ReportRevoked
+	(*SetOverride)(nil),       // 30: stellar.ipam.v1.SetOverride
+	(*SetIPv6)(nil),           // 31: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),        // 32: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),     // 33: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),         // 34: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),      // 35: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),     // 36: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),        // 37: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),     // 38: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),       // 39: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),    // 40: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),         // 41: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),       // 42: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),      // 43: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),        // 44: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),    // 45: stellar.ipam.v1.AddPortForward
+	(*RemovePortForward)(nil), // 46: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),             // 47: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),      // 48: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),       // 49: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),         // 50: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),   // 51: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),        // 52: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),         // 53: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),          // 54: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),    // 55: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),     // 56: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -4906,86 +4979,87 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	49, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	50, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	51, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	52, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	50, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	51, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	52, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	53, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
-	31, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
-	33, // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
-	34, // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
-	35, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
-	36, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
-	37, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	47, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	48, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
-	32, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	54, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	55, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
-	38, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
-	40, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
-	41, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
-	30, // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
+	32, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
+	34, // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
+	35, // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
+	36, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
+	37, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
+	38, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
+	48, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	49, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	33, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
+	55, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	56, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	39, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
+	41, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
+	42, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
+	31, // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
 	27, // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	42, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
-	44, // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	45, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
-	2,  // 43: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 44: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 45: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 46: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 47: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 48: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 49: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 50: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 51: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 52: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 53: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 54: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 55: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 56: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 57: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 58: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 59: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 60: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 61: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 62: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 63: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 64: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 65: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 66: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 67: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 68: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 69: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 70: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 71: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 72: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 73: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 74: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 75: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 76: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,  // 77: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,  // 78: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	39, // 79: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,  // 80: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	43, // 81: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	43, // 82: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	46, // 83: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	46, // 84: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 85: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 86: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	53, // 87: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 88: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,  // 89: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	53, // 90: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	46, // 91: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	43, // 92: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	43, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
+	45, // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
+	46, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	30, // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
+	2,  // 44: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 45: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 46: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 47: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 48: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 49: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 50: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 51: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 52: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 53: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 54: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 55: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 56: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 57: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 58: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 59: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 60: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 61: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 62: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 63: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 64: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 65: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 66: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 67: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 68: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 69: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 70: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 71: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 72: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 73: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 74: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 75: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 76: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 77: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,  // 78: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,  // 79: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	40, // 80: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,  // 81: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	44, // 82: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	44, // 83: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	47, // 84: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	47, // 85: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 86: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 87: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	54, // 88: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 89: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,  // 90: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	54, // 91: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	47, // 92: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	44, // 93: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5035,16 +5109,17 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_SetPlacement)(nil),
 		(*Command_AddPortForward)(nil),
 		(*Command_RemovePortForward)(nil),
+		(*Command_SetOverride)(nil),
 	}
-	file_ipam_ipampb_ipam_proto_msgTypes[26].OneofWrappers = []any{}
-	file_ipam_ipampb_ipam_proto_msgTypes[32].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[27].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

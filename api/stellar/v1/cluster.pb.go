@@ -828,9 +828,11 @@ func (x *ClusterSettingsResponse) GetSettings() []*Setting {
 }
 
 type Setting struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// True for a DNS record that overrides the public record of its name. A change ignores the field.
+	Override      bool `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +879,13 @@ func (x *Setting) GetValue() string {
 		return x.Value
 	}
 	return ""
+}
+
+func (x *Setting) GetOverride() bool {
+	if x != nil {
+		return x.Override
+	}
+	return false
 }
 
 type ClusterEndReclaimRequest struct {
@@ -1014,10 +1023,11 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\x16ClusterSettingsRequest\x12+\n" +
 	"\x06change\x18\x01 \x01(\v2\x13.stellar.v1.SettingR\x06change\"J\n" +
 	"\x17ClusterSettingsResponse\x12/\n" +
-	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"1\n" +
+	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"M\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x1a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\x1a\n" +
+	"\boverride\x18\x03 \x01(\bR\boverride\"\x1a\n" +
 	"\x18ClusterEndReclaimRequest\";\n" +
 	"\x19ClusterEndReclaimResponse\x12\x1e\n" +
 	"\n" +

@@ -1,0 +1,80 @@
+package ipam
+
+import (
+	"fmt"
+	"strings"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// OverrideLevel is the Level that introduced SetOverride.
+const OverrideLevel = 6
+
+// SettingOverride is the prefix of the setting override/NAME, whose value is "true" if the DNS record name/NAME is an
+// override. Set refuses these keys.
+const SettingOverride = "override/"
+
+// SetOverride creates or replaces a DNS record, as Set does for a key with SettingName, and marks the record as an
+// override: DNS also answers Name without the cluster's domain, in place of the public record. A later Set of the same
+// record removes the mark.
+type SetOverride struct{ Name, Value string }
+
+// Overrides reports whether the DNS record with this name was set by SetOverride.
+func (s *State) Overrides(name string) bool { return s.Setting(SettingOverride+name) != "" }
+
+func (c SetOverride) validate() error {
+	if len(SettingOverride+c.Name) > maxObjectID {
+		return fmt.Errorf("name %.64q is too long", c.Name)
+	}
+	if c.Value == "" {
+		return fmt.Errorf("record %q has no value", c.Name)
+	}
+	return checkRecord(c.Name, c.Value)
+}
+
+func (c SetOverride) record() Set { return Set{Key: SettingName + c.Name, Value: c.Value} }
+
+func (c SetOverride) apply(t *tx) Result {
+	if t.cluster.ID == "" {
+		return Result{Err: ErrNotInitialized}
+	}
+	if err := c.validate(); err != nil {
+		return Result{Err: asInvalid(err)}
+	}
+	t.putSetting(SettingName+c.Name, c.Value)
+	t.putSetting(SettingOverride+c.Name, "true")
+	return Result{}
+}
+
+func (c SetOverride) growth(s *State) []growth { return c.record().growth(s) }
+
+func (c SetOverride) pb() (*ipampb.Command, error) {
+	return &ipampb.Command{Kind: &ipampb.Command_SetOverride{SetOverride: &ipampb.SetOverride{Name: c.Name, Value: c.Value}}}, nil
+}
+
+// checkOverrideSetting verifies that an override's mark belongs to a record. An empty value is always valid.
+func (t *tables) checkOverrideSetting(key, value string) error {
+	if value == "" {
+		return nil
+	}
+	name := strings.TrimPrefix(key, SettingOverride)
+	if _, exists := t.settings.get(SettingName + name); !exists {
+		return fmt.Errorf("override %q has no record", name)
+	}
+	if value != "true" || t.cluster.Level < OverrideLevel {
+		return fmt.Errorf("override %q is %q at level %d", name, value, t.cluster.Level)
+	}
+	return nil
+}
+
+// override decides whether a record is an override after a restore. The record itself must be merged already. The newer
+// mark wins, and a deleted record that the restore brings back has the mark from the backup.
+func (m *merger) override(name string) {
+	if m.out.Setting(SettingName+name) == "" {
+		return
+	}
+	v := versions{inBackup: m.backup.Overrides(name), inLive: m.live.Overrides(name), undo: m.live.Setting(SettingName+name) == ""}
+	if m.pick(object{kindSetting, SettingOverride + name}, v).Overrides(name) {
+		m.out.settings.set(SettingOverride+name, "true")
+	}
+}
