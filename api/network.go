@@ -19,6 +19,7 @@ type NetworkSpec struct {
 	AllowFrom    ipam.AllowFrom // empty: ipam.DefaultAllowFrom; if Docker is set, ipam.AllowNone unless the cluster has an infrastructure router
 	Docker       bool           // as in Network
 	Discovery    bool           // as in Network
+	Exit         string         // as in Network; empty: unchanged
 }
 
 // NetworkChange changes a network; what is nil stays as it is.
@@ -30,7 +31,8 @@ type NetworkChange struct {
 	AddSubnet  netip.Prefix   // one more prefix for the network
 	// SubnetPrefix is a new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
 	SubnetPrefix int
-	Discovery    *bool // as in Network
+	Discovery    *bool   // as in Network
+	Exit         *string // as in Network
 }
 
 // Network is an address space whose containers others do not reach.
@@ -51,6 +53,8 @@ type Network struct {
 	Docker bool `json:"docker,omitempty"`
 	// Discovery: each node lists the network's containers and their labels at a socket, for proxies.
 	Discovery bool `json:"discovery,omitempty"`
+	// Exit is the name of the node through which the containers reach the internet; empty: their own node.
+	Exit string `json:"exit,omitempty"`
 }
 
 // NetworkGrant lets containers of one network open connections to another's.

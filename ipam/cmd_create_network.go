@@ -1,6 +1,8 @@
 package ipam
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,6 +28,8 @@ type CreateNetwork struct {
 	Docker bool
 	// Discovery switches State.Discovery on, even if an identical network already exists. It needs level 5.
 	Discovery bool
+	// Exit sets State.Exit, even if an identical network already exists; empty: unchanged. It needs level 6.
+	Exit string
 }
 
 func (c CreateNetwork) validate() error {
@@ -38,7 +42,7 @@ func (c CreateNetwork) validate() error {
 	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
 		return err
 	}
-	return c.AllowFrom.validate()
+	return errors.Join(c.AllowFrom.validate(), checkExitNode(c.Exit))
 }
 
 func (c CreateNetwork) apply(t *tx) Result {
@@ -46,6 +50,10 @@ func (c CreateNetwork) apply(t *tx) Result {
 		return Result{Err: ErrNotInitialized}
 	}
 	if err := c.validate(); err != nil {
+		return Result{Err: err}
+	}
+	exit := cmp.Or(c.Exit, t.Exit(c.Name))
+	if err := refuseInternalExit(c.Name, c.Internal, exit); err != nil {
 		return Result{Err: err}
 	}
 	if n, ok := t.networks.get(c.Name); ok {
@@ -61,6 +69,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 			if c.Discovery && t.setDiscovery(c.Name, true) {
 				t.touch(a)
 			}
+			t.setExit(c.Name, exit)
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("%s has %s: %w", c.Name, n.Prefix, ErrNetworkExists)}
@@ -79,6 +88,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 	t.addNetwork(n, Access{Internal: c.Internal, Namespaces: c.Namespaces}, c.AllowFrom)
 	t.setInDocker(c.Name, c.Docker)
 	t.setDiscovery(c.Name, c.Discovery)
+	t.setExit(c.Name, exit)
 	t.claimForAll(n)
 	return Result{}
 }
@@ -197,7 +207,7 @@ func (c CreateNetwork) pb() (*ipampb.Command, error) {
 	}
 	return &ipampb.Command{Kind: &ipampb.Command_CreateNetwork{CreateNetwork: &ipampb.CreateNetwork{
 		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces, Docker: c.Docker,
-		AllowFrom: string(c.AllowFrom), Discovery: c.Discovery,
+		AllowFrom: string(c.AllowFrom), Discovery: c.Discovery, Exit: c.Exit,
 	}}}, nil
 }
 
@@ -205,6 +215,6 @@ func createNetworkFromPB(m *ipampb.CreateNetwork) Command {
 	return CreateNetwork{
 		Name: m.GetName(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
 		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(),
-		Discovery: m.GetDiscovery(),
+		Discovery: m.GetDiscovery(), Exit: m.GetExit(),
 	}
 }

@@ -7,13 +7,14 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// Revocation records that a credential, grant or port was removed before a recovery. Exactly one of Client, Grant,
-// Port, Token and Member is set.
+// Revocation records that a credential, grant or port was removed before a recovery, or that a network got an exit.
+// Exactly one of Client, Grant, Port, Exit, Token and Member is set.
 type Revocation struct {
 	At     Revision   `json:"at"`
 	Client [32]byte   `json:"client,omitzero"` // public key of a removed client
 	Grant  Grant      `json:"grant,omitzero"`  // a removed grant
 	Port   ListenPort `json:"port,omitzero"`   // the ports of a removed PortForward
+	Exit   Exit       `json:"exit,omitzero"`   // an exit that was set
 	Token  string     `json:"token,omitempty"` // ID of a revoked or used join token
 	Member NodeID     `json:"member,omitempty"`
 	Name   string     `json:"name,omitempty"` // the name of the removed Member
@@ -28,6 +29,8 @@ func (r Revocation) validate() error {
 		one.Grant = r.Grant
 	case r.Port.validate() == nil:
 		one.Port = r.Port
+	case r.Exit.validate() == nil:
+		one.Exit = r.Exit
 	case validTokenID(r.Token):
 		one.Token = r.Token
 	case r.Member.Valid() && validNodeName(r.Name):
@@ -38,14 +41,15 @@ func (r Revocation) validate() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: a revocation names one client, grant, port, token or member, and a revision", ErrInvalid)
+	return fmt.Errorf("%w: a revocation names one client, grant, port, exit, token or member, and a revision", ErrInvalid)
 }
 
 // ReportRevoked repeats a removal that a recovery has undone. Recovering from an old state can bring back a client,
 // grant, port, join token or member. A node that remembers the removal reports it with this command, which never grants
 // access.
 //
-// A client, grant or port is kept if it is newer than the reported removal.
+// A client, grant or port is kept if it is newer than the reported removal. Likewise, a reported exit does not
+// replace a newer one.
 //
 // If the command removes a member, that member's subnets are quarantined. A node cannot report its own removal, and
 // only a server can report the removal of a server.
@@ -65,6 +69,8 @@ func (c ReportRevoked) changesState(s *State) bool {
 		return known && !k.Revoked && !k.Used()
 	case c.Port != ListenPort{}:
 		return s.Setting(c.Port.key()) != "" && c.At.after(s.revision(object{kindSetting, c.Port.key()}))
+	case c.Exit != Exit{}:
+		return s.lostExit(c.Exit, c.At)
 	case c.Member != "":
 		reporter, _ := s.nodes.get(c.Node)
 		m, _ := s.nodes.get(c.Member)
@@ -94,6 +100,8 @@ func (c ReportRevoked) apply(t *tx) Result {
 		t.putNode(Node{ID: c.Member, Name: c.Name, Removed: true, Joined: t.index})
 	case c.Port != ListenPort{}:
 		return RemovePortForward{c.Port}.apply(t)
+	case c.Exit != Exit{}:
+		t.reclaimExit(c.Exit, c.At)
 	case c.Client != [32]byte{}:
 		t.removeClient(t.clientWith(c.Client))
 		t.setTombstone(clientObject(c.Client), c.At)
@@ -108,12 +116,13 @@ func (c ReportRevoked) apply(t *tx) Result {
 
 func (c ReportRevoked) checkSizes() error {
 	return errors.Join(checkNodeSize(c.Node), c.Grant.checkSizes(), checkSize("token id", c.Token, maxID), checkNodeSize(c.Member),
-		checkSize("node name", c.Name, maxName), checkSize("node name", c.Port.Node, maxName))
+		checkSize("node name", c.Name, maxName), checkSize("node name", c.Port.Node, maxName),
+		checkNetworkSize(c.Exit.Network), checkSize("node name", c.Exit.Node, maxName))
 }
 
 func (c ReportRevoked) growth(s *State) []growth {
 	if _, known := s.nodes.get(c.Member); known || c.Member == "" {
-		return nil
+		return []growth{c.Exit.growth(s)}
 	}
 	return []growth{{incarnationLimit, 1}}
 }
@@ -121,7 +130,7 @@ func (c ReportRevoked) growth(s *State) []growth {
 func (c ReportRevoked) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_ReportRevoked{ReportRevoked: &ipampb.ReportRevoked{
 		Node: string(c.Node), At: revisionToPB(c.At), Client: keyToPB(c.Client), Grant: grantToPB(c.Grant),
-		Token: c.Token, Member: string(c.Member), Name: c.Name, Port: listenPortToPB(c.Port),
+		Token: c.Token, Member: string(c.Member), Name: c.Name, Port: listenPortToPB(c.Port), ExitNetwork: c.Exit.Network, ExitNode: c.Exit.Node,
 	}}}, nil
 }
 
@@ -129,5 +138,6 @@ func reportRevokedFromPB(m *ipampb.ReportRevoked) Command {
 	return ReportRevoked{NodeID(m.GetNode()), Revocation{
 		At: revisionFromPB(m.GetAt()), Client: hashFromPB(m.GetClient()), Grant: grantFromPB(m.GetGrant()),
 		Token: m.GetToken(), Member: NodeID(m.GetMember()), Name: m.GetName(), Port: listenPortFromPB(m.GetPort()),
+		Exit: Exit{m.GetExitNetwork(), m.GetExitNode()},
 	}}
 }

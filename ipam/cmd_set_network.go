@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"errors"
 	"fmt"
 
 	"stellar.io/stellar/ipam/ipampb"
@@ -14,14 +15,39 @@ type SetNetwork struct {
 	Namespaces string    // as in Access; empty: as they are
 	AllowFrom  AllowFrom // empty: unchanged
 	Discovery  *bool     // see State.Discovery; nil: unchanged. It needs level 5.
+	// Exit is the name of the exit node; nil: unchanged. The empty name removes the exit, even if the network does not
+	// exist. It needs level 6.
+	Exit *string
+}
+
+func (c SetNetwork) validate() error {
+	if c.Namespaces != "" {
+		if err := checkNamespaces(c.Namespaces); err != nil {
+			return err
+		}
+	}
+	return errors.Join(c.AllowFrom.validate(), checkExitNode(c.exitOr("")))
+}
+
+// exitOr returns the exit node that c sets, or current if c leaves the exit unchanged.
+func (c SetNetwork) exitOr(current string) string {
+	if c.Exit == nil {
+		return current
+	}
+	return *c.Exit
 }
 
 func (c SetNetwork) apply(t *tx) Result {
+	exit := c.exitOr(t.Exit(c.Name))
 	n, err := t.inNetwork(c.Name)
+	if removesExit := exit == "" && t.Exit(c.Name) != ""; err != nil && removesExit {
+		t.setExit(c.Name, "")
+		return Result{}
+	}
 	if err != nil {
 		return Result{Err: err}
 	}
-	if err := c.AllowFrom.validate(); err != nil {
+	if err := c.validate(); err != nil {
 		return Result{Err: err}
 	}
 	was := t.Access(c.Name)
@@ -38,6 +64,13 @@ func (c SetNetwork) apply(t *tx) Result {
 	case a.Internal && n.First():
 		return Result{Err: fmt.Errorf("%w: %s is the cluster's default network and cannot be internal: create another network", ErrInvalid, c.Name)}
 	}
+	// A restore can combine both attributes, so only a command that sets one of them is refused.
+	if c.Internal != nil || c.Exit != nil {
+		if err := refuseInternalExit(c.Name, a.Internal, exit); err != nil {
+			return Result{Err: err}
+		}
+	}
+	t.setExit(c.Name, exit)
 	if a.Internal != was.Internal {
 		t.changed(object{kindInternal, c.Name})
 	}
@@ -55,9 +88,13 @@ func (c SetNetwork) apply(t *tx) Result {
 func (c SetNetwork) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_SetNetwork{SetNetwork: &ipampb.SetNetwork{
 		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), Discovery: c.Discovery,
+		Exit: c.Exit,
 	}}}, nil
 }
 
 func setNetworkFromPB(m *ipampb.SetNetwork) Command {
-	return SetNetwork{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Discovery: m.Discovery}
+	return SetNetwork{
+		Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Discovery: m.Discovery,
+		Exit: m.Exit,
+	}
 }

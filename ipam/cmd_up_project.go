@@ -15,6 +15,7 @@ import (
 //   - ErrNetworkExists if a network belongs to an operator, another project or another namespace;
 //   - ErrNetworkInUse if a change would disturb containers or other nodes;
 //   - ErrSubnetInUse if a fixed subnet is quarantined or belongs to another node;
+//   - ErrInvalid if an internal network has an Exit;
 //   - ErrPrefixInUse, ErrNoAvailableSubnets or ErrReclaiming, like CreateNetwork.
 type UpProject struct {
 	Node      NodeID
@@ -144,6 +145,9 @@ func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 	var replaced []string
 	taken := slices.Clone(c.HostRanges)
 	for _, d := range c.Networks {
+		if err := refuseInternalExit(d.Name, d.Internal, t.Exit(d.Name)); err != nil {
+			return nil, err
+		}
 		s, err := c.compare(t, d)
 		if err != nil {
 			return nil, err

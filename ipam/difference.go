@@ -91,6 +91,8 @@ func (s *State) describe() map[label]string {
 			out[label{"network", network + " --docker"}] = value
 		} else if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
 			out[label{"network", network + " --discovery"}] = value
+		} else if network, ok := strings.CutPrefix(key, settingExit); ok {
+			out[label{"setting", "exit of network " + network}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
 			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort))
 		} else if key != SettingRelay && !strings.HasPrefix(key, settingPortAllowFrom) {

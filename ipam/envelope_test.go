@@ -46,7 +46,7 @@ func everyCommand() []Command {
 		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		AddPortForward{ListenPort{"a", ProtocolUDP, addr, false, 2222, 3}, "code", "git", 22, AllowPrivate}, RemovePortForward{ListenPort{"a", ProtocolTCP, netip.Addr{}, true, 2222, 3}},
-		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone, true, true}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate, new(true)},
+		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone, true, true, "a"}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate, new(true), new("a")},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
 		ReclaimNetwork{nodeID(1), HeldNetwork{"staging", 7, mustPrefix("172.31.0.0/20"), 26, true, "default", Revision{1, 7}, []Fence{f}, "172.30.0.0/20", Project{Name: "shop"}}},
 		GrowNetwork{nodeID(1), "staging", mustPrefix("10.98.0.0/16")}, DownProject{nodeID(1), "shop", []string{"shop-back"}},

@@ -117,9 +117,11 @@ func checkSizes(c Command) error {
 	case RemoveClient:
 		return errors.Join(checkNodeSize(c.Node), checkSize("client name", c.Name, maxName))
 	case CreateNetwork:
-		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize(),
+			checkSize("node name", c.Exit, maxName))
 	case SetNetwork:
-		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize(),
+			checkSize("node name", c.exitOr(""), maxName))
 	case GrowNetwork:
 		return c.checkSizes()
 	case UpProject:
@@ -158,10 +160,7 @@ func checkContent(c Command) error {
 	case DownProject:
 		return checkProjectName(c.Project)
 	case SetNetwork:
-		if c.Namespaces != "" {
-			return errors.Join(checkNamespaces(c.Namespaces), c.AllowFrom.validate())
-		}
-		return c.AllowFrom.validate()
+		return c.validate()
 	case AllowNetwork:
 		return asInvalid(c.validate())
 	case DenyNetwork:

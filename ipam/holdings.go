@@ -63,6 +63,7 @@ func (s *State) Holdings(node NodeID) Holdings {
 			h.Revoked = append(h.Revoked, Revocation{At: at, Port: l})
 		}
 	}
+	h.Revoked = append(h.Revoked, s.heldExits()...)
 	return h
 }
 

@@ -63,6 +63,11 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.AddPortForward.allow_from": PortAllowFromLevel,
 
 	"stellar.ipam.v1.Command.set_override": OverrideLevel,
+
+	"stellar.ipam.v1.CreateNetwork.exit":         ExitLevel,
+	"stellar.ipam.v1.SetNetwork.exit":            ExitLevel,
+	"stellar.ipam.v1.ReportRevoked.exit_network": ExitLevel,
+	"stellar.ipam.v1.ReportRevoked.exit_node":    ExitLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

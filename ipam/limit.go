@@ -17,6 +17,7 @@ const (
 	MaxRecords          = 10_000  // DNS records (see SettingName)
 	MaxRecordValues     = 50_000  // addresses and targets in all records
 	MaxPortForwards     = 256     // forwards per cluster; a port range counts as one forward
+	MaxExits            = 1_000   // exits, including those of removed networks
 	MaxClients          = 1_000   // WireGuard clients per cluster
 	MaxNodes            = 4_096   // members, routers included
 	MaxNodeIncarnations = 100_000 // current and removed members
@@ -43,6 +44,7 @@ var (
 	subnetLimit  = &limit{"subnets", MaxSubnets, "each node has a subnet in each network, so remove a network or a node", func(s *State) int { return len(s.usage) }}
 
 	portForwardLimit = &limit{"forwarded ports", MaxPortForwards, "remove one with `stellar port rm`", func(s *State) int { return len(s.portForwards()) }}
+	exitLimit        = &limit{"exits", MaxExits, "remove one with `stellar network set NAME --exit none`", func(s *State) int { return len(s.Exits()) }}
 	sourceLimit      = &limit{"allow-from prefixes", MaxSourcePrefixes, "shorten a list with `stellar network set NAME --allow-from SOURCES`", (*State).countSourcePrefixes}
 	incarnationLimit = &limit{"nodes that ever joined", MaxNodeIncarnations, "removed nodes stay on record, so start a new cluster", func(s *State) int { return s.nodes.len() }}
 	reservationLimit = &limit{"reservations", MaxReservations, "remove one with `stellar ipam release`", (*State).countReservations}
@@ -143,14 +145,22 @@ func (s *State) admitProjects(commands []Command) error {
 }
 
 func (c CreateNetwork) growth(s *State) []growth {
+	exit := Exit{c.Name, c.Exit}.growth(s)
 	if _, exists := s.networks.get(c.Name); exists {
-		return nil
+		return []growth{exit}
 	}
-	return []growth{{networkLimit, 1}, {subnetLimit, len((&tx{State: s}).members())}, {sourceLimit, c.AllowFrom.countPrefixes()}}
+	return []growth{{networkLimit, 1}, {subnetLimit, len((&tx{State: s}).members())}, {sourceLimit, c.AllowFrom.countPrefixes()}, exit}
 }
 
 func (c SetNetwork) growth(s *State) []growth {
-	return []growth{{sourceLimit, c.AllowFrom.countPrefixes() - s.AllowFrom(c.Name).countPrefixes()}}
+	return []growth{{sourceLimit, c.AllowFrom.countPrefixes() - s.AllowFrom(c.Name).countPrefixes()}, Exit{c.Name, c.exitOr("")}.growth(s)}
+}
+
+func (e Exit) growth(s *State) growth {
+	if e.Node == "" || s.Exit(e.Network) != "" {
+		return growth{exitLimit, 0}
+	}
+	return growth{exitLimit, 1}
 }
 
 func (c AllowNetwork) growth(s *State) []growth {

@@ -279,7 +279,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"compose projects that one node remembers": MaxPlacements, "bytes in the names of a project's services on one node": maxServiceList,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}
-	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit, portForwardLimit} {
+	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit, portForwardLimit, exitLimit} {
 		want[l.what] = l.max
 	}
 	page, err := os.ReadFile("../docs/internals/limits.md")

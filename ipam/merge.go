@@ -16,7 +16,7 @@ import "fmt"
 //     and whose addresses are others' by now;
 //   - of each grant, record, setting and attribute of a network the version that was changed
 //     last (see Revision). Networks, records and settings that were deleted since come back, but no
-//     forwarded ports or their allow-lists;
+//     forwarded ports, allow-lists of ports, or exits;
 //   - tombstones; members of either side, as live describes them;
 //   - clients of either side, unless one side has removed them;
 //   - reservations, except on subnets that a node has by now;

@@ -71,7 +71,7 @@ func (m *merger) tombstones() error {
 
 // settings merges the DNS records and settings of the backup and the live state. Unless the restore is exact, the most
 // recent change to an entry wins, with two exceptions:
-//   - An entry that was deleted after the backup is restored, unless that would open ports.
+//   - An entry that was deleted after the backup is restored, unless that would open ports or bring back an exit.
 //   - The live state's relay is always preferred, because the leader chooses the relay automatically.
 func (m *merger) settings() error {
 	for i, s := range m.both() {
@@ -97,7 +97,8 @@ func (m *merger) settings() error {
 			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
 				m.out.setRevision(o, m.live.revision(o))
 			default:
-				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && !opensPorts(key)}).Setting(key)
+				staysDeleted := opensPorts(key) || strings.HasPrefix(key, settingExit)
+				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && !staysDeleted}).Setting(key)
 			}
 			if value != "" && m.out.checkStoredSetting(key, value) == nil {
 				m.out.settings.set(key, value)

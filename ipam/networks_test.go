@@ -194,10 +194,10 @@ func drawNetworks(t *rapid.T, s *State) Command {
 		return GrowNetwork{Node: nodeID(rapid.SampledFrom(propNodes).Draw(t, "node")), Network: name()}
 	case 0, 1, 2:
 		p := mustPrefix(rapid.SampledFrom([]string{"192.168.0.0/24", "192.168.3.0/24", "192.168.2.0/23", "10.1.0.0/24", "10.1.0.0/23", "192.0.2.0/24"}).Draw(t, "prefix"))
-		return CreateNetwork{name(), p, rapid.SampledFrom([]int{26, 27}).Draw(t, "bits"), rapid.Bool().Draw(t, "internal"), "default", allow, false, false}
+		return CreateNetwork{name(), p, rapid.SampledFrom([]int{26, 27}).Draw(t, "bits"), rapid.Bool().Draw(t, "internal"), "default", allow, false, false, ""}
 	case 3:
 		internal := rapid.Bool().Draw(t, "internal")
-		return SetNetwork{name(), &internal, rapid.SampledFrom([]string{"", "x", "*", "b a"}).Draw(t, "namespaces"), allow, nil}
+		return SetNetwork{name(), &internal, rapid.SampledFrom([]string{"", "x", "*", "b a"}).Draw(t, "namespaces"), allow, nil, new(rapid.SampledFrom([]string{"", "nodeb", "gone"}).Draw(t, "exit"))}
 	case 4:
 		return RemoveNetwork{name(), rapid.Bool().Draw(t, "force")}
 	case 5:

@@ -30,7 +30,7 @@ func fullState(t fatalizer) *State {
 		apply(t, s, Envelope{RequestID{nodeID(2), seq + 1}, []Command{Tick{time.Millisecond}}})
 	}
 	ok(t, s, tokenCmd(1), tokenCmd(2), tokenCmd(4), joinCmd(4), RevokeToken{tokenID(2)}, DrainNode{nodeID(2), true},
-		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", "private,203.0.113.0/24", true, false},
+		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", "private,203.0.113.0/24", true, false, ""},
 		AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}},
 		GrowNetwork{Network: "staging", Prefix: mustPrefix("10.98.0.0/16")}, upCmd(1, "shop", ProjectNetwork{Name: "shop-front"}, fixedNetwork()),
 		placeCmd(1, "app,db"), RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},

@@ -20,7 +20,7 @@ func (b *Backend) CreateNetwork(_ context.Context, s api.NetworkSpec) (api.Netwo
 	if _, err := b.subnet(); err != nil {
 		return api.NetworkDetail{}, err
 	}
-	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces)}
+	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), Exit: s.Exit}
 	c.AllowFrom, c.Docker = cmp.Or(s.AllowFrom, ipam.DefaultAllowFrom(s.Internal)), s.Docker
 	if c.Namespaces == "" {
 		c.Namespaces = "default"
@@ -49,6 +49,7 @@ func (b *Backend) network(name string) (api.NetworkDetail, error) {
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
 		AllowFrom: b.state.AllowFrom(name), Subnets: n.Prefixes(), Project: n.Project.Name, Docker: b.state.InDocker(name),
+		Exit: b.state.Exit(name),
 	}}
 	for g := range b.state.Grants() {
 		if g.From == name || g.To == name {
@@ -115,7 +116,7 @@ func (b *Backend) SetNetwork(_ context.Context, c api.NetworkChange) (api.Networ
 			return d, err
 		}
 	}
-	return b.changeNetwork("SetNetwork", c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
+	return b.changeNetwork("SetNetwork", c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom, Exit: c.Exit})
 }
 
 // AllowNetwork implements server.Networks.

@@ -35,6 +35,14 @@ func (c *Client) requireDiscovery(ctx context.Context, requested bool) error {
 	return c.requireLevel(ctx, ipam.DiscoveryLevel, "--discovery")
 }
 
+// requireExit refuses a request for an exit if the agent is too old, and would ignore the field.
+func (c *Client) requireExit(ctx context.Context, requested bool) error {
+	if !requested {
+		return nil
+	}
+	return c.requireLevel(ctx, ipam.ExitLevel, "--exit")
+}
+
 func (c *Client) requireLevel(ctx context.Context, level int32, feature string) error {
 	m, err := c.agent.Version(ctx, &stellarv1.VersionRequest{})
 	if err != nil {

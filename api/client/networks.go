@@ -16,6 +16,9 @@ func (c *Client) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Netw
 	if err := c.requireDiscovery(ctx, s.Discovery); err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if err := c.requireExit(ctx, s.Exit != ""); err != nil {
+		return api.NetworkDetail{}, err
+	}
 	m, err := c.networks.Create(ctx, wire.FromNetworkSpec(s))
 	return toNetworkDetail(m), c.fail(ctx, err)
 }
@@ -38,6 +41,9 @@ func (c *Client) SetNetwork(ctx context.Context, n api.NetworkChange) (api.Netwo
 		return api.NetworkDetail{}, err
 	}
 	if err := c.requireDiscovery(ctx, n.Discovery != nil); err != nil {
+		return api.NetworkDetail{}, err
+	}
+	if err := c.requireExit(ctx, n.Exit != nil); err != nil {
 		return api.NetworkDetail{}, err
 	}
 	m, err := c.networks.Set(ctx, wire.FromNetworkChange(n))

@@ -58,7 +58,7 @@ func (h networksHandler) Create(ctx context.Context, m *stellarv1.NetworksCreate
 	}
 	d, err := h.backend.CreateNetwork(ctx, s)
 	if err == nil {
-		h.audit(ctx, "network created on request", "network", d.Name, "subnet", d.Subnet, "allow_from", d.AllowFrom, "discovery", d.Discovery)
+		h.audit(ctx, "network created on request", "network", d.Name, "subnet", d.Subnet, "allow_from", d.AllowFrom, "discovery", d.Discovery, "exit", d.Exit)
 	}
 	return detail(d, err)
 }
@@ -74,7 +74,7 @@ func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspe
 }
 
 func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetRequest) (*stellarv1.NetworksInspectResponse, error) {
-	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), SubnetPrefix: int(m.GetSubnetPrefix()), Discovery: m.Discovery}
+	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), SubnetPrefix: int(m.GetSubnetPrefix()), Discovery: m.Discovery, Exit: m.Exit}
 	var err error
 	if c.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
 		return nil, rpc.Error(err)
@@ -84,7 +84,7 @@ func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetReques
 	}
 	d, err := h.backend.SetNetwork(ctx, c)
 	if err == nil {
-		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces, "allow_from", d.AllowFrom, "subnets", d.Subnets, "discovery", d.Discovery)
+		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces, "allow_from", d.AllowFrom, "subnets", d.Subnets, "discovery", d.Discovery, "exit", d.Exit)
 	}
 	return detail(d, err)
 }

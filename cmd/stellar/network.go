@@ -26,7 +26,7 @@ func (a *app) networkCommand() *cobra.Command {
 }
 
 func (a *app) networkCreateCommand() *cobra.Command {
-	var subnet string
+	var subnet, exit string
 	var spec api.NetworkSpec
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create a network", Args: cobra.ExactArgs(1),
@@ -44,6 +44,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	f.BoolVar(&spec.Internal, "internal", false, "block traffic from the network to outside the cluster")
 	f.BoolVar(&spec.Docker, "docker", false, "also create it in Docker on every node, for docker run --network and external: true")
 	f.BoolVar(&spec.Discovery, "discovery", false, discoveryUsage)
+	f.StringVar(&exit, "exit", "", exitFlagUsage)
 	f.StringSliceVar(&spec.Namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all (default: default, and Docker's moby)")
 	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal, and with --docker unless the cluster has a router)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -55,6 +56,12 @@ func (a *app) networkCreateCommand() *cobra.Command {
 			var err error
 			if spec.Subnet, err = netip.ParsePrefix(subnet); err != nil {
 				return api.Errorf(api.CodeInvalid, "invalid --subnet %q: use a prefix like 10.99.0.0/16", subnet)
+			}
+		}
+		if cmd.Flags().Changed("exit") {
+			var err error
+			if spec.Exit, err = parseExit(exit); err != nil {
+				return err
 			}
 		}
 		d, err := cl.CreateNetwork(ctx, spec)
@@ -89,6 +96,7 @@ func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 		{"Allow from", string(d.AllowFrom)}, {"Namespaces", strings.Join(d.Namespaces, ", ")}, {"Nodes", strconv.Itoa(d.Nodes)}, {"Used", strconv.Itoa(d.Used)},
 		{"Reaches", grantsText(d, true)}, {"Reached by", grantsText(d, false)},
 	}
+	fields = withField(fields, "Exit", d.Exit)
 	fields = withField(fields, "Project", d.Project)
 	if d.Docker {
 		fields = withField(fields, "Docker", "on every node that runs it")
@@ -138,6 +146,7 @@ func networkList() listing[api.Network] {
 			{head: "NAMESPACES", cell: func(n api.Network) string { return strings.Join(n.Namespaces, ",") }},
 			{head: "ALLOW FROM", cell: func(n api.Network) string { return string(n.AllowFrom) }},
 			{head: "PROJECT", cell: func(n api.Network) string { return n.Project }},
+			{head: "EXIT", optional: true, cell: func(n api.Network) string { return n.Exit }},
 			{head: "IPV6", optional: true, cell: func(n api.Network) string { return subnetsText(n.IPv6Subnets, ",") }},
 		},
 	}
@@ -198,21 +207,23 @@ func (a *app) networkSetCommand() *cobra.Command {
 	var internal, discovery bool
 	var namespaces []string
 	var allowFrom ipam.AllowFrom
-	var addSubnet string
+	var addSubnet, exit string
 	var subnetPrefix int
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change a network's access rules, size or discovery", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
+		Use: "set NAME", Short: "Change a network's access rules, size, exit or discovery", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
 		Long: "Running containers stay in the network, even if their namespace is no longer allowed.\n" +
 			"--internal also sets --allow-from none, unless you give other sources.",
 		Example: "  stellar network set staging --allow-namespace default,team-a --internal=false\n" +
 			"  stellar network set default --allow-from private,203.0.113.0/24\n" +
 			"  stellar network set proxy --discovery\n" +
+			"  stellar network set mail-default --exit server\n" +
 			"  stellar network set big --add-subnet 10.98.0.0/16",
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "block traffic from the network to outside the cluster; --internal=false allows it")
 	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all; replaces the current list")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the current list")
 	cmd.Flags().BoolVar(&discovery, "discovery", false, discoveryUsage+"; --discovery=false removes the socket")
+	cmd.Flags().StringVar(&exit, "exit", "", exitFlagUsage+"; none removes the exit")
 	cmd.Flags().StringVar(&addSubnet, "add-subnet", "", "add an IP range to a full network that cannot grow automatically, such as 10.98.0.0/16")
 	cmd.Flags().IntVar(&subnetPrefix, "subnet-prefix", 0, "new prefix length of each node's subnet; reconnects this node's containers, and no other node may have any")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -223,14 +234,22 @@ func (a *app) networkSetCommand() *cobra.Command {
 		if cmd.Flags().Changed("discovery") {
 			change.Discovery = &discovery
 		}
+		if cmd.Flags().Changed("exit") {
+			node, err := parseExit(exit)
+			if err != nil {
+				return err
+			}
+			change.Exit = &node
+		}
 		var err error
 		if change.AddSubnet, err = netip.ParsePrefix(addSubnet); err != nil && addSubnet != "" {
 			return api.Errorf(api.CodeInvalid, "invalid --add-subnet %q: use a prefix like 10.98.0.0/16", addSubnet)
 		}
 		changesAccess := change.Internal != nil || len(change.Namespaces) > 0 || change.AllowFrom != ""
 		changesSize := addSubnet != "" || subnetPrefix != 0
-		if !changesAccess && !changesSize && change.Discovery == nil {
-			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --discovery, --add-subnet or --subnet-prefix")
+		changesSettings := change.Discovery != nil || change.Exit != nil
+		if !changesAccess && !changesSize && !changesSettings {
+			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --discovery, --exit, --add-subnet or --subnet-prefix")
 		}
 		d, err := cl.SetNetwork(ctx, change)
 		if err != nil {

@@ -3037,6 +3037,7 @@ type CreateNetwork struct {
 	AllowFrom     string                 `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: any
 	Docker        bool                   `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
 	Discovery     bool                   `protobuf:"varint,8,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	Exit          string                 `protobuf:"bytes,9,opt,name=exit,proto3" json:"exit,omitempty"` // the name of a node; empty: unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3127,6 +3128,13 @@ func (x *CreateNetwork) GetDiscovery() bool {
 	return false
 }
 
+func (x *CreateNetwork) GetExit() string {
+	if x != nil {
+		return x.Exit
+	}
+	return ""
+}
+
 type SetNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3134,6 +3142,7 @@ type SetNetwork struct {
 	Namespaces    string                 `protobuf:"bytes,3,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two; empty: as they are
 	AllowFrom     string                 `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: unchanged
 	Discovery     *bool                  `protobuf:"varint,5,opt,name=discovery,proto3,oneof" json:"discovery,omitempty"`
+	Exit          *string                `protobuf:"bytes,6,opt,name=exit,proto3,oneof" json:"exit,omitempty"` // the name of a node; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3201,6 +3210,13 @@ func (x *SetNetwork) GetDiscovery() bool {
 		return *x.Discovery
 	}
 	return false
+}
+
+func (x *SetNetwork) GetExit() string {
+	if x != nil && x.Exit != nil {
+		return *x.Exit
+	}
+	return ""
 }
 
 type RemoveNetwork struct {
@@ -4400,7 +4416,7 @@ func (x *ReclaimNetwork) GetIpRange() *Prefix {
 	return nil
 }
 
-// ReportRevoked names one client, grant, token or member.
+// ReportRevoked names one client, grant, port, exit, token or member.
 type ReportRevoked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -4411,6 +4427,8 @@ type ReportRevoked struct {
 	Member        string                 `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
 	Name          string                 `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"` // of the member
 	Port          *ListenPort            `protobuf:"bytes,8,opt,name=port,proto3" json:"port,omitempty"`
+	ExitNetwork   string                 `protobuf:"bytes,9,opt,name=exit_network,json=exitNetwork,proto3" json:"exit_network,omitempty"`
+	ExitNode      string                 `protobuf:"bytes,10,opt,name=exit_node,json=exitNode,proto3" json:"exit_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4499,6 +4517,20 @@ func (x *ReportRevoked) GetPort() *ListenPort {
 		return x.Port
 	}
 	return nil
+}
+
+func (x *ReportRevoked) GetExitNetwork() string {
+	if x != nil {
+		return x.ExitNetwork
+	}
+	return ""
+}
+
+func (x *ReportRevoked) GetExitNode() string {
+	if x != nil {
+		return x.ExitNode
+	}
+	return ""
 }
 
 var File_ipam_ipampb_ipam_proto protoreflect.FileDescriptor
@@ -4729,7 +4761,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\"6\n" +
 	"\fRemoveClient\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x86\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x9a\x02\n" +
 	"\rCreateNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
@@ -4742,7 +4774,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
 	"\x06docker\x18\a \x01(\bR\x06docker\x12\x1c\n" +
-	"\tdiscovery\x18\b \x01(\bR\tdiscovery\"\xbe\x01\n" +
+	"\tdiscovery\x18\b \x01(\bR\tdiscovery\x12\x12\n" +
+	"\x04exit\x18\t \x01(\tR\x04exit\"\xe0\x01\n" +
 	"\n" +
 	"SetNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
@@ -4752,10 +4785,12 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\x04 \x01(\tR\tallowFrom\x12!\n" +
-	"\tdiscovery\x18\x05 \x01(\bH\x01R\tdiscovery\x88\x01\x01B\v\n" +
+	"\tdiscovery\x18\x05 \x01(\bH\x01R\tdiscovery\x88\x01\x01\x12\x17\n" +
+	"\x04exit\x18\x06 \x01(\tH\x02R\x04exit\x88\x01\x01B\v\n" +
 	"\t_internalB\f\n" +
 	"\n" +
-	"_discovery\"9\n" +
+	"_discoveryB\a\n" +
+	"\x05_exit\"9\n" +
 	"\rRemoveNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"l\n" +
@@ -4856,7 +4891,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\aproject\x18\v \x01(\tR\aproject\x12\x14\n" +
 	"\x05fixed\x18\f \x01(\bR\x05fixed\x12\x18\n" +
 	"\agateway\x18\r \x01(\fR\agateway\x122\n" +
-	"\bip_range\x18\x0e \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\x87\x02\n" +
+	"\bip_range\x18\x0e \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\xc7\x02\n" +
 	"\rReportRevoked\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
 	"\x02at\x18\x02 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x02at\x12\x16\n" +
@@ -4865,7 +4900,10 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12\x16\n" +
 	"\x06member\x18\x06 \x01(\tR\x06member\x12\x12\n" +
 	"\x04name\x18\a \x01(\tR\x04name\x12/\n" +
-	"\x04port\x18\b \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x04port*>\n" +
+	"\x04port\x18\b \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x04port\x12!\n" +
+	"\fexit_network\x18\t \x01(\tR\vexitNetwork\x12\x1b\n" +
+	"\texit_node\x18\n" +
+	" \x01(\tR\bexitNode*>\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_BRIDGE\x10\x01\x12\x0f\n" +

@@ -10,7 +10,7 @@ import (
 func FromNetworkSpec(s api.NetworkSpec) *stellarv1.NetworksCreateRequest {
 	return &stellarv1.NetworksCreateRequest{
 		Name: text(s.Name), Subnet: prefixText(s.Subnet), SubnetPrefix: int32(s.SubnetPrefix), Internal: s.Internal, Namespaces: Each(s.Namespaces, text),
-		AllowFrom: text(string(s.AllowFrom)), Docker: s.Docker, Discovery: s.Discovery,
+		AllowFrom: text(string(s.AllowFrom)), Docker: s.Docker, Discovery: s.Discovery, Exit: text(s.Exit),
 	}
 }
 
@@ -18,7 +18,7 @@ func FromNetworkSpec(s api.NetworkSpec) *stellarv1.NetworksCreateRequest {
 func ToNetworkSpec(m *stellarv1.NetworksCreateRequest) api.NetworkSpec {
 	return api.NetworkSpec{
 		Name: m.GetName(), Subnet: prefix(m.GetSubnet()), SubnetPrefix: int(m.GetSubnetPrefix()), Internal: m.GetInternal(), Namespaces: m.GetNamespaces(),
-		AllowFrom: ipam.AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(), Discovery: m.GetDiscovery(),
+		AllowFrom: ipam.AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(), Discovery: m.GetDiscovery(), Exit: m.GetExit(),
 	}
 }
 
@@ -28,7 +28,7 @@ func FromNetwork(n api.Network) *stellarv1.Network {
 		Name: text(n.Name), Subnet: prefixText(n.Subnet), SubnetPrefix: int32(n.SubnetPrefix), Internal: n.Internal,
 		Namespaces: Each(n.Namespaces, text), Nodes: int32(n.Nodes), Used: int32(n.Used), AllowFrom: text(string(n.AllowFrom)),
 		Subnets: Each(n.Subnets, prefixText), Project: text(n.Project), Ipv6Subnets: Each(n.IPv6Subnets, prefixText), Docker: n.Docker,
-		Discovery: n.Discovery,
+		Discovery: n.Discovery, Exit: text(n.Exit),
 	}
 }
 
@@ -38,7 +38,7 @@ func ToNetwork(m *stellarv1.Network) api.Network {
 		Name: m.GetName(), Subnet: prefix(m.GetSubnet()), SubnetPrefix: int(m.GetSubnetPrefix()), Internal: m.GetInternal(),
 		Namespaces: Each(m.GetNamespaces(), text), Nodes: int(m.GetNodes()), Used: int(m.GetUsed()), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
 		Subnets: Each(m.GetSubnets(), prefix), Project: m.GetProject(), IPv6Subnets: Each(m.GetIpv6Subnets(), prefix), Docker: m.GetDocker(),
-		Discovery: m.GetDiscovery(),
+		Discovery: m.GetDiscovery(), Exit: m.GetExit(),
 	}
 }
 
@@ -80,7 +80,7 @@ func toNetworkNode(m *stellarv1.NetworkNode) api.NetworkNode {
 func FromNetworkChange(c api.NetworkChange) *stellarv1.NetworksSetRequest {
 	return &stellarv1.NetworksSetRequest{
 		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), AddSubnet: prefixText(c.AddSubnet),
-		SubnetPrefix: int32(c.SubnetPrefix), Discovery: c.Discovery,
+		SubnetPrefix: int32(c.SubnetPrefix), Discovery: c.Discovery, Exit: c.Exit,
 	}
 }
 

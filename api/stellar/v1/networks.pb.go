@@ -38,7 +38,9 @@ type NetworksCreateRequest struct {
 	// Each node with Docker keeps a network of Docker with this name, which is its part of this one.
 	Docker bool `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
 	// Each node lists the network's containers and their labels at a socket, for proxies.
-	Discovery     bool `protobuf:"varint,8,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	Discovery bool `protobuf:"varint,8,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	// The name of the node through which the containers reach the internet; empty: unchanged.
+	Exit          string `protobuf:"bytes,9,opt,name=exit,proto3" json:"exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *NetworksCreateRequest) GetDiscovery() bool {
 		return x.Discovery
 	}
 	return false
+}
+
+func (x *NetworksCreateRequest) GetExit() string {
+	if x != nil {
+		return x.Exit
+	}
+	return ""
 }
 
 type NetworksListRequest struct {
@@ -351,8 +360,10 @@ type NetworksSetRequest struct {
 	// One more prefix for the network, "10.99.0.0/16"; empty: none.
 	AddSubnet string `protobuf:"bytes,5,opt,name=add_subnet,json=addSubnet,proto3" json:"add_subnet,omitempty"`
 	// A new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
-	SubnetPrefix  int32 `protobuf:"varint,6,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
-	Discovery     *bool `protobuf:"varint,7,opt,name=discovery,proto3,oneof" json:"discovery,omitempty"`
+	SubnetPrefix int32 `protobuf:"varint,6,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
+	Discovery    *bool `protobuf:"varint,7,opt,name=discovery,proto3,oneof" json:"discovery,omitempty"`
+	// As in NetworksCreateRequest. Empty: remove the exit. Absent: unchanged.
+	Exit          *string `protobuf:"bytes,8,opt,name=exit,proto3,oneof" json:"exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -434,6 +445,13 @@ func (x *NetworksSetRequest) GetDiscovery() bool {
 		return *x.Discovery
 	}
 	return false
+}
+
+func (x *NetworksSetRequest) GetExit() string {
+	if x != nil && x.Exit != nil {
+		return *x.Exit
+	}
+	return ""
 }
 
 type NetworksRemoveRequest struct {
@@ -1682,7 +1700,9 @@ type Network struct {
 	// Each node with Docker keeps a network of Docker with this name.
 	Docker bool `protobuf:"varint,12,opt,name=docker,proto3" json:"docker,omitempty"`
 	// Each node lists the network's containers and their labels at a socket, for proxies.
-	Discovery     bool `protobuf:"varint,13,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	Discovery bool `protobuf:"varint,13,opt,name=discovery,proto3" json:"discovery,omitempty"`
+	// The name of the node through which the containers reach the internet; empty: their own node.
+	Exit          string `protobuf:"bytes,14,opt,name=exit,proto3" json:"exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1806,6 +1826,13 @@ func (x *Network) GetDiscovery() bool {
 		return x.Discovery
 	}
 	return false
+}
+
+func (x *Network) GetExit() string {
+	if x != nil {
+		return x.Exit
+	}
+	return ""
 }
 
 type NetworkGrant struct {
@@ -3106,7 +3133,7 @@ var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\"\xf9\x01\n" +
+	"stellar.v1\"\x8d\x02\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -3118,7 +3145,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
 	"\x06docker\x18\a \x01(\bR\x06docker\x12\x1c\n" +
-	"\tdiscovery\x18\b \x01(\bR\tdiscovery\"\x15\n" +
+	"\tdiscovery\x18\b \x01(\bR\tdiscovery\x12\x12\n" +
+	"\x04exit\x18\t \x01(\tR\x04exit\"\x15\n" +
 	"\x13NetworksListRequest\"y\n" +
 	"\x14NetworksListResponse\x12/\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x13.stellar.v1.NetworkR\bnetworks\x120\n" +
@@ -3130,7 +3158,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\x121\n" +
 	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\x12\x16\n" +
 	"\x06notice\x18\x04 \x01(\tR\x06notice\x12F\n" +
-	"\x10discovery_socket\x18\x05 \x01(\v2\x1b.stellar.v1.DiscoverySocketR\x0fdiscoverySocket\"\x8a\x02\n" +
+	"\x10discovery_socket\x18\x05 \x01(\v2\x1b.stellar.v1.DiscoverySocketR\x0fdiscoverySocket\"\xac\x02\n" +
 	"\x12NetworksSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
@@ -3142,10 +3170,12 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"add_subnet\x18\x05 \x01(\tR\taddSubnet\x12#\n" +
 	"\rsubnet_prefix\x18\x06 \x01(\x05R\fsubnetPrefix\x12!\n" +
-	"\tdiscovery\x18\a \x01(\bH\x01R\tdiscovery\x88\x01\x01B\v\n" +
+	"\tdiscovery\x18\a \x01(\bH\x01R\tdiscovery\x88\x01\x01\x12\x17\n" +
+	"\x04exit\x18\b \x01(\tH\x02R\x04exit\x88\x01\x01B\v\n" +
 	"\t_internalB\f\n" +
 	"\n" +
-	"_discovery\"A\n" +
+	"_discoveryB\a\n" +
+	"\x05_exit\"A\n" +
 	"\x15NetworksRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x18\n" +
@@ -3230,7 +3260,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
 	"\x06subnet\x18\x03 \x01(\tR\x06subnet\x12\x18\n" +
 	"\agateway\x18\x04 \x01(\tR\agateway\x12\x19\n" +
-	"\bip_range\x18\x05 \x01(\tR\aipRange\"\xec\x02\n" +
+	"\bip_range\x18\x05 \x01(\tR\aipRange\"\x80\x03\n" +
 	"\aNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -3248,7 +3278,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	" \x01(\tR\aproject\x12!\n" +
 	"\fipv6_subnets\x18\v \x03(\tR\vipv6Subnets\x12\x16\n" +
 	"\x06docker\x18\f \x01(\bR\x06docker\x12\x1c\n" +
-	"\tdiscovery\x18\r \x01(\bR\tdiscovery\"F\n" +
+	"\tdiscovery\x18\r \x01(\bR\tdiscovery\x12\x12\n" +
+	"\x04exit\x18\x0e \x01(\tR\x04exit\"F\n" +
 	"\fNetworkGrant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +

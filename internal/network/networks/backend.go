@@ -82,7 +82,7 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 		return b.joinStandalone(ctx, p, n, s)
 	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom, Docker: s.Docker}
-	c.Discovery = s.Discovery
+	c.Discovery, c.Exit = s.Discovery, s.Exit
 	if len(s.Namespaces) == 0 {
 		c.Namespaces = ipam.JoinNamespaces([]string{defaultNamespace, dockerstate.Namespace})
 		p.View(func(s *ipam.State) {
@@ -249,7 +249,7 @@ func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
 		AllowFrom: s.AllowFrom(n.Name), Subnets: n.Prefixes(), Project: n.Project.Name, IPv6Subnets: ipv6Subnets(s, n), Docker: s.InDocker(n.Name),
-		Discovery: s.Discovery(n.Name),
+		Discovery: s.Discovery(n.Name), Exit: s.Exit(n.Name),
 	}}
 	prefix := ula.From(s.IPv6())
 	for m := range s.Nodes() {

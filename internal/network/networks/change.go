@@ -37,7 +37,9 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 			return api.NetworkDetail{}, err
 		}
 	}
-	notice, err := proposeSet(ctx, p, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom, Discovery: c.Discovery})
+	notice, err := proposeSet(ctx, p, ipam.SetNetwork{
+		Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom, Discovery: c.Discovery, Exit: c.Exit,
+	})
 	switchesDiscoveryOff := c.Discovery != nil && !*c.Discovery
 	if err == nil && switchesDiscoveryOff {
 		err = p.acceptEndedDiscovery(ctx, c.Name)

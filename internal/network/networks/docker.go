@@ -39,11 +39,13 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 // n and gets the Docker network.
 func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api.NetworkSpec) (api.NetworkDetail, error) {
 	var hasDiscovery bool
-	p.View(func(state *ipam.State) { hasDiscovery = state.Discovery(n.Name) })
+	var exit string
+	p.View(func(state *ipam.State) { hasDiscovery, exit = state.Discovery(n.Name), state.Exit(n.Name) })
 	choosesAddresses := s.Subnet.IsValid() || s.SubnetPrefix != 0
 	changesAccess := s.Internal != n.Access.Internal || len(s.Namespaces) > 0 || cmp.Or(s.AllowFrom, n.AllowFrom) != n.AllowFrom
 	addsDiscovery := s.Discovery && !hasDiscovery
-	if choosesAddresses || changesAccess || addsDiscovery {
+	changesSettings := addsDiscovery || cmp.Or(s.Exit, exit) != exit
+	if choosesAddresses || changesAccess || changesSettings {
 		return api.NetworkDetail{}, api.Errorf(api.CodeConflict, "`stellar docker connect` has already created the network %s with other settings", n.Name).
 			WithHint(fmt.Sprintf("type `stellar network create %s --docker --internal=%t`; afterwards `stellar network set` can change its settings", n.Name, n.Access.Internal))
 	}
