@@ -8,6 +8,8 @@ type DiscoverySocket struct {
 	Problems []string `json:"problems,omitempty"`
 	// LeftOut lists the containers that the socket omits even though they have labels for a proxy.
 	LeftOut []DiscoveredContainer `json:"leftOut,omitempty"`
+	// Routes lists the routers of the containers with the label traefik.enable=true.
+	Routes []ProxyRoute `json:"routes,omitempty"`
 }
 
 // DiscoveredContainer is a container that a DiscoverySocket lists or leaves out.

@@ -116,6 +116,8 @@ var rules = []Rule{
 	servers(v1.ClientsRemoveProcedure),
 
 	members(v1.PortsListProcedure),
+	members(v1.PortsPublicProcedure),
+	servers(v1.PortsPreviewProcedure), // shows the host names of a proxy that is not public
 	servers(v1.PortsAddProcedure),
 	servers(v1.PortsRemoveProcedure),
 

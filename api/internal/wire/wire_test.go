@@ -101,6 +101,7 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromPlacement, ToPlacement)
 	roundTrip(t, FromServiceList, ToServiceList)
 	roundTrip(t, FromPortForward, ToPortForward)
+	roundTrip(t, FromPublicView, ToPublicView)
 	roundTrip(t, FromPortForwardSpec, ToPortForwardSpec)
 	roundTrip(t, FromPortForwardQuery, ToPortForwardQuery)
 	roundTrip(t, FromPlacementChange, ToPlacementChange)

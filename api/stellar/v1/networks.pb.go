@@ -3005,7 +3005,9 @@ type DiscoverySocket struct {
 	// Why containers are missing from the list, or may be out of date.
 	Problems []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The containers that have labels for a proxy, but that the socket does not list.
-	LeftOut       []*DiscoveredContainer `protobuf:"bytes,4,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	LeftOut []*DiscoveredContainer `protobuf:"bytes,4,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// The routers of the containers with the label traefik.enable=true.
+	Routes        []*ProxyRoute `protobuf:"bytes,5,rep,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3064,6 +3066,13 @@ func (x *DiscoverySocket) GetProblems() []string {
 func (x *DiscoverySocket) GetLeftOut() []*DiscoveredContainer {
 	if x != nil {
 		return x.LeftOut
+	}
+	return nil
+}
+
+func (x *DiscoverySocket) GetRoutes() []*ProxyRoute {
+	if x != nil {
+		return x.Routes
 	}
 	return nil
 }
@@ -3133,7 +3142,7 @@ var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\"\x8d\x02\n" +
+	"stellar.v1\x1a\x16stellar/v1/proxy.proto\"\x8d\x02\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -3386,14 +3395,15 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"containers\x12\x18\n" +
 	"\astopped\x18\x06 \x03(\tR\astopped\x12\x18\n" +
 	"\aproblem\x18\a \x01(\tR\aproblem\x12\x1a\n" +
-	"\bsidecars\x18\b \x03(\tR\bsidecars\"\xbe\x01\n" +
+	"\bsidecars\x18\b \x03(\tR\bsidecars\"\xee\x01\n" +
 	"\x0fDiscoverySocket\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12?\n" +
 	"\n" +
 	"containers\x18\x02 \x03(\v2\x1f.stellar.v1.DiscoveredContainerR\n" +
 	"containers\x12\x1a\n" +
 	"\bproblems\x18\x03 \x03(\tR\bproblems\x12:\n" +
-	"\bleft_out\x18\x04 \x03(\v2\x1f.stellar.v1.DiscoveredContainerR\aleftOut\"S\n" +
+	"\bleft_out\x18\x04 \x03(\v2\x1f.stellar.v1.DiscoveredContainerR\aleftOut\x12.\n" +
+	"\x06routes\x18\x05 \x03(\v2\x16.stellar.v1.ProxyRouteR\x06routes\"S\n" +
 	"\x13DiscoveredContainer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3484,6 +3494,7 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	nil,                                      // 47: stellar.v1.DockerConvertRequest.DeclaredEntry
 	nil,                                      // 48: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
 	nil,                                      // 49: stellar.v1.DockerConnectRequest.DeclaredEntry
+	(*ProxyRoute)(nil),                       // 50: stellar.v1.ProxyRoute
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	26, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -3516,47 +3527,48 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	41, // 27: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
 	43, // 28: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
 	43, // 29: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
-	0,  // 30: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 31: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 32: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 33: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 34: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 35: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 36: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 37: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 38: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 39: stellar.v1.Networks.CheckProjects:input_type -> stellar.v1.NetworksCheckProjectsRequest
-	16, // 40: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	18, // 41: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	20, // 42: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	29, // 43: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	31, // 44: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	35, // 45: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
-	36, // 46: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
-	39, // 47: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
-	4,  // 48: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 49: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 50: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 51: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 52: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 53: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 54: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 55: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 56: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 57: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
-	17, // 58: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	19, // 59: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	21, // 60: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	30, // 61: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	32, // 62: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	37, // 63: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
-	37, // 64: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
-	40, // 65: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
-	48, // [48:66] is the sub-list for method output_type
-	30, // [30:48] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	50, // 30: stellar.v1.DiscoverySocket.routes:type_name -> stellar.v1.ProxyRoute
+	0,  // 31: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 32: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 33: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 34: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 35: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 36: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 37: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 38: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 39: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 40: stellar.v1.Networks.CheckProjects:input_type -> stellar.v1.NetworksCheckProjectsRequest
+	16, // 41: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	18, // 42: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	20, // 43: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	29, // 44: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	31, // 45: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	35, // 46: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	36, // 47: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	39, // 48: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 49: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 50: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 51: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 52: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 53: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 54: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 55: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 56: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 57: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 58: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
+	17, // 59: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	19, // 60: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	21, // 61: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	30, // 62: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	32, // 63: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	37, // 64: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	37, // 65: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	40, // 66: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	49, // [49:67] is the sub-list for method output_type
+	31, // [31:49] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -3564,6 +3576,7 @@ func file_stellar_v1_networks_proto_init() {
 	if File_stellar_v1_networks_proto != nil {
 		return
 	}
+	file_stellar_v1_proxy_proto_init()
 	file_stellar_v1_networks_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -492,12 +492,427 @@ func (x *PortForward) GetAllowFrom() string {
 	return ""
 }
 
+type PortsPublicRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsPublicRequest) Reset() {
+	*x = PortsPublicRequest{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsPublicRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsPublicRequest) ProtoMessage() {}
+
+func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsPublicRequest.ProtoReflect.Descriptor instead.
+func (*PortsPublicRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{7}
+}
+
+type PortsPublicResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	View          *PublicView            `protobuf:"bytes,1,opt,name=view,proto3" json:"view,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsPublicResponse) Reset() {
+	*x = PortsPublicResponse{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsPublicResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsPublicResponse) ProtoMessage() {}
+
+func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsPublicResponse.ProtoReflect.Descriptor instead.
+func (*PortsPublicResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PortsPublicResponse) GetView() *PublicView {
+	if x != nil {
+		return x.View
+	}
+	return nil
+}
+
+type PortsPreviewRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The answer to a dry run of Add.
+	Port          *PortForward `protobuf:"bytes,1,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsPreviewRequest) Reset() {
+	*x = PortsPreviewRequest{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsPreviewRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsPreviewRequest) ProtoMessage() {}
+
+func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsPreviewRequest.ProtoReflect.Descriptor instead.
+func (*PortsPreviewRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PortsPreviewRequest) GetPort() *PortForward {
+	if x != nil {
+		return x.Port
+	}
+	return nil
+}
+
+type PortsPreviewResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It has no port if the port would admit no client on the internet.
+	View          *PublicView `protobuf:"bytes,1,opt,name=view,proto3" json:"view,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsPreviewResponse) Reset() {
+	*x = PortsPreviewResponse{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsPreviewResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsPreviewResponse) ProtoMessage() {}
+
+func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsPreviewResponse.ProtoReflect.Descriptor instead.
+func (*PortsPreviewResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *PortsPreviewResponse) GetView() *PublicView {
+	if x != nil {
+		return x.View
+	}
+	return nil
+}
+
+type PublicView struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ports []*PublicPort          `protobuf:"bytes,1,rep,name=ports,proto3" json:"ports,omitempty"`
+	Nodes []*PublicNode          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Why ports or host names may be missing.
+	Gaps          []*CheckFinding `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublicView) Reset() {
+	*x = PublicView{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublicView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublicView) ProtoMessage() {}
+
+func (x *PublicView) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublicView.ProtoReflect.Descriptor instead.
+func (*PublicView) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PublicView) GetPorts() []*PublicPort {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *PublicView) GetNodes() []*PublicNode {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *PublicView) GetGaps() []*CheckFinding {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+type PublicNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The node's public addresses.
+	Addresses     []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublicNode) Reset() {
+	*x = PublicNode{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublicNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublicNode) ProtoMessage() {}
+
+func (x *PublicNode) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublicNode.ProtoReflect.Descriptor instead.
+func (*PublicNode) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PublicNode) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PublicNode) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+type PublicPort struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node that listens.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// forwarded or published
+	Kind string         `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Port *PublishedPort `protobuf:"bytes,3,opt,name=port,proto3" json:"port,omitempty"`
+	// The public addresses at which the port is open.
+	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The clients that may connect; empty: all.
+	AllowFrom  string `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	Target     string `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	Network    string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	TargetNode string `protobuf:"bytes,8,opt,name=target_node,json=targetNode,proto3" json:"target_node,omitempty"`
+	// If the target is an external service: the device's address, or host.
+	External string `protobuf:"bytes,9,opt,name=external,proto3" json:"external,omitempty"`
+	// Why a forwarded port leads nowhere at present.
+	Inactive string `protobuf:"bytes,10,opt,name=inactive,proto3" json:"inactive,omitempty"`
+	// Missing: the target is no reverse proxy that Stellar recognizes.
+	Proxy         *Proxy `protobuf:"bytes,11,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublicPort) Reset() {
+	*x = PublicPort{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublicPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublicPort) ProtoMessage() {}
+
+func (x *PublicPort) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublicPort.ProtoReflect.Descriptor instead.
+func (*PublicPort) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PublicPort) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *PublicPort) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *PublicPort) GetPort() *PublishedPort {
+	if x != nil {
+		return x.Port
+	}
+	return nil
+}
+
+func (x *PublicPort) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *PublicPort) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
+}
+
+func (x *PublicPort) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *PublicPort) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *PublicPort) GetTargetNode() string {
+	if x != nil {
+		return x.TargetNode
+	}
+	return ""
+}
+
+func (x *PublicPort) GetExternal() string {
+	if x != nil {
+		return x.External
+	}
+	return ""
+}
+
+func (x *PublicPort) GetInactive() string {
+	if x != nil {
+		return x.Inactive
+	}
+	return ""
+}
+
+func (x *PublicPort) GetProxy() *Proxy {
+	if x != nil {
+		return x.Proxy
+	}
+	return nil
+}
+
 var File_stellar_v1_ports_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/ports.proto\x12\n" +
-	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\"\xa3\x01\n" +
+	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/proxy.proto\"\xa3\x01\n" +
 	"\x0fPortsAddRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\x12\x16\n" +
@@ -533,11 +948,45 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\awarning\x18\n" +
 	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\v \x01(\tR\tallowFrom2\xd9\x01\n" +
+	"allow_from\x18\v \x01(\tR\tallowFrom\"\x14\n" +
+	"\x12PortsPublicRequest\"A\n" +
+	"\x13PortsPublicResponse\x12*\n" +
+	"\x04view\x18\x01 \x01(\v2\x16.stellar.v1.PublicViewR\x04view\"B\n" +
+	"\x13PortsPreviewRequest\x12+\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"B\n" +
+	"\x14PortsPreviewResponse\x12*\n" +
+	"\x04view\x18\x01 \x01(\v2\x16.stellar.v1.PublicViewR\x04view\"\x96\x01\n" +
+	"\n" +
+	"PublicView\x12,\n" +
+	"\x05ports\x18\x01 \x03(\v2\x16.stellar.v1.PublicPortR\x05ports\x12,\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x16.stellar.v1.PublicNodeR\x05nodes\x12,\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x18.stellar.v1.CheckFindingR\x04gaps\">\n" +
+	"\n" +
+	"PublicNode\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xd4\x02\n" +
+	"\n" +
+	"PublicPort\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12-\n" +
+	"\x04port\x18\x03 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x05 \x01(\tR\tallowFrom\x12\x16\n" +
+	"\x06target\x18\x06 \x01(\tR\x06target\x12\x18\n" +
+	"\anetwork\x18\a \x01(\tR\anetwork\x12\x1f\n" +
+	"\vtarget_node\x18\b \x01(\tR\n" +
+	"targetNode\x12\x1a\n" +
+	"\bexternal\x18\t \x01(\tR\bexternal\x12\x1a\n" +
+	"\binactive\x18\n" +
+	" \x01(\tR\binactive\x12'\n" +
+	"\x05proxy\x18\v \x01(\v2\x11.stellar.v1.ProxyR\x05proxy2\xf2\x02\n" +
 	"\x05Ports\x12@\n" +
 	"\x03Add\x12\x1b.stellar.v1.PortsAddRequest\x1a\x1c.stellar.v1.PortsAddResponse\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.PortsListRequest\x1a\x1d.stellar.v1.PortsListResponse\x12I\n" +
-	"\x06Remove\x12\x1e.stellar.v1.PortsRemoveRequest\x1a\x1f.stellar.v1.PortsRemoveResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x06Remove\x12\x1e.stellar.v1.PortsRemoveRequest\x1a\x1f.stellar.v1.PortsRemoveResponse\x12I\n" +
+	"\x06Public\x12\x1e.stellar.v1.PortsPublicRequest\x1a\x1f.stellar.v1.PortsPublicResponse\x12L\n" +
+	"\aPreview\x12\x1f.stellar.v1.PortsPreviewRequest\x1a .stellar.v1.PortsPreviewResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_ports_proto_rawDescOnce sync.Once
@@ -551,36 +1000,56 @@ func file_stellar_v1_ports_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_ports_proto_rawDescData
 }
 
-var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_stellar_v1_ports_proto_goTypes = []any{
-	(*PortsAddRequest)(nil),     // 0: stellar.v1.PortsAddRequest
-	(*PortsAddResponse)(nil),    // 1: stellar.v1.PortsAddResponse
-	(*PortsListRequest)(nil),    // 2: stellar.v1.PortsListRequest
-	(*PortsListResponse)(nil),   // 3: stellar.v1.PortsListResponse
-	(*PortsRemoveRequest)(nil),  // 4: stellar.v1.PortsRemoveRequest
-	(*PortsRemoveResponse)(nil), // 5: stellar.v1.PortsRemoveResponse
-	(*PortForward)(nil),         // 6: stellar.v1.PortForward
-	(*PublishedPort)(nil),       // 7: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),        // 8: stellar.v1.CheckFinding
+	(*PortsAddRequest)(nil),      // 0: stellar.v1.PortsAddRequest
+	(*PortsAddResponse)(nil),     // 1: stellar.v1.PortsAddResponse
+	(*PortsListRequest)(nil),     // 2: stellar.v1.PortsListRequest
+	(*PortsListResponse)(nil),    // 3: stellar.v1.PortsListResponse
+	(*PortsRemoveRequest)(nil),   // 4: stellar.v1.PortsRemoveRequest
+	(*PortsRemoveResponse)(nil),  // 5: stellar.v1.PortsRemoveResponse
+	(*PortForward)(nil),          // 6: stellar.v1.PortForward
+	(*PortsPublicRequest)(nil),   // 7: stellar.v1.PortsPublicRequest
+	(*PortsPublicResponse)(nil),  // 8: stellar.v1.PortsPublicResponse
+	(*PortsPreviewRequest)(nil),  // 9: stellar.v1.PortsPreviewRequest
+	(*PortsPreviewResponse)(nil), // 10: stellar.v1.PortsPreviewResponse
+	(*PublicView)(nil),           // 11: stellar.v1.PublicView
+	(*PublicNode)(nil),           // 12: stellar.v1.PublicNode
+	(*PublicPort)(nil),           // 13: stellar.v1.PublicPort
+	(*PublishedPort)(nil),        // 14: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),         // 15: stellar.v1.CheckFinding
+	(*Proxy)(nil),                // 16: stellar.v1.Proxy
 }
 var file_stellar_v1_ports_proto_depIdxs = []int32{
-	6, // 0: stellar.v1.PortsAddResponse.port:type_name -> stellar.v1.PortForward
-	6, // 1: stellar.v1.PortsListResponse.ports:type_name -> stellar.v1.PortForward
-	6, // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
-	7, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
-	8, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
-	8, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
-	0, // 6: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
-	2, // 7: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
-	4, // 8: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
-	1, // 9: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
-	3, // 10: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
-	5, // 11: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6,  // 0: stellar.v1.PortsAddResponse.port:type_name -> stellar.v1.PortForward
+	6,  // 1: stellar.v1.PortsListResponse.ports:type_name -> stellar.v1.PortForward
+	6,  // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
+	14, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
+	15, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
+	15, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
+	11, // 6: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
+	6,  // 7: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
+	11, // 8: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
+	13, // 9: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
+	12, // 10: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
+	15, // 11: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
+	14, // 12: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
+	16, // 13: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
+	0,  // 14: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
+	2,  // 15: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
+	4,  // 16: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
+	7,  // 17: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
+	9,  // 18: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
+	1,  // 19: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
+	3,  // 20: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
+	5,  // 21: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
+	8,  // 22: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
+	10, // 23: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_ports_proto_init() }
@@ -590,13 +1059,14 @@ func file_stellar_v1_ports_proto_init() {
 	}
 	file_stellar_v1_check_proto_init()
 	file_stellar_v1_endpoints_proto_init()
+	file_stellar_v1_proxy_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_ports_proto_rawDesc), len(file_stellar_v1_ports_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

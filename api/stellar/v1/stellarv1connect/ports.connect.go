@@ -39,6 +39,10 @@ const (
 	PortsListProcedure = "/stellar.v1.Ports/List"
 	// PortsRemoveProcedure is the fully-qualified name of the Ports's Remove RPC.
 	PortsRemoveProcedure = "/stellar.v1.Ports/Remove"
+	// PortsPublicProcedure is the fully-qualified name of the Ports's Public RPC.
+	PortsPublicProcedure = "/stellar.v1.Ports/Public"
+	// PortsPreviewProcedure is the fully-qualified name of the Ports's Preview RPC.
+	PortsPreviewProcedure = "/stellar.v1.Ports/Preview"
 )
 
 // PortsClient is a client for the stellar.v1.Ports service.
@@ -48,6 +52,11 @@ type PortsClient interface {
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
 	Remove(context.Context, *v1.PortsRemoveRequest) (*v1.PortsRemoveResponse, error)
+	// Public lists the forwarded and published ports that the internet can reach. It answers another node only for
+	// the node that is asked.
+	Public(context.Context, *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error)
+	// Preview describes what a forwarded port would make public, and changes nothing.
+	Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error)
 }
 
 // NewPortsClient constructs a client for the stellar.v1.Ports service. By default, it uses the
@@ -79,14 +88,28 @@ func NewPortsClient(httpClient connect.HTTPClient, baseURL string, opts ...conne
 			connect.WithSchema(portsMethods.ByName("Remove")),
 			connect.WithClientOptions(opts...),
 		),
+		public: connect.NewClient[v1.PortsPublicRequest, v1.PortsPublicResponse](
+			httpClient,
+			baseURL+PortsPublicProcedure,
+			connect.WithSchema(portsMethods.ByName("Public")),
+			connect.WithClientOptions(opts...),
+		),
+		preview: connect.NewClient[v1.PortsPreviewRequest, v1.PortsPreviewResponse](
+			httpClient,
+			baseURL+PortsPreviewProcedure,
+			connect.WithSchema(portsMethods.ByName("Preview")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // portsClient implements PortsClient.
 type portsClient struct {
-	add    *connect.Client[v1.PortsAddRequest, v1.PortsAddResponse]
-	list   *connect.Client[v1.PortsListRequest, v1.PortsListResponse]
-	remove *connect.Client[v1.PortsRemoveRequest, v1.PortsRemoveResponse]
+	add     *connect.Client[v1.PortsAddRequest, v1.PortsAddResponse]
+	list    *connect.Client[v1.PortsListRequest, v1.PortsListResponse]
+	remove  *connect.Client[v1.PortsRemoveRequest, v1.PortsRemoveResponse]
+	public  *connect.Client[v1.PortsPublicRequest, v1.PortsPublicResponse]
+	preview *connect.Client[v1.PortsPreviewRequest, v1.PortsPreviewResponse]
 }
 
 // Add calls stellar.v1.Ports.Add.
@@ -116,6 +139,24 @@ func (c *portsClient) Remove(ctx context.Context, req *v1.PortsRemoveRequest) (*
 	return nil, err
 }
 
+// Public calls stellar.v1.Ports.Public.
+func (c *portsClient) Public(ctx context.Context, req *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error) {
+	response, err := c.public.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Preview calls stellar.v1.Ports.Preview.
+func (c *portsClient) Preview(ctx context.Context, req *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error) {
+	response, err := c.preview.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // PortsHandler is an implementation of the stellar.v1.Ports service.
 type PortsHandler interface {
 	// Add forwards a port. The same port and target again change only the allow-list.
@@ -123,6 +164,11 @@ type PortsHandler interface {
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
 	Remove(context.Context, *v1.PortsRemoveRequest) (*v1.PortsRemoveResponse, error)
+	// Public lists the forwarded and published ports that the internet can reach. It answers another node only for
+	// the node that is asked.
+	Public(context.Context, *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error)
+	// Preview describes what a forwarded port would make public, and changes nothing.
+	Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error)
 }
 
 // NewPortsHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -150,6 +196,18 @@ func NewPortsHandler(svc PortsHandler, opts ...connect.HandlerOption) (string, h
 		connect.WithSchema(portsMethods.ByName("Remove")),
 		connect.WithHandlerOptions(opts...),
 	)
+	portsPublicHandler := connect.NewUnaryHandlerSimple(
+		PortsPublicProcedure,
+		svc.Public,
+		connect.WithSchema(portsMethods.ByName("Public")),
+		connect.WithHandlerOptions(opts...),
+	)
+	portsPreviewHandler := connect.NewUnaryHandlerSimple(
+		PortsPreviewProcedure,
+		svc.Preview,
+		connect.WithSchema(portsMethods.ByName("Preview")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Ports/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case PortsAddProcedure:
@@ -158,6 +216,10 @@ func NewPortsHandler(svc PortsHandler, opts ...connect.HandlerOption) (string, h
 			portsListHandler.ServeHTTP(w, r)
 		case PortsRemoveProcedure:
 			portsRemoveHandler.ServeHTTP(w, r)
+		case PortsPublicProcedure:
+			portsPublicHandler.ServeHTTP(w, r)
+		case PortsPreviewProcedure:
+			portsPreviewHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -177,4 +239,12 @@ func (UnimplementedPortsHandler) List(context.Context, *v1.PortsListRequest) (*v
 
 func (UnimplementedPortsHandler) Remove(context.Context, *v1.PortsRemoveRequest) (*v1.PortsRemoveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Ports.Remove is not implemented"))
+}
+
+func (UnimplementedPortsHandler) Public(context.Context, *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Ports.Public is not implemented"))
+}
+
+func (UnimplementedPortsHandler) Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Ports.Preview is not implemented"))
 }
