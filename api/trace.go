@@ -130,6 +130,8 @@ type TraceSideSpec struct {
 	// External asks only for the hops behind the lease of Local, which is an external service. They concern Port, or
 	// all ports of the service if that is 0.
 	External bool
+	// Exit asks the exit of Local's node for the hops from the tunnel to Remote.
+	Exit bool
 }
 
 // TraceSide is a node's part of the way.

@@ -64,6 +64,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 				return err
 			}
 		}
+		announceExit(stderr, spec.Exit)
 		d, err := cl.CreateNetwork(ctx, spec)
 		if err != nil {
 			return err
@@ -81,8 +82,8 @@ func (a *app) networkCreateCommand() *cobra.Command {
 
 // printNetworkChange prints a changed network, and the nodes that have not applied the change yet.
 func printNetworkChange(a *app, stdout, stderr io.Writer, d api.NetworkDetail) error {
-	if d.Notice != "" {
-		fmt.Fprintln(stderr, printable(d.Notice))
+	for line := range strings.Lines(d.Notice) {
+		fmt.Fprintln(stderr, printable(strings.TrimSuffix(line, "\n")))
 	}
 	if late := d.Late(); len(late) > 0 {
 		fmt.Fprintf(stderr, "Not there yet: %s. These nodes will apply the change automatically; `stellar network inspect %s` shows why they are late.\n", printable(strings.Join(late, ", ")), d.Name)
@@ -158,7 +159,7 @@ func (a *app) networkLsCommand() *cobra.Command {
 		Long: "NODES counts the nodes with a subnet of the network, and USED its addresses in use.\n" +
 			"NAMESPACES are the containerd namespaces that may use it. ALLOW FROM are the sources outside\n" +
 			"the cluster that may connect to its container addresses. A network with a compose PROJECT is\n" +
-			"removed with that project.",
+			"removed with that project. EXIT is the node from whose address the network reaches the internet.",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		all, _, err := cl.Networks(ctx)
@@ -251,14 +252,23 @@ func (a *app) networkSetCommand() *cobra.Command {
 		if !changesAccess && !changesSize && !changesSettings {
 			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --discovery, --exit, --add-subnet or --subnet-prefix")
 		}
+		if change.Exit != nil {
+			announceExit(stderr, *change.Exit)
+		}
 		d, err := cl.SetNetwork(ctx, change)
 		if err != nil {
 			return err
+		}
+		if !d.Subnet.IsValid() { // The network was removed earlier, and only its exit was left.
+			return printObject(a, stdout, "Network", d, d.Name, []field{{"Name", d.Name}, {"Exit", "none"}})
 		}
 		if addSubnet != "" {
 			noteOutsideRange(ctx, cl, change.AddSubnet, stderr)
 		}
 		err = printNetworkChange(a, stdout, stderr, d)
+		if change.Exit != nil {
+			warnOfExit(stderr, d)
+		}
 		if discovery {
 			printDiscoverySetup(stderr, d)
 		}
@@ -283,7 +293,7 @@ func (a *app) networkRmCommand() *cobra.Command {
 		Example: "  stellar network rm staging",
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove the network even if it is in use; its containers are detached")
-	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		if force {
 			if err := a.precheck(func() error { return checkRemovable(ctx, cl, args[0]) }); err != nil {
 				return err
@@ -292,8 +302,12 @@ func (a *app) networkRmCommand() *cobra.Command {
 				return err
 			}
 		}
+		before, _, _ := cl.Networks(ctx) // The list is only needed for a note.
 		if err := cl.RemoveNetwork(ctx, args[0], force); err != nil {
 			return err
+		}
+		if note := keptExitNote(before, args[0]); note != "" {
+			fmt.Fprintln(stderr, printable(note))
 		}
 		return printObject(a, stdout, "Network", struct {
 			Name string `json:"name"`

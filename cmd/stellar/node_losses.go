@@ -87,7 +87,7 @@ func (d departure) losses(in inventory) []string {
 	if d.isTombstone() {
 		return slices.Concat(d.lostSubnets(in), d.lostNetworks(in))
 	}
-	return slices.Concat(d.lostPorts(in), d.lostServices(in), d.lostSubnets(in), d.lostNetworks(in), d.lostSettings(in), d.lostTokens(in))
+	return slices.Concat(d.lostPorts(in), d.lostExits(in), d.lostServices(in), d.lostSubnets(in), d.lostNetworks(in), d.lostSettings(in), d.lostTokens(in))
 }
 
 func (d departure) isTombstone() bool { return d.node.Status == api.NodeRemoved }
@@ -102,6 +102,16 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 			successor = fmt.Sprintf("port %s of node %s stays", in.ports[i].Listen(), in.ports[i].Node)
 		}
 		lines = append(lines, fmt.Sprintf("the forwarded port %s to %s in network %s; %s", f.Listen(), f.Destination(), f.Network, successor))
+	}
+	return lines
+}
+
+// lostExits describes the networks that leave through the node. Their setting stays, so that their traffic stops.
+func (d departure) lostExits(in inventory) (lines []string) {
+	for _, n := range in.networks {
+		if n.Exit == d.node.Name {
+			lines = append(lines, fmt.Sprintf("the exit of network %s, which has no internet until you type `stellar network set %[1]s --exit NODE`", n.Name))
+		}
 	}
 	return lines
 }

@@ -28,13 +28,14 @@ func TestLosses(t *testing.T) {
 			{Network: "code", Subnet: netip.MustParsePrefix("10.78.0.0/24"), Node: "new", State: api.SubnetHeld},
 			{Network: "code", Subnet: netip.MustParsePrefix("10.78.1.0/24"), Node: "old", State: api.SubnetQuarantined},
 		},
-		networks: []api.Network{{Name: "default"}, {Name: "blog", Project: "blog"}, {Name: "code", Project: "code"}},
+		networks: []api.Network{{Name: "default"}, {Name: "blog", Project: "blog"}, {Name: "code", Project: "code", Exit: "old"}},
 		grants:   []api.NetworkGrant{{From: "code", To: "blog", Port: "tcp/80"}, {From: "default", To: "code"}},
 		settings: []api.Setting{{Key: "relay", Value: "old"}, {Key: "router/1", Value: "192.168.2.2"}, {Key: "router/2", Value: "192.168.2.3"}},
 	}
 	want := []string{
 		"the forwarded port 2222/tcp to git:2222 in network code; port 2222/tcp of node new stays",
 		"the forwarded port 3000/tcp to git:3000 in network code; no other node forwards it",
+		"the exit of network code, which has no internet until you type `stellar network set code --exit NODE`",
 		"the record of its services in project blog: cache, proxy",
 		"its subnet 10.79.0.0/24 of network blog, which becomes free",
 		"the network blog of project blog, with its settings and reservations",

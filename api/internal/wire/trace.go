@@ -101,7 +101,7 @@ func ToTrace(m *stellarv1.TracePathResponse) api.Trace {
 func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 	return &stellarv1.TraceSideRequest{
 		Local: FromTraceEnd(s.Local), Remote: FromTraceEnd(s.Remote), NextHop: addrText(s.NextHop), ArrivalMac: text(s.ArrivalMAC), Answering: s.Answering,
-		Handshake: s.Handshake, Port: uint32(s.Port), Connect: s.Connect, Lan: s.LAN, External: s.External,
+		Handshake: s.Handshake, Port: uint32(s.Port), Connect: s.Connect, Lan: s.LAN, External: s.External, Exit: s.Exit,
 	}
 }
 
@@ -109,7 +109,7 @@ func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 	return api.TraceSideSpec{
 		Local: ToTraceEnd(m.GetLocal()), Remote: ToTraceEnd(m.GetRemote()), NextHop: addr(m.GetNextHop()), ArrivalMAC: m.GetArrivalMac(), Answering: m.GetAnswering(),
-		Handshake: m.GetHandshake(), Port: uint16(m.GetPort()), Connect: m.GetConnect(), LAN: m.GetLan(), External: m.GetExternal(),
+		Handshake: m.GetHandshake(), Port: uint16(m.GetPort()), Connect: m.GetConnect(), LAN: m.GetLan(), External: m.GetExternal(), Exit: m.GetExit(),
 	}
 }
 

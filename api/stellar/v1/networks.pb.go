@@ -679,7 +679,7 @@ type NetworksInForceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the node follows; less than was asked for when it does not in time.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// Why it does not. If it does: why its Docker lacks the network that has changed.
+	// Why it does not. If it does: why its Docker lacks the network that has changed, or why that network's exit fails.
 	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

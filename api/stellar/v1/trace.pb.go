@@ -562,7 +562,9 @@ type TraceSideRequest struct {
 	// Earlier releases answer with their whole part.
 	Lan bool `protobuf:"varint,9,opt,name=lan,proto3" json:"lan,omitempty"`
 	// Only inspect the external service that the local end is, and answer with its hops.
-	External      bool `protobuf:"varint,10,opt,name=external,proto3" json:"external,omitempty"`
+	External bool `protobuf:"varint,10,opt,name=external,proto3" json:"external,omitempty"`
+	// The node is the exit of the local end's node. Only answer with the hops from the tunnel to the remote end.
+	Exit          bool `protobuf:"varint,11,opt,name=exit,proto3" json:"exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,6 +665,13 @@ func (x *TraceSideRequest) GetLan() bool {
 func (x *TraceSideRequest) GetExternal() bool {
 	if x != nil {
 		return x.External
+	}
+	return false
+}
+
+func (x *TraceSideRequest) GetExit() bool {
+	if x != nil {
+		return x.Exit
 	}
 	return false
 }
@@ -902,7 +911,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06rtt_ms\x18\x03 \x01(\x01R\x05rttMs\x12\x19\n" +
 	"\bpath_mtu\x18\x04 \x01(\x05R\apathMtu\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1a\n" +
-	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xc0\x02\n" +
+	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xd4\x02\n" +
 	"\x10TraceSideRequest\x12*\n" +
 	"\x05local\x18\x01 \x01(\v2\x14.stellar.v1.TraceEndR\x05local\x12,\n" +
 	"\x06remote\x18\x02 \x01(\v2\x14.stellar.v1.TraceEndR\x06remote\x12\x19\n" +
@@ -915,7 +924,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\aconnect\x18\b \x01(\bR\aconnect\x12\x10\n" +
 	"\x03lan\x18\t \x01(\bR\x03lan\x12\x1a\n" +
 	"\bexternal\x18\n" +
-	" \x01(\bR\bexternal\"\x8b\x03\n" +
+	" \x01(\bR\bexternal\x12\x12\n" +
+	"\x04exit\x18\v \x01(\bR\x04exit\"\x8b\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +

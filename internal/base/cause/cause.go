@@ -28,6 +28,9 @@ const (
 	PortClosed         = "port-closed"
 	PortSilent         = "port-silent"
 	PortUnlisted       = "port-unlisted"
+	Exit               = "exit"
+	ExitSilent         = "exit-silent"
+	ExitBypassed       = "exit-bypassed"
 	DeviceSilent       = "device-silent"
 	Networkd           = "networkd"
 	NetworkManager     = "network-manager"
@@ -132,6 +135,7 @@ var Order = []string{
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
 	ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
+	ExitBypassed, Exit, ExitSilent,
 	PortForward, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,

@@ -99,7 +99,7 @@ func parse(b []byte, target netip.Addr, id uint16, c cookie) (answer, bool) {
 			}
 		}
 	case *icmp.TimeExceeded:
-		quoted, a.problem = body.Data, "time to live exceeded: a routing loop, or too many hops"
+		quoted, a.problem = body.Data, TTLExceeded
 	case *icmp.ParamProb:
 		quoted, a.problem = body.Data, "parameter problem"
 	default:

@@ -37,6 +37,9 @@ func (r Result) OK() bool { return r.Problem == "" }
 // NoAnswer is the problem of a request that nothing came back for.
 const NoAnswer = "no answer"
 
+// TTLExceeded is the problem of an IPv4 request whose time to live has expired at a router.
+const TTLExceeded = "time to live exceeded: a routing loop, or too many hops"
+
 // nap bounds how long the end of ctx goes unnoticed.
 const nap = 100 * time.Millisecond
 

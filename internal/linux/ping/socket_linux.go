@@ -89,6 +89,11 @@ func (s *Socket) Bind(from netip.Addr) error {
 	return s.control(func(fd int) error { return unix.Bind(fd, sockaddr(from)) })
 }
 
+// SetTTL sets the time to live of IPv4 requests.
+func (s *Socket) SetTTL(hops int) error {
+	return s.control(func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TTL, hops) })
+}
+
 // Close closes the socket. It may be called more than once.
 func (s *Socket) Close() error {
 	if err := s.file.Close(); !errors.Is(err, os.ErrClosed) {

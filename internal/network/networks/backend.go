@@ -38,6 +38,11 @@ type Parts struct {
 	// ListeningOnLease returns the names of the containers that have a server on their Stellar address, and are in a
 	// network only through a connected Docker network. It may be nil.
 	ListeningOnLease func(network string) []string
+	// AwaitExits waits until this node has applied the exits of the state at index. It may be nil.
+	AwaitExits func(ctx context.Context, index uint64) error
+	// ExitProblem describes why a network's traffic on this node is blocked, or bypasses the network's exit. It returns ""
+	// if neither is the case. It may be nil.
+	ExitProblem func(network string) string
 }
 
 // Backend implements server.Networks.
@@ -91,6 +96,13 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 			}
 		})
 	}
+	exitNotices, err := p.reviewExit(s.Name, s.Exit)
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	if s.Exit == "" {
+		exitNotices = p.keptExitNotices(s.Name)
+	}
 	notice, err := b.create(ctx, p, c)
 	if err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
@@ -100,6 +112,7 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 		problem := p.Manager.dockerProblem(ctx, s.Name) // this node's Docker may take longer than followWait
 		d.Notice = cmp.Or(notice, problem, dockerNotice(d.Members))
 	}
+	d.Notice = joinNotices(append(exitNotices, d.Notice)...)
 	return d, err
 }
 
@@ -368,5 +381,10 @@ func (b *Backend) NetworksInForce(ctx context.Context, index uint64) (uint64, st
 	if problem != nil {
 		return at, problem.Error(), nil
 	}
-	return at, p.Manager.dockerProblemAt(ctx, index), nil
+	if p.AwaitExits != nil && at >= index {
+		if err := p.AwaitExits(ctx, index); err != nil {
+			return 0, "the node has not applied its exits yet", nil
+		}
+	}
+	return at, cmp.Or(p.exitProblemAt(index), p.Manager.dockerProblemAt(ctx, index)), nil
 }

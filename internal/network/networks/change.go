@@ -3,6 +3,7 @@ package networks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 
 	"stellar.io/stellar/api"
@@ -27,6 +28,18 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	var exitNotices []string
+	switch {
+	case c.Exit == nil:
+	case *c.Exit == "" && !p.hasNetwork(c.Name): // A removed network leaves its exit behind.
+		return api.NetworkDetail{Network: api.Network{Name: c.Name}}, explain(p.Propose(ctx, ipam.SetNetwork{Name: c.Name, Exit: c.Exit}), c.Name)
+	case !p.hasNetwork(c.Name):
+		return api.NetworkDetail{}, explain(fmt.Errorf("%.64s: %w", c.Name, ipam.ErrNetworkNotFound), c.Name)
+	default:
+		if exitNotices, err = p.reviewExit(c.Name, *c.Exit); err != nil {
+			return api.NetworkDetail{}, err
+		}
+	}
 	if c.SubnetPrefix != 0 {
 		if err := b.resize(ctx, p, c.Name, c.SubnetPrefix); err != nil {
 			return api.NetworkDetail{}, err
@@ -48,7 +61,7 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}
 	d, err := b.detail(ctx, p, c.Name, followWait)
-	d.Notice = notice
+	d.Notice = joinNotices(append(exitNotices, notice)...)
 	return d, err
 }
 

@@ -40,7 +40,9 @@ func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnec
 	for i, o := range outcomes {
 		if o.Changed {
 			outcomes[i] = b.withCluster(p, o)
-			p.View(func(s *ipam.State) { result.Notices = append(result.Notices, disconnectNotices(s, outcomes[i])...) })
+			p.View(func(s *ipam.State) {
+				result.Notices = slices.Concat(result.Notices, disconnectNotices(s, outcomes[i]), lostExitNotices(s, b.ID, outcomes[i]))
+			})
 		}
 	}
 	if call.DryRun {
@@ -86,6 +88,15 @@ func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("no other machine has the Stellar network %s, and removing the network deletes these settings: %s", n.Name, strings.Join(slices.Compact(settings), ", "))}
+}
+
+// lostExitNotices returns a warning if the containers of a disconnected Docker network stop using an exit.
+func lostExitNotices(s *ipam.State, self ipam.NodeID, o api.DockerConnectionOutcome) []string {
+	exit := s.Exit(o.Network)
+	if own, _ := s.Node(self); exit == "" || exit == own.Name {
+		return nil
+	}
+	return []string{fmt.Sprintf("once disconnected, the containers of %s reach the internet from this machine's address, and no longer through node %s", o.Name, exit)}
 }
 
 // awaitDetached waits until no container has an endpoint for one of the disconnected networks.

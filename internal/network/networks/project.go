@@ -59,6 +59,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	}
 	if err == nil {
 		up.Notices = append(up.Notices, p.endedDiscoveryNotices(c.Networks)...)
+		up.Notices = append(up.Notices, p.keptExitNotices(up.Added...)...)
 		return up, nil
 	}
 	if len(up.Added) > 0 { // Roll back here, because the caller is not told which networks were added and may have exited.

@@ -88,6 +88,9 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 	}
 	if s.Value == encryptAuto {
 		s.Value = ""
+		if err := (pathChange{endsEncryption: true}).refuseLostExit(n); err != nil {
+			return err
+		}
 	}
 	return n.Propose(ctx, ipam.Set{Key: s.Key, Value: s.Value})
 }
@@ -127,6 +130,10 @@ func setRouter(ctx context.Context, n Cluster, id ipam.NodeID, value string) err
 			WithHint(hint.SetConfig("routes.router", "ADDRESS").On("that node").Quoted())
 	case at == was:
 		return nil
+	case at.IsValid():
+		if err := (pathChange{routed: id}).refuseLostExit(n); err != nil {
+			return err
+		}
 	}
 	return n.Propose(ctx, ipam.Set{Key: ipam.SettingRouter + string(id), Value: ipam.RouterValue(at, false)})
 }
