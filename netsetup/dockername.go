@@ -21,13 +21,8 @@ func hasDockerName(bridge string) bool {
 	return bridge == noderules.DockerDefaultBridge || strings.HasPrefix(bridge, noderules.DockerBridgePrefix)
 }
 
-// isDockerPort reports whether a link is a bridge port that Docker has created. Docker names such a port "veth" and
-// seven hexadecimal digits. CNI's plugins and LXD use eight digits, and LXC uses six characters.
-func isDockerPort(l nlx.Link) bool {
-	digits, isVeth := strings.CutPrefix(l.Name, "veth")
-	hasDockersSuffix := len(digits) == 7 && strings.Trim(digits, "0123456789abcdef") == ""
-	return isVeth && l.MasterIndex != 0 && hasDockersSuffix
-}
+// isDockerPort reports whether a link is a bridge port that Docker has created.
+func isDockerPort(l nlx.Link) bool { return l.MasterIndex != 0 && dockerstate.IsPortName(l.Name) }
 
 // findDockerBridges returns the bridges that have a name like Docker's, or a port that Docker has created. It also
 // returns the bridges in known, because a bridge has no port while its containers are stopped.

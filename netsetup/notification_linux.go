@@ -224,7 +224,8 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 		if !ok {
 			return false
 		}
-		if r.Protocol != protocol && len(w.n.PortForwards().Spec.Targets) > 0 {
+		spec := w.n.PortForwards().Spec
+		if admitsOutside := len(spec.Targets) > 0 || spec.Exit.Gateway.IsValid(); admitsOutside && r.Protocol != protocol {
 			return true // the LAN may have changed
 		}
 		newOnLinkRoute := typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK

@@ -80,10 +80,15 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 // syncValidMark maintains the sysctl src_valid_mark, which makes the reverse path filter consider packet marks.
 //
 // The interfaces of the given routes get the sysctl, unless the host has its own mark-based routing rules. On such a
-// host, the sysctl would also affect unrelated traffic. On all remaining interfaces, syncValidMark turns the sysctl off
-// if Stellar has enabled it.
+// host, the sysctl would also affect unrelated traffic. If a network has an exit, all uplinks are treated alike. On all
+// remaining interfaces, syncValidMark turns the sysctl off if Stellar has enabled it.
 func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute, replies []portforward.ReplyRoute) error {
 	needed := map[int]bool{}
+	if loadOrZero(&fw.ports.applied).Spec.Exit.PolicyRouted {
+		for _, l := range fw.withoutTunnel(h.uplinks) {
+			needed[l.Index] = !h.RoutesByMark()
+		}
+	}
 	for _, r := range replies {
 		needed[r.Index] = !h.RoutesByMark()
 	}

@@ -6,6 +6,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/routes"
 )
@@ -19,6 +20,7 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		Cluster: p.Member, Own: p.offers.Load(), Zone: p.names.Load(), Net: p.Net, Tunnel: p.Ways,
 		Peers:     func() []routes.Peer { return p.wants.Load().Peers },
 		Monitor:   n.peers,
+		Exit:      func() portforward.Exit { return p.Exits.State().Role() },
 		Endpoints: func() []forwards.Endpoint { return attachedEndpoints(p.Agent.Endpoints()) },
 	})
 }

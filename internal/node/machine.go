@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/linux/exitlock"
 	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/network/external"
@@ -93,7 +94,7 @@ func CleanHost(ctx context.Context, cfg config.Config) error {
 		return err
 	}
 	return inuse.WithoutStaleFlows(func() error {
-		return errors.Join(net.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(),
+		return errors.Join(net.Cleanup(ctx), exitlock.Remove(-1), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(),
 			external.Mounts(cfg.RunDir).Clean(), net.Close())
 	})
 }

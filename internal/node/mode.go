@@ -50,7 +50,7 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 		if err := n.presetOwnDNS(ctx, p); err != nil {
 			return err
 		}
-		if err := p.Net.SetPortForwards(ctx, p.Forwards.Resumed(p.Ways.AdmitsOutside())); err != nil {
+		if err := p.Net.SetPortForwards(ctx, p.Forwards.Resumed(p.Ways.AdmitsOutside(), p.Exits.State().Role())); err != nil {
 			return err
 		}
 		if err = p.Net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {

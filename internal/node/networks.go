@@ -26,7 +26,7 @@ const networksFile = "networks.json"
 func (n *Node) newNetworks(p *parts) *networks.Manager {
 	c := n.opts.Config
 	return networks.New(networks.Config{
-		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: p.Member, Kernel: p.Net, Logger: n.log, Phase: n.setPhase,
+		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: p.Member, Kernel: exitsFirst{p.Net, p.Exits}, Logger: n.log, Phase: n.setPhase,
 		Docker: n.docker, DockerBridges: p.Net.DockerBridges,
 		HostRanges: func() (out []networks.HostRange, err error) {
 			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)

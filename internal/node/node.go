@@ -36,6 +36,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/internal/network/exits"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
@@ -77,6 +78,7 @@ type Node struct {
 	meters *metrics.Meters
 	server *server.Server
 	docker *dockernet.Keeper
+	exits  *exits.Keeper
 	router atomic.Pointer[health.Router]
 	mode   atomic.Pointer[modeNote] // why the node is not in the mode that it is to have; nil: it is
 
@@ -137,6 +139,7 @@ func New(opts Options) (*Node, error) {
 	}
 	n.Self, n.id = n.local.Self, n.local.Identity()
 	n.docker = n.newDockerKeeper()
+	n.exits = n.newExitKeeper()
 	n.catalog = n.newCatalog()
 	n.backends = n.newBackends()
 	n.server = server.New(n, n.log)
@@ -150,6 +153,8 @@ func (n *Node) Run(ctx context.Context) error {
 	process := ctx
 	g, ctx := errgroup.WithContext(ctx)
 	n.setPhase("starting")
+	defer n.exits.Close()
+	n.exits.Sync(ctx) // Docker starts its containers once the agent is ready, which may be before the node has its subnet.
 	if err := n.serve(ctx, g); err != nil {
 		return err
 	}
@@ -165,6 +170,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	})
 	g.Go(func() error { return n.docker.Run(ctx) })
+	g.Go(func() error { return n.exits.Run(ctx) })
 	g.Go(func() error { return n.catalog.Run(ctx, chans.Closed(n.Initialized)) })
 	g.Go(func() error {
 		if !chans.Wait(ctx, n.Restart) {
@@ -177,6 +183,7 @@ func (n *Node) Run(ctx context.Context) error {
 		if err := netsetup.DiscardSavedTables(-1); err != nil && !errors.Is(err, fs.ErrPermission) {
 			n.log.Warn("cannot discard stale nftables tables from a saved ruleset", "err", err)
 		}
+		n.discardSavedExit()
 		if err := n.awaitCluster(ctx); err != nil {
 			return err
 		}
@@ -221,12 +228,13 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	}
 	n.cleanFormerCluster(ctx)
 	n.setPhase("opening the store")
-	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
+	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled, Exits: n.exits}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(n.opts.Config.DataDir, forwards.File), membership.BootID(), n.log)
 	var err error
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return err
 	}
+	p.followExits()
 	p.Serve(ctx, g, n.server.Relay(), n.serveHosts, n.catalog.ServeReports)
 	n.reg.MustRegister(metrics.Raft(p.Store))
 	n.setPhase("waiting for the cluster to confirm this node's subnet")
@@ -302,6 +310,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		p.Routes.Changed() // a network may have become available, or unavailable
 	})
 	n.docker.OnConnectionsChange(func() {
+		p.Exits.Changed()
 		p.Networks.DockerUseChanged()
 		p.Agent.DockerChanged()
 		n.ContainersChanged()

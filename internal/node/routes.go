@@ -48,6 +48,7 @@ func (n *Node) advancePaths(p *parts) {
 	p.monitor.setTargets(probes)
 	p.wants.Store(&w)
 	p.Forwards.TargetsChanged()
+	p.Exits.Changed() // Every change of nodes, subnets and settings causes a round of routes.
 }
 
 // plainSubnets are the other nodes' subnets whose routes do not lead into the tunnel.

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/exits"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/network/networks"
@@ -34,6 +35,7 @@ type Parts struct {
 	Routes     *routes.Manager
 	Ways       *reach.Ways
 	Forwards   *forwards.Keeper
+	Exits      *exits.Keeper
 	External   *external.Keeper
 
 	DockerHealth *dockerstate.HealthWatcher

@@ -62,6 +62,7 @@ func (b *builder) arrivingPackets() {
 		b.limitInternalDNS(),
 		b.dropUnlistedRequests(),
 		b.admitForwardedClients(),
+		b.admitExitRequests(),
 		b.labelSourceRouted())
 	b.ip.nat(layout.DestinationNAT, rules.Prerouting, firstDNAT,
 		b.protectDockerGateways(),
@@ -83,6 +84,7 @@ func (b *builder) forwardedPackets() {
 		b.unmarkForwardedReplies(),
 		b.unmarkSourceRouted())
 	b.ip.filter(layout.Forward, rules.Forward, beforeIptables,
+		b.checkExitTraffic(), // This check ends the chain for the packets of the exit's clients.
 		b.checkForwardedPorts(),
 		b.restrictOpenedUplinks(),
 		b.acceptUnrelated(),
@@ -102,6 +104,7 @@ func (b *builder) forwardedPackets() {
 
 func (b *builder) hostPackets() {
 	b.ip.filter(layout.Input, rules.Input, beforeConntrack,
+		b.protectHostFromExitClients(),
 		b.answerProbes(),
 		b.protectDockerGateways(),
 		b.protectDNSSocket(),
@@ -131,9 +134,11 @@ func (b *builder) hostPackets() {
 
 func (b *builder) leavingPackets() {
 	b.ip.filter(layout.BeforeSNAT, rules.Postrouting, beforeSNAT,
+		b.clampExitTraffic(),
 		b.checkForwardedOut(),
 		b.pinOwnForwardedPorts())
 	b.ip.nat(layout.SourceNAT, rules.Postrouting, firstSNAT,
+		b.masqueradeExitTraffic(),
 		b.translateForwardedSources(),
 		b.translateDockerSources())
 	b.ip.nat(layout.Postrouting, rules.Postrouting, usualSNAT,

@@ -1,6 +1,6 @@
 // Package noderules decides which firewall rules a node has. The agent runs it: package netsetup describes the node
 // in a [Node], the pure function [Build] turns that into nftables tables, and a [Writer] keeps them in the kernel.
-// Read build.go first. The folder testdata shows the result for four typical nodes.
+// Read build.go first. The folder testdata shows the result for typical nodes.
 //
 // # A packet's path
 //
@@ -15,7 +15,8 @@
 //     published port to its container (forwardlistener.go, published.go).
 //  4. After destination NAT, a reply gets a mark if it must leave by a certain interface (replies.go, forwardtarget.go).
 //  5. The chain "forward" first keeps the uplinks that Stellar has opened from forwarding other traffic (transit.go).
-//     It then accepts a packet that has nothing to do with Stellar, drops a packet that would bypass the tunnel, and
+//     An exit node decides on its clients' packets before that (exitnode.go).
+//     The chain then accepts a packet that has nothing to do with Stellar, drops a packet that would bypass the tunnel, and
 //     accepts a packet inside one network (shortcut.go).
 //  6. Every other packet passes the remaining checks of that chain: WireGuard clients stay in the cluster (transit.go),
 //     Docker's bridges use their own addresses (docker.go), outside sources need --allow-from (ingress.go), traffic
@@ -34,11 +35,11 @@
 //
 // Entering a base chain costs more than several rules, so a hook gets a further base chain only if a rule must run on
 // the other side of connection tracking, NAT or iptables. Checks share their base chain. A check must therefore drop
-// or return, because an accept would skip the later checks. The exceptions are the shortcuts, and two checks that
+// or return, because an accept would skip the later checks. The exceptions are the shortcuts, and three checks that
 // build.go marks. A new check in "forward" must either precede the shortcuts or add its condition to them.
 //
 // # Other tables
 //
-// [PublishedTables] and [BlockedTable] return the two host tables that are written separately; package layout says why.
+// [PublishedTables], [ExitTables] and [BlockedTable] return the host tables that are written separately; package layout says why.
 // container.go has the tables that netsetup writes inside containers.
 package noderules

@@ -41,7 +41,7 @@ func forBothRoles(comment string, parts ...rules.Expr) []rules.Rule {
 	return []rules.Rule{rule(comment, ofListener(), slices.Concat(parts...)), rule(comment, ofTarget(), slices.Concat(parts...))}
 }
 
-// transitAddrs declares a set of the remote addresses to which this node forwards ports, and returns the set's name.
+// transitAddrs declares a set of the remote addresses to which this node forwards ports or exit traffic, and returns the set's name.
 func (b *builder) transitAddrs() string { return b.ip.addressSet("remotes", b.Forwards.Spec.Remotes()) }
 
 func (b *builder) memberAddrs() string {
@@ -54,7 +54,7 @@ func (b *builder) memberAddrs() string {
 // rules accept all traffic from or to these addresses, which is more than forwarded ports need. So any unrelated
 // traffic is dropped here first.
 func (b *builder) checkForwardedPorts() []rules.Rule {
-	if !b.Forwards.active() {
+	if !b.Forwards.active() && !b.Forwards.servesExit() {
 		return nil
 	}
 	list := forBothRoles("forwarded ports", rules.Goto(b.ip.ipv4Chain("forwarded-mark", b.setForwardedMark(true)...)))

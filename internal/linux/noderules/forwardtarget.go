@@ -26,8 +26,10 @@ func (b *builder) limitTunnelSources() []rules.Rule {
 // admitForwardedClients returns rules that filter the packets to this node's transit address, where forwarded
 // connections from other nodes arrive. The rules admit the permitted clients of each forwarded port, and drop other
 // requests. Every packet is checked, so removing a port also cuts off its open connections.
+//
+// A node with an exit needs the rules too, because its tunnel admits the internet's packets to the transit address.
 func (b *builder) admitForwardedClients() []rules.Rule {
-	if !b.Forwards.hasTargets() {
+	if !b.Forwards.hasTargets() && !b.Forwards.Spec.Exit.Gateway.IsValid() {
 		return nil
 	}
 	list := []rules.Rule{

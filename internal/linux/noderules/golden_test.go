@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
@@ -118,6 +119,26 @@ func listener() Node {
 	return n
 }
 
+// exitNode forwards the internet traffic of one peer's networks.
+func exitNode() Node {
+	n := relay()
+	n.Forwards = Forwards{
+		Spec: portforward.Spec{Exit: portforward.Exit{Clients: []netip.Addr{addr("10.208.7.255")}}},
+		Host: portforward.Host{Transit: addr("10.208.3.255"), Uplinks: n.Opened.IPv4},
+	}
+	return n
+}
+
+// exitClient has a connected network that uses its exit, and a network whose exit is unusable.
+func exitClient() exitroute.Spec {
+	return exitroute.Spec{
+		Active: true, Tunnel: "stellar-wg", Transit: addr("10.208.7.255"), DirectBridges: []string{"br-ba9876543210", "docker0"},
+		Routed:  exitroute.Sources{Bridges: []string{"br-0123456789ab"}, Prefixes: prefixes("10.223.1.0/24", "fd00:1:2::adf:100/120")},
+		Blocked: exitroute.Sources{Prefixes: prefixes("10.223.65.0/24")},
+		Local:   Outermost(append(exitroute.NonPublic(), prefixes("192.0.2.1/32", "2001:db8:1::/64")...)),
+	}
+}
+
 // startWriter writes a node's ruleset into a namespace, as a starting agent does.
 func startWriter(t *testing.T, ns *testx.NetNS, n Node) *Writer {
 	t.Helper()
@@ -148,12 +169,13 @@ func expectSameRules(t *testing.T, want, got *testx.NetNS) {
 	}
 }
 
-// TestGolden compares the rulesets of four typical nodes with the files in testdata.
+// TestGolden compares the rulesets of typical nodes with the files in testdata.
 func TestGolden(t *testing.T) {
-	for name, node := range map[string]Node{"docker-host": dockerHost(), "containerd-host": containerdHost(), "listener": listener(), "relay": relay()} {
+	nodes := map[string]Node{"docker-host": dockerHost(), "containerd-host": containerdHost(), "listener": listener(), "relay": relay(), "exit-node": exitNode()}
+	for name, node := range nodes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			written, loaded, path := testx.NewNetNS(t), testx.NewNetNS(t), filepath.Join("testdata", name+".nft")
+			written := testx.NewNetNS(t)
 			w := startWriter(t, written, node)
 			if name == "containerd-host" {
 				published := Published{Gateway: node.Gateway, DNS: node.Gateway, Group: EncodedLinkGroup(), BridgeMAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, BridgeSubnet: node.Subnet}
@@ -161,18 +183,35 @@ func TestGolden(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if *update {
-				if err := os.WriteFile(path, []byte(nftsave.Save(t, written)), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			golden, err := os.ReadFile(path)
-			if err := errors.Join(err, nftsave.Load(loaded, string(golden))); err != nil {
-				t.Fatal(err)
-			}
-			expectSameRules(t, loaded, written)
+			expectGolden(t, name, written)
 		})
 	}
+	t.Run("exit-client", func(t *testing.T) {
+		t.Parallel()
+		need.Programs(t, "nft")
+		written := testx.NewNetNS(t)
+		keeper := rules.New(written.FD)
+		defer keeper.Close()
+		if err := keeper.Section(layout.ExitTable, nil, rules.IPv4).Sync(ExitTables(exitClient(), true)); err != nil {
+			t.Fatal(err)
+		}
+		expectGolden(t, "exit-client", written)
+	})
+}
+
+func expectGolden(t *testing.T, name string, written *testx.NetNS) {
+	t.Helper()
+	loaded, path := testx.NewNetNS(t), filepath.Join("testdata", name+".nft")
+	if *update {
+		if err := os.WriteFile(path, []byte(nftsave.Save(t, written)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	golden, err := os.ReadFile(path)
+	if err := errors.Join(err, nftsave.Load(loaded, string(golden))); err != nil {
+		t.Fatal(err)
+	}
+	expectSameRules(t, loaded, written)
 }
 
 // TestManualListsBaseChains compares the base chains of a node that needs all of them with the table in the manual.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -49,6 +50,7 @@ func (w *Writer) Start(n Node) error {
 	for _, leaveOut := range []func(){
 		func() {
 			n.Forwards.Spec.Listeners, n.Forwards.Spec.Targets, n.Forwards.Spec.GuardTunnel = nil, nil, !n.Forwards.Spec.Empty()
+			n.Forwards.Spec.Exit = portforward.Exit{}
 		},
 		func() { n.SourceRoutes, n.DiscoveryPins = nil, nil },
 		func() { n.Docker = n.Docker.withoutBridges() },

@@ -13,6 +13,9 @@ import (
 // Stale reports whether a conntrack entry contradicts s. Such an entry must be deleted, because the kernel keeps
 // applying the NAT decision that it made for the first packet. isOwn reports whether an address belongs to the host.
 func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool) bool {
+	if s.Exit.stale(f, transit) {
+		return true
+	}
 	var d Destination
 	if f.Dst.Addr() == transit {
 		if i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.covers(f) }); i >= 0 {

@@ -88,13 +88,7 @@ func (r ReplyRoute) Route() nlx.TableRoute {
 //	32762: fwmark 0x92000000 iif stellar-wg lookup main
 //	32763: fwmark 0x92000000 lookup 1470000
 func PolicyRules(routes []ReplyRoute, have []nlx.PolicyRule) (out []nlx.PolicyRule) {
-	first := uint32(uplinks.TransitPriority)
-	for _, r := range have {
-		if r.Protocol != uplinks.Protocol && r.Priority > 0 {
-			first = min(first, r.Priority)
-		}
-	}
-	first = max(first, 2)
+	first := uplinks.FirstForeignPriority(have)
 	for _, r := range routes {
 		rule := nlx.PolicyRule{Protocol: uplinks.Protocol, Mark: r.Mark, Mask: math.MaxUint32, Lookup: true}
 		requests, replies := rule, rule

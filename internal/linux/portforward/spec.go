@@ -29,6 +29,8 @@ type Spec struct {
 	// GuardTunnel forces the firewall to filter tunnel packets whose source is outside the cluster. It is set when no
 	// entry in Targets needs such packets, but WireGuard may still accept them.
 	GuardTunnel bool `json:"guardTunnel,omitempty"`
+	// Exit is this node's part in the networks' exits.
+	Exit Exit `json:"exit,omitzero"`
 }
 
 // Destination is where the connections to a range of ports go.
@@ -109,11 +111,14 @@ func TransitAddress(subnet netip.Prefix) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// Empty reports whether the node needs no rules for forwarded ports.
-func (s Spec) Empty() bool { return len(s.Listeners)+len(s.Targets) == 0 && !s.GuardTunnel }
+// Empty reports whether the node needs no rules for forwarded ports or exits.
+func (s Spec) Empty() bool {
+	return len(s.Listeners)+len(s.Targets) == 0 && !s.GuardTunnel && s.Exit.Equal(Exit{})
+}
 
-// Remotes returns the remote transit addresses of all s.Listeners, sorted and without duplicates.
+// Remotes returns the remote transit addresses of all s.Listeners and of the exit's clients, sorted and without duplicates.
 func (s Spec) Remotes() (addrs []netip.Addr) {
+	addrs = slices.Clone(s.Exit.Clients)
 	for _, l := range s.Listeners {
 		addrs = append(addrs, l.Remotes...)
 	}
@@ -122,11 +127,14 @@ func (s Spec) Remotes() (addrs []netip.Addr) {
 }
 
 // TunnelListener returns the transit address of the node that forwards external traffic to this node through the
-// tunnel. It returns the zero address if no node does.
+// tunnel: the exit node, or the listener of a forwarded port. It returns the zero address if no node does.
 //
 // External clients keep their source addresses, so that node's allowed IPs must cover all external addresses. There is
 // at most one such node, because WireGuard assigns each allowed IP to a single peer.
 func (s Spec) TunnelListener() netip.Addr {
+	if s.Exit.Gateway.IsValid() {
+		return s.Exit.Gateway
+	}
 	if i := slices.IndexFunc(s.Targets, func(t Target) bool { return !t.Via.IsValid() && !t.HostOnly }); i >= 0 {
 		return s.Targets[i].From[0]
 	}

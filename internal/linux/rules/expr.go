@@ -100,6 +100,7 @@ const (
 	StateNew         = expr.CtStateBitNEW
 	StateRelated     = expr.CtStateBitRELATED // an ICMP error about a connection, mostly
 	StateUntracked   = expr.CtStateBitUNTRACKED
+	StatusConfirmed  = 1 << 3 // IPS_CONFIRMED: the connection's first packet has left the hooks
 	StatusTranslated = 1 << 5 // IPS_DST_NAT: the connection has destination NAT
 )
 

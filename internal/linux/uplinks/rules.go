@@ -16,6 +16,25 @@ const dropPriority = 32765
 // TransitPriority is the priority of the rules that exempt traffic from the blackhole rule at dropPriority.
 const TransitPriority = dropPriority - 1
 
+// FirstExitTable and LastExitTable bound the routing tables of package exitroute. The rules that select these tables
+// have their own writer, so Diff ignores them.
+const FirstExitTable, LastExitTable = 1_470_016, 1_470_017
+
+// IsExitTable reports whether a routing table belongs to package exitroute.
+func IsExitTable(table uint32) bool { return table >= FirstExitTable && table <= LastExitTable }
+
+// FirstForeignPriority returns the priority of the host's first own rule, or TransitPriority if that is lower. The
+// result leaves room for two priorities before it.
+func FirstForeignPriority(have []nlx.PolicyRule) uint32 {
+	first := uint32(TransitPriority)
+	for _, r := range have {
+		if r.Protocol != Protocol && r.Priority > 0 {
+			first = min(first, r.Priority)
+		}
+	}
+	return max(first, 2)
+}
+
 // TransitRules returns routing rules that keep the host from becoming a general router. An nftables rule does the same
 // job, but the routing rules survive `nft flush ruleset`.
 //
@@ -79,12 +98,22 @@ func SourceRules(routes []SourceRoute, subnets []netip.Prefix) []nlx.PolicyRule 
 // Diff returns the changes that make Stellar's routing rules equal to want. The caller must apply the additions first
 // and then the removals, each in order, so that no rule is active without the rules that precede it.
 func (h Host) Diff(want []nlx.PolicyRule) (add, remove []nlx.PolicyRule) {
+	return h.diff(want, func(r nlx.PolicyRule) bool { return !IsExitTable(r.Table) })
+}
+
+// DiffExit is like Diff, for the rules of package exitroute.
+func (h Host) DiffExit(want []nlx.PolicyRule) (add, remove []nlx.PolicyRule) {
+	return h.diff(want, func(r nlx.PolicyRule) bool { return IsExitTable(r.Table) })
+}
+
+func (h Host) diff(want []nlx.PolicyRule, inScope func(nlx.PolicyRule) bool) (add, remove []nlx.PolicyRule) {
 	wanted, have := map[nlx.PolicyRule]bool{}, map[nlx.PolicyRule]bool{}
 	for _, r := range want {
 		wanted[r] = true
 	}
 	for _, r := range slices.Backward(h.Rules) {
-		if r.Protocol == Protocol && (!wanted[r] || have[r]) {
+		surplus := !wanted[r] || have[r]
+		if r.Protocol == Protocol && inScope(r) && surplus {
 			remove = append(remove, r)
 		}
 		have[r] = true

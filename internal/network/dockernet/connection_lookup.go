@@ -75,15 +75,10 @@ func (all connections) withID(id string) (name string, found bool) {
 // findNetwork resolves a name or an abbreviated ID, and returns the zero value if Docker has no such network. It does
 // not start a socket-activated dockerd.
 func (d daemon) findNetwork(ctx context.Context, ref string) (network, error) {
-	if d.DaemonPID() == "" {
-		return network{}, errDaemonStopped
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
 	// List all networks instead of inspecting just one. An inspection could block, because it also reads the network's
 	// endpoints, and a starting container may have locked them.
-	var all []network
-	if err := d.Get(ctx, "/networks", "", &all); err != nil {
+	all, err := d.listNetworks(ctx)
+	if err != nil {
 		return network{}, err
 	}
 	var byID network
@@ -96,6 +91,17 @@ func (d daemon) findNetwork(ctx context.Context, ref string) (network, error) {
 		}
 	}
 	return byID, nil
+}
+
+// listNetworks returns all of Docker's networks. It does not start a socket-activated dockerd.
+func (d daemon) listNetworks(ctx context.Context) (all []network, err error) {
+	if d.DaemonPID() == "" {
+		return nil, errDaemonStopped
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	err = d.Get(ctx, "/networks", "", &all)
+	return all, err
 }
 
 // Connections maps the names of the connected Docker networks to their Stellar networks. It omits the connections that

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/exits"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -40,6 +41,7 @@ type Machine struct {
 	Public   netip.Addr  `json:"public,omitzero"` // the node's public address; zero if the node is behind a NAT
 	Side     routes.Side `json:"side"`
 	Draining bool        `json:"draining,omitempty"`
+	Exit     string      `json:"exit,omitempty"` // the name of the exit node that this node uses, if any
 }
 
 // DirectoryOf builds a Directory from the cluster state. It leaves Hosts empty; see SetHosts.
@@ -51,6 +53,7 @@ func DirectoryOf(v replica.View) Directory {
 			continue
 		}
 		m := Machine{ID: n.ID, Name: n.Name, Transit: portforward.TransitAddress(sub.Prefix), Link: v.LinkOf(n), Side: routes.SideOf(v.State, n.ID), Draining: n.Draining}
+		m.Exit = exits.GatewayOf(v.State, n.ID)
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && !m.Side.Hidden {
 			m.Public = at.Addr()
 		}

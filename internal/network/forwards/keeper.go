@@ -50,6 +50,8 @@ type Sources struct {
 	Monitor func() monitor.Snapshot
 	// Endpoints returns this node's attached endpoints.
 	Endpoints func() []Endpoint
+	// Exit returns this node's part in the networks' exits. Call Changed when the result changes.
+	Exit func() portforward.Exit
 	// Tunnel connects the Keeper to WireGuard's list of allowed source addresses; see func Outside.
 	//   - Changed signals that the list may need an update.
 	//   - AdmitsOutside reports whether the list currently includes addresses outside the cluster.
@@ -101,10 +103,11 @@ func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 }
 
 // Resumed returns the Spec that the previous agent process left in the kernel. Starting with this Spec lets the agent
-// restart without dropping packets.
-func (k *Keeper) Resumed(tunnelAdmitsOutside bool) portforward.Spec {
+// restart without dropping packets. exit is the current result of Sources.Exit.
+func (k *Keeper) Resumed(tunnelAdmitsOutside bool, exit portforward.Exit) portforward.Spec {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.state.Spec.Exit = exit
 	k.state.Spec.GuardTunnel = tunnelAdmitsOutside && !k.state.Spec.TunnelListener().IsValid()
 	return k.state.Spec
 }
@@ -166,16 +169,18 @@ func (k *Keeper) Run(ctx context.Context, src Sources) error {
 
 // round computes this node's Spec, applies it to the kernel, and saves it. It returns false if a retry is needed.
 func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
-	if !src.Own.Observed() {
+	k.mu.Lock()
+	last, all := k.state, k.routes
+	k.mu.Unlock()
+	next, complete, exit := last, false, src.Exit()
+	deliveries := newDeliveries(src, last.Spec)
+	if src.Own.Observed() {
+		next, complete = k.observe(src, last)
+		next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
+	} else if exit.Equal(last.Spec.Exit) { // The ports must wait for containerd, but the exits must not.
 		return false
 	}
-	k.mu.Lock()
-	last := k.state
-	k.mu.Unlock()
-	next, complete := k.observe(src, last)
-	var all []Route
-	deliveries := newDeliveries(src, last.Spec)
-	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
+	next.Spec.Exit = exit
 	// Forwarded packets keep the client's source address, so WireGuard must accept external addresses. For safety, an
 	// nftables filter must limit these packets to the forwarded ports the whole time:
 	//   - When forwarding starts, the filter is installed first; see func Outside.

@@ -166,6 +166,10 @@ func (p Planner) pathProblem(f ipam.PortForward, m Machine, path routes.Path) (m
 		// Only one node can forward to m through the tunnel. Forwarded packets keep the client's source address, and
 		// WireGuard accepts each source address from only one peer.
 		if first := p.tunnelListener(m); first != f.Node && !f.Address.IsLoopback() {
+			if m.Exit != "" {
+				return fmt.Sprintf("node %s uses the exit %s, and can get clients through the tunnel only from that node", m.Name, m.Exit),
+					fmt.Sprintf("add the port on node %s instead", m.Exit)
+			}
 			return fmt.Sprintf("node %s already gets the clients of node %s through the tunnel, and can have only one such node", m.Name, first),
 				fmt.Sprintf("add the port on node %s instead, or remove that node's ports; `stellar port ls` lists them", first)
 		}

@@ -9,9 +9,12 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// tunnelListener picks the node that may forward external clients to m over WireGuard. Only one node can do so, and the
-// node with the oldest forwarded port wins. The result is the node's name, or "" if no port needs the tunnel to m.
+// tunnelListener picks the node that may forward external clients to m over WireGuard. Only one node can do so: m's exit
+// node, or else the node with the oldest forwarded port. The result is the node's name, or "" if there is none.
 func (p Planner) tunnelListener(m Machine) string {
+	if m.Exit != "" {
+		return m.Exit
+	}
 	for _, f := range p.Ports {
 		if p.needsTunnel(f, m) {
 			return f.Node
@@ -61,6 +64,10 @@ func (p Planner) duplicatesActivePort(f ipam.PortForward, c Container) bool {
 // The port is inactive because m already gets forwarded traffic from another node. The suggested fix lists the commands
 // that remove that node's ports, so that f can take over.
 func (p Planner) explainStandby(f ipam.PortForward, m Machine) (message, fix string) {
+	if m.Exit != "" {
+		return fmt.Sprintf("it waits while node %s uses the exit %s; a node accepts outside clients through the tunnel only from its exit", m.Name, m.Exit),
+			fmt.Sprintf("to switch, once node %s has all the ports that you need: `stellar network set NETWORK --exit %[1]s` for each network that `stellar network ls` lists with that exit", f.Node)
+	}
 	var commands []string
 	for _, active := range p.activePorts(m) {
 		commands = append(commands, RemovalCommand(active))

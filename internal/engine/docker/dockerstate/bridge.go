@@ -42,3 +42,10 @@ func Halves(subnet netip.Prefix) (leases, docker netip.Prefix) {
 	upper[bits/8] |= 0x80 >> (bits % 8)
 	return netip.PrefixFrom(subnet.Addr(), bits+1), netip.PrefixFrom(netip.AddrFrom4(upper), bits+1)
 }
+
+// IsPortName reports whether Docker has named a bridge port. Docker uses "veth" and seven hexadecimal digits. CNI's
+// plugins and LXD use eight digits, and LXC uses six characters.
+func IsPortName(name string) bool {
+	digits, isVeth := strings.CutPrefix(name, "veth")
+	return isVeth && len(digits) == 7 && strings.Trim(digits, "0123456789abcdef") == ""
+}

@@ -19,6 +19,9 @@ const (
 	// BlockedTable is the name of an ip6 table that drops all IPv6 packets forwarded to containers. Stellar installs it
 	// to keep the containers protected if the kernel refuses one of the regular IPv6 rules.
 	BlockedTable = "stellar-blocked"
+	// ExitTable is the name of the ip and ip6 tables that keep the networks with an exit off the node's uplinks. The
+	// agent restores them at its start, before it can write Table.
+	ExitTable = "stellar-exit"
 )
 
 // These are the names of tables and chains that Stellar creates in a container's network namespace.
@@ -93,7 +96,7 @@ const (
 
 // IsOwn reports whether Stellar writes or has written a table of this name, on a host or in a container.
 func IsOwn(table string) bool {
-	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable), table) || strings.HasPrefix(table, linkTablePrefix)
+	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable), table) || strings.HasPrefix(table, linkTablePrefix)
 }
 
 // Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they

@@ -1,0 +1,109 @@
+package exitlock
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/exitroute"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// minLinkBits is the length of the shortest prefix that counts as a link. VPNs add shorter on-link routes.
+const minLinkBits = 8
+
+// Observe reads the host's interfaces.
+func (l *Lock) Observe() (exitroute.Host, error) {
+	c, err := nlx.Dial(l.ns, unix.NETLINK_ROUTE)
+	if err != nil {
+		return exitroute.Host{}, err
+	}
+	defer c.Close()
+	var h uplinks.Host
+	var errs [2]error
+	h.Links, errs[0] = c.LinkList()
+	h.Addrs, errs[1] = c.FamilyAddrs(unix.AF_UNSPEC)
+	err = errors.Join(errs[:]...)
+	for _, family := range l.families() {
+		routes, routesErr := c.FamilyRoutes(family)
+		h.Routes, err = append(h.Routes, routes...), errors.Join(err, routesErr)
+	}
+	if err != nil {
+		return exitroute.Host{}, err
+	}
+	h.Rules, _ = c.PolicyRules() // Apply reports a kernel without policy routing.
+	return exitroute.Host{Links: h.Links, Bridges: bridgesOf(h), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
+}
+
+func bridgesOf(h uplinks.Host) (bridges []exitroute.Bridge) {
+	for _, link := range h.Links {
+		if link.Kind != "bridge" {
+			continue
+		}
+		b := exitroute.Bridge{Name: link.Name}
+		for _, port := range h.Links {
+			if port.MasterIndex == link.Index {
+				b.Ports = append(b.Ports, port.Name)
+			}
+		}
+		for _, a := range h.Addrs {
+			if a.Index == link.Index {
+				b.Prefixes = append(b.Prefixes, a.Prefix.Masked())
+			}
+		}
+		bridges = append(bridges, b)
+	}
+	return bridges
+}
+
+// onLinkPrefixes also reads the routes, because DHCPv6 assigns a /128, and only a route shows the link's prefix.
+func onLinkPrefixes(h uplinks.Host) (prefixes []netip.Prefix) {
+	for _, a := range h.Addrs {
+		prefixes = append(prefixes, a.Prefix.Masked())
+		for _, r := range h.Routes {
+			onLink := r.Type == unix.RTN_UNICAST && !r.Routed
+			if onLink && r.Index == a.Index && r.Dst.Contains(a.Prefix.Addr()) {
+				prefixes = append(prefixes, r.Dst)
+			}
+		}
+	}
+	return slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() < minLinkBits })
+}
+
+// strictUplinks returns the value of exitroute.Host.StrictUplinks.
+func (l *Lock) strictUplinks(h uplinks.Host) (names []string) {
+	if !h.RoutesByMark() {
+		return nil
+	}
+	for _, link := range h.Links {
+		hasDefault := slices.ContainsFunc(h.Routes, func(r nlx.Route) bool { return r.Default() && r.Index == link.Index })
+		if hasDefault && l.effectiveSysctl(link.Name, "rp_filter") == "1" && l.effectiveSysctl(link.Name, "src_valid_mark") == "0" {
+			names = append(names, link.Name)
+		}
+	}
+	return names
+}
+
+// effectiveSysctl returns the higher of an interface's one-digit IPv4 sysctl and the value for all interfaces, as the
+// kernel does. It returns "" if neither can be read.
+func (l *Lock) effectiveSysctl(ifname, key string) (value string) {
+	read := func() error {
+		for _, name := range []string{"all", ifname} {
+			text, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/" + key) // The interface may be gone.
+			value = max(value, strings.TrimSpace(string(text)))
+		}
+		return nil
+	}
+	if l.ns.IsOpen() {
+		_ = nsx.Do(l.ns, read) // The value then stays empty.
+	} else {
+		_ = read()
+	}
+	return value
+}

@@ -1,0 +1,137 @@
+// Package exitlock keeps the two locks of package exitroute in the kernel: the routing rules with their tables, and
+// the nftables tables. It runs in the agent. Read lock_linux.go first.
+//
+// The locks need no other object of Stellar, so the agent can restore them before it has opened the cluster's state.
+// They stay when the process ends.
+package exitlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/exitroute"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// tableCheckInterval is how often Watch asks whether the nftables ruleset has changed.
+const tableCheckInterval = 100 * time.Millisecond
+
+// Lock applies an exitroute.Spec to one network namespace. Calls of Apply must not overlap.
+type Lock struct {
+	ns       netns.NsHandle
+	hasIPv6  bool
+	keeper   *rules.Keeper
+	section  *rules.Section
+	applied  exitroute.Spec
+	hasStale atomic.Bool // The conntrack table may have entries that contradict applied.
+}
+
+// New returns a Lock for the namespace with the given file descriptor, or for the process's namespace if that is -1.
+// It changes nothing. The caller must close the Lock.
+func New(namespace int) *Lock {
+	_, err := os.Stat("/proc/sys/net/ipv6")
+	l := &Lock{ns: netns.NsHandle(namespace), hasIPv6: err == nil, keeper: rules.New(namespace)}
+	l.section = l.keeper.Section(layout.ExitTable, func() { l.hasStale.Store(true) }, rules.IPv4)
+	l.section.UpdateInPlace()
+	return l
+}
+
+// Close releases the Lock's sockets, and leaves the kernel as it is.
+func (l *Lock) Close() { l.keeper.Close() }
+
+// Remove deletes both locks from a namespace, and ends the connections that have used the exit. It is idempotent.
+func Remove(namespace int) error {
+	l := New(namespace)
+	defer l.Close()
+	return l.Apply(exitroute.Spec{}, exitroute.Host{})
+}
+
+// Apply makes the kernel match s, and ends the connections that contradict s. It is idempotent, and repairs other
+// programs' changes. If one lock fails, Apply still writes the other lock.
+//
+// The nftables tables come first and go last, because they exempt the replies of published ports from the routing rules.
+func (l *Lock) Apply(s exitroute.Spec, h exitroute.Host) error {
+	if s.Active && !reflect.DeepEqual(s, l.applied) {
+		l.hasStale.Store(true)
+	}
+	l.applied = s
+	var tablesErr error
+	if s.Active {
+		tablesErr = l.section.Sync(noderules.ExitTables(s, l.hasIPv6))
+	}
+	routingErr := l.syncRouting(s, h)
+	if !s.Active {
+		tablesErr = l.section.Remove()
+	}
+	if tablesErr != nil {
+		tablesErr = fmt.Errorf("nftables table %s: %w", layout.ExitTable, tablesErr)
+	}
+	return errors.Join(tablesErr, routingErr, l.forgetStale(s, h))
+}
+
+// forgetStale deletes the conntrack entries that contradict s, if there may be any.
+func (l *Lock) forgetStale(s exitroute.Spec, h exitroute.Host) error {
+	if !l.hasStale.Load() {
+		return nil
+	}
+	c, err := nlx.Dial(l.ns, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.IncludeIPv6()
+	_, err = c.DeleteFlowsIf(func(f nlx.Flow) bool { return s.Stale(f, h) })
+	l.hasStale.Store(err != nil)
+	return err
+}
+
+// Watch calls changed whenever the result of Observe or one of the locks may have changed, and once at its start. The
+// callback must not block. Watch returns when ctx ends or the kernel's notifications fail.
+func (l *Lock) Watch(ctx context.Context, changed func()) error {
+	sub, err := nlx.Subscribe(l.ns, unix.RTNLGRP_LINK,
+		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE,
+		unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE)
+	if err != nil {
+		return err
+	}
+	defer sub.Close()
+	notified := func(typ uint16, body []byte) {
+		if !isClusterRoute(typ, body) {
+			changed()
+		}
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return sub.Run(ctx, notified, changed) })
+	g.Go(func() error { return l.keeper.Watch(ctx, tableCheckInterval, changed) })
+	return g.Wait()
+}
+
+// isClusterRoute reports whether a notification is about one of Stellar's routes to containers and nodes.
+func isClusterRoute(typ uint16, body []byte) bool {
+	if typ != unix.RTM_NEWROUTE && typ != unix.RTM_DELROUTE {
+		return false
+	}
+	msg := nl.DeserializeRtMsg(body)
+	return msg.Protocol == uplinks.Protocol && msg.Table == unix.RT_TABLE_MAIN
+}
+
+func (l *Lock) families() []int {
+	if l.hasIPv6 {
+		return []int{unix.AF_INET, unix.AF_INET6}
+	}
+	return []int{unix.AF_INET}
+}

@@ -1,0 +1,45 @@
+package exitroute
+
+import (
+	"net/netip"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// Host describes the node's interfaces.
+type Host struct {
+	Links   []nlx.Link
+	Bridges []Bridge
+	// OnLink lists the IPv4 and IPv6 prefixes in which the host has an address.
+	OnLink []netip.Prefix
+	// StrictUplinks lists the uplinks whose reverse path filter drops the internet's requests to published ports of a
+	// network with an exit. Stellar prevents that with src_valid_mark, except on a host that routes by packet mark.
+	StrictUplinks []string
+}
+
+// Bridge is a Linux bridge of the host.
+type Bridge struct {
+	Name     string
+	Ports    []string       // The names of the attached interfaces.
+	Prefixes []netip.Prefix // The prefixes of the bridge's addresses.
+}
+
+// bridgeOf returns the name of the bridge whose prefixes contain an address, or "".
+func (h Host) bridgeOf(a netip.Addr) string {
+	for _, b := range h.Bridges {
+		if contains(b.Prefixes, a) {
+			return b.Name
+		}
+	}
+	return ""
+}
+
+// upIndex returns the index of the named interface, or 0 if that interface is missing or down.
+func (h Host) upIndex(name string) int {
+	for _, l := range h.Links {
+		if l.Name == name && l.Up() {
+			return l.Index
+		}
+	}
+	return 0
+}

@@ -1,0 +1,70 @@
+package exits
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/exitroute"
+)
+
+// generatedName matches the name that Docker and nerdctl derive from a network's ID.
+var generatedName = regexp.MustCompile(`^br-[0-9a-f]{12}$`)
+
+// bridgeOwners maps the name of each identified bridge to its Docker network, or to "" if another program owns the bridge.
+type bridgeOwners map[string]string
+
+// updated returns the owners after an observation of the host's bridges. listed is dockerd's answer to a request that
+// began after that observation, or nil if dockerd has not answered. Without an answer, Docker's bridges keep their
+// owners, because Docker starts containers at boot before its API answers.
+func (last bridgeOwners) updated(bridges []exitroute.Bridge, listed map[string]string) bridgeOwners {
+	next := bridgeOwners{}
+	if listed != nil {
+		maps.Copy(next, listed)
+	} else {
+		maps.Copy(next, last)
+		maps.DeleteFunc(next, func(_, network string) bool { return network == "" })
+	}
+	for _, b := range bridges {
+		if _, identified := next[b.Name]; identified {
+			continue
+		}
+		network, known := last[b.Name]
+		if wasForeign := known && network == ""; wasForeign || isForeign(b, listed != nil) {
+			next[b.Name] = ""
+		}
+	}
+	return next
+}
+
+// isForeign reports whether a bridge that dockerd has not listed belongs to another program. Docker lists a network
+// only after it has created the bridge, but before it attaches a container. So an empty bridge proves nothing.
+func isForeign(b exitroute.Bridge, dockerAnswered bool) bool {
+	if !generatedName.MatchString(b.Name) {
+		return true
+	}
+	if len(b.Ports) == 0 {
+		return false
+	}
+	return dockerAnswered || !slices.ContainsFunc(b.Ports, dockerstate.IsPortName)
+}
+
+// unseen returns the bridges that have containers, and no known owner.
+func (last bridgeOwners) unseen(bridges []exitroute.Bridge) (names []string) {
+	for _, b := range bridges {
+		if _, identified := last[b.Name]; !identified && len(b.Ports) > 0 {
+			names = append(names, b.Name)
+		}
+	}
+	return names
+}
+
+// occupancy reports for each bridge whether it has ports. dockerd is asked again whenever the result changes.
+func occupancy(bridges []exitroute.Bridge) map[string]bool {
+	hasPorts := map[string]bool{}
+	for _, b := range bridges {
+		hasPorts[b.Name] = len(b.Ports) > 0
+	}
+	return hasPorts
+}

@@ -1,0 +1,121 @@
+package exits
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/linux/exitroute"
+	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/ipam"
+)
+
+// Plan is what the cluster's state says about one node's part in the exits.
+type Plan struct {
+	// Networks lists this node's networks that have an exit. A network without Subnets is blocked, and is listed because
+	// one of this node's Docker networks belongs to it.
+	Networks []Network `json:"networks,omitempty"`
+	Gateway  Gateway   `json:"gateway,omitzero"`
+	// Clients lists the transit addresses of the nodes whose exit node is this node.
+	Clients []netip.Addr `json:"clients,omitempty"`
+
+	Transit netip.Addr     `json:"transit,omitzero"`  // this node's transit address; set only if Gateway is set
+	Cluster []netip.Prefix `json:"cluster,omitempty"` // the prefixes of all networks; set only if Networks is set
+}
+
+func (p Plan) empty() bool { return len(p.Networks)+len(p.Clients) == 0 }
+
+// Role returns the part of the plan that shares its rules with the forwarded ports.
+func (p Plan) Role() portforward.Exit {
+	return portforward.Exit{PolicyRouted: len(p.Networks) > 0, Gateway: p.Gateway.Transit, Clients: p.Clients}
+}
+
+// planFor computes a node's plan. members maps the names of the node's Docker networks to their Stellar networks, and
+// last is the node's previous plan.
+func planFor(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan) (p Plan) {
+	if len(s.Exits()) == 0 {
+		return Plan{}
+	}
+	self, _ := s.Node(id)
+	p.Networks = Of(s, id)
+	if name := GatewayOf(s, id); name != "" {
+		p.Gateway, p.Transit = gatewayNamed(s, name), transitOf(s, id)
+	}
+	p.Networks = append(p.Networks, withoutSubnet(s, id, members, last)...)
+	for node := range s.Nodes() {
+		if transit := transitOf(s, node.ID); transit.IsValid() && self.Name != "" && GatewayOf(s, node.ID) == self.Name {
+			p.Clients = append(p.Clients, transit)
+		}
+	}
+	if len(p.Networks) > 0 {
+		cluster, _ := s.Cluster()
+		for _, n := range cluster.Networks {
+			p.Cluster = append(p.Cluster, n.Prefixes()...)
+		}
+	}
+	return p
+}
+
+// withoutSubnet returns the networks with an exit that may have containers on a node, although the state lists no
+// subnet of that node in them. Such a network is blocked.
+//
+// A Docker network stays connected when its Stellar network is removed. And a node keeps using its subnets after its
+// removal, or while it reclaims them after a recovery.
+func withoutSubnet(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan) (networks []Network) {
+	self, _ := s.Node(id)
+	_, reclaiming := s.Generation()
+	keepsSubnets := reclaiming || !transitOf(s, id).IsValid()
+	for _, exit := range s.Exits() {
+		if exit.Node == self.Name || len(heldSubnets(s, id, exit.Network)) > 0 {
+			continue
+		}
+		n := Network{Name: exit.Network, Exit: exit.Node}
+		if i := slices.IndexFunc(last.Networks, func(old Network) bool { return old.Name == n.Name }); i >= 0 && keepsSubnets {
+			n.Subnets = last.Networks[i].Subnets
+		}
+		if len(n.Subnets) > 0 || slices.Contains(slices.Collect(maps.Values(members)), n.Name) {
+			n.Problem = problem(n, "to use this machine's own address: `stellar network set "+n.Name+" --exit none`",
+				"it has the exit %s, and this node holds no subnet in the network", n.Exit)
+			networks = append(networks, n)
+		}
+	}
+	return networks
+}
+
+// spec returns the kernel configuration for the saved state. members is as for planFor.
+func (s saved) spec(members map[string]string, tunnel string, h exitroute.Host) exitroute.Spec {
+	if len(s.Networks) == 0 {
+		return exitroute.Spec{}
+	}
+	spec := exitroute.Spec{Active: true, Tunnel: tunnel, MTU: s.MTU, Transit: s.Transit}
+	sourcesOf := map[string]*exitroute.Sources{}
+	for _, n := range s.Networks {
+		sources := &spec.Routed
+		if n.blocked() || !s.Transit.IsValid() {
+			sources = &spec.Blocked
+		}
+		sourcesOf[n.Name] = sources
+		for _, subnet := range n.Subnets {
+			sources.Prefixes = append(sources.Prefixes, subnet)
+			for _, prefix := range s.IPv6 {
+				sources.Prefixes = append(sources.Prefixes, ula.From(prefix).Subnet(subnet))
+			}
+		}
+	}
+	for _, bridge := range slices.Sorted(maps.Keys(s.Bridges)) {
+		if sources := sourcesOf[members[s.Bridges[bridge]]]; sources != nil {
+			sources.Bridges = append(sources.Bridges, bridge)
+		} else {
+			spec.DirectBridges = append(spec.DirectBridges, bridge)
+		}
+	}
+	local := slices.Concat(exitroute.NonPublic(), s.Cluster, h.OnLink)
+	if public := s.Gateway.Public; public.IsValid() {
+		// The exit node forwards nothing to its own addresses. It knows this node's address anyway.
+		local = append(local, netip.PrefixFrom(public, public.BitLen()))
+	}
+	spec.Local = noderules.Outermost(local)
+	return spec
+}

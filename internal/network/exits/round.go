@@ -1,0 +1,158 @@
+package exits
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/linux/exitroute"
+)
+
+// round brings the kernel up to date. It returns false if a retry is needed.
+//
+// Existing locks are restored before dockerd is asked, because dockerd may hang. New locks wait for its answer, because
+// they would block the bridges of all other networks meanwhile.
+func (k *Keeper) round(ctx context.Context) (settled bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if hasLocks := len(k.current.Networks) > 0; hasLocks && k.reconcile(ctx, false) {
+		return true
+	}
+	return k.reconcile(ctx, true)
+}
+
+// reconcile reads the plan and the host, saves the result, and applies it. The caller holds k.mu.
+func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool) {
+	src := k.sources.Load()
+	next, known := k.readPlan(src)
+	if !known {
+		return src == nil // The replica does not announce that it has caught up.
+	}
+	var observeErr error
+	if len(next.Networks) > 0 {
+		next.IPv6 = k.withIPv6(next.IPv6)
+		next.Bridges, observeErr = k.observeBridges(ctx, next.Bridges, mayAskDocker)
+	} else {
+		next, k.listedFor = saved{Position: next.Position, Plan: next.Plan}, nil
+	}
+	// Save first. After a crash between the two steps, the next agent must not remove new locks.
+	saveErr := k.file.save(next)
+	spec := next.spec(k.cfg.Docker.Members(next.Position.Cluster), k.cfg.Tunnel, k.host)
+	applyErr := errors.Join(observeErr, k.apply(spec))
+	k.logFailure(ctx, errors.Join(saveErr, applyErr))
+
+	state := &State{Plan: next.Plan, Spec: spec, index: next.Position.Index}
+	if spec.Active {
+		state.Unseen = next.Bridges.unseen(k.host.Bridges)
+		state.Problems = hostProblems(state.Unseen, k.host)
+	}
+	state.Problems = append(state.Problems, failures(saveErr, applyErr)...)
+	k.current = next
+	if before := k.state.Swap(state); src != nil && !before.Role().Equal(state.Role()) {
+		src.RoleChanged()
+	}
+	awaitsDocker := spec.Active && k.listingOutdated()
+	return saveErr == nil && applyErr == nil && !awaitsDocker
+}
+
+// readPlan returns the current state with the cluster's plan, unless the saved plan is newer. known is false if neither
+// the file nor the replica is reliable. The kernel may then have the locks of a previous agent, which must stay.
+func (k *Keeper) readPlan(src *Sources) (next saved, known bool) {
+	next, known = k.current, k.file.valid || k.current.Position != replica.Position{}
+	if src == nil {
+		return next, known
+	}
+	src.Cluster.Read(func(v replica.View) {
+		if !v.Overrules(next.Position) {
+			return
+		}
+		position := replica.PositionOf(v.State)
+		plan := planFor(v.State, k.cfg.Self, k.cfg.Docker.Members(position.Cluster), next.Plan)
+		if known = known || v.CaughtUp || !plan.empty(); known {
+			next.Position, next.Plan = position, plan
+		}
+	})
+	for _, peer := range src.Peers() {
+		if peer.Subnet.Contains(next.Gateway.Transit) && !peer.Quarantined {
+			next.MTU = peer.MTU
+		}
+	}
+	return next, known
+}
+
+// observeBridges reads the host into k.host, and identifies its bridges. After an error, the last observation stays.
+func (k *Keeper) observeBridges(ctx context.Context, last bridgeOwners, mayAskDocker bool) (bridgeOwners, error) {
+	host, err := k.lock.Observe()
+	if err != nil {
+		return last, err
+	}
+	k.host = host
+	var listed map[string]string
+	if mayAskDocker && k.listingOutdated() {
+		if listed, err = k.cfg.Docker.Bridges(ctx); err == nil {
+			k.listedFor = occupancy(host.Bridges)
+		}
+	}
+	return last.updated(host.Bridges, listed), nil
+}
+
+// listingOutdated reports whether the host's bridges have changed since dockerd's last answer.
+func (k *Keeper) listingOutdated() bool {
+	return k.listedFor == nil || !maps.Equal(k.listedFor, occupancy(k.host.Bridges))
+}
+
+// apply makes no system call on a node without locks, except in its first call.
+func (k *Keeper) apply(spec exitroute.Spec) error {
+	if !spec.Active && k.unlocked {
+		return nil
+	}
+	err := k.lock.Apply(spec, k.host)
+	k.unlocked = !spec.Active && err == nil
+	return err
+}
+
+func (k *Keeper) logFailure(ctx context.Context, err error) {
+	if err == nil {
+		k.failure = ""
+	} else if err.Error() != k.failure && ctx.Err() == nil {
+		k.failure = err.Error()
+		k.cfg.Logger.Warn("cannot apply the exits, will retry", "err", err)
+	}
+}
+
+func hostProblems(unseen []string, h exitroute.Host) (problems []cause.Finding) {
+	if len(unseen) > 0 {
+		problems = append(problems, cause.Finding{
+			Code: cause.Exit, Mend: hint.Restart("docker").String(),
+			Message: "the containers on " + strings.Join(unseen, ", ") + " have no internet access, because dockerd has not said whether their network has an exit",
+		})
+	}
+	for _, name := range h.StrictUplinks {
+		problems = append(problems, cause.Finding{
+			Code: cause.Exit, Subject: name, Mend: hint.AsRoot("sysctl -w " + cause.Sysctl(name, "rp_filter") + "=2").String(),
+			Message: "the strict rp_filter of " + name + " drops the internet's requests to the published ports of networks with an exit",
+		})
+	}
+	return problems
+}
+
+func failures(saveErr, applyErr error) (problems []cause.Finding) {
+	if saveErr != nil {
+		problems = append(problems, cause.Finding{
+			Code: cause.Exit, Message: "a reboot would lose this node's exits: " + saveErr.Error(),
+			Mend: "make the data directory writable, and free space on its disk; the agent retries by itself",
+		})
+	}
+	if applyErr != nil {
+		firstError, _, _ := strings.Cut(applyErr.Error(), "\n")
+		problems = append(problems, cause.Finding{
+			Code: cause.Exit, Message: "the kernel has refused a rule for this node's exits: " + firstError,
+			Mend: "load the kernel modules that `stellar check` names; the agent retries by itself",
+		})
+	}
+	return problems
+}

@@ -1,0 +1,59 @@
+package exits
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"reflect"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/cluster/replica"
+)
+
+// File is the name of the Keeper's state file in the data directory. The file appears with the first exit that concerns
+// the node. It stays afterwards, so that an outdated replica cannot bring a removed exit back.
+const File = "exits.json"
+
+// saved is all that the Keeper needs to restore the locks without the cluster's state and without dockerd.
+type saved struct {
+	Position replica.Position `json:"position"`
+	Plan
+	// The remaining fields are set only while the plan has networks.
+	MTU     int            `json:"mtu,omitempty"`  // of the path to the exit node
+	IPv6    []netip.Prefix `json:"ipv6,omitempty"` // the cluster's previous and current IPv6 prefix
+	Bridges bridgeOwners   `json:"bridges,omitempty"`
+}
+
+// stateFile reads and writes File.
+type stateFile struct {
+	path    string
+	content saved
+	valid   bool // The file exists, and holds content.
+}
+
+func (f *stateFile) load() error {
+	var content saved
+	err := atomicfile.ReadJSON(f.path, &content)
+	if err == nil {
+		f.content, f.valid = content, true
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// save writes the file, unless only the position has changed.
+func (f *stateFile) save(next saved) error {
+	same := next
+	same.Position = f.content.Position
+	if reflect.DeepEqual(same, f.content) {
+		return nil
+	}
+	if err := atomicfile.WriteJSON(f.path, next); err != nil {
+		return fmt.Errorf("save the exits for the next start: %w", err)
+	}
+	f.content, f.valid = next, true
+	return nil
+}
