@@ -96,3 +96,4 @@ nav:
           - "24 Followers receive the log outside Raft": adr/0024-a-follower-is-sent-the-log.md
           - "25 Networks are isolated on the IP layer": adr/0025-networks-are-apart-on-the-ip-layer.md
           - "26 Netlink through the library": adr/0026-netlink-through-the-library.md
+          - "27 An exit has two locks": adr/0027-exits-have-two-locks.md

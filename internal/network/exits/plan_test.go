@@ -37,7 +37,8 @@ func newCluster(t *testing.T) *cluster {
 		c.do(ipam.SetFacts{Facts: ipam.Facts{Node: nodeID(name), Key: [32]byte{name[0]}, Port: 9640, Link: link, LAN: string(nodeID(name))}})
 	}
 	for i, name := range []string{"mail", "game"} {
-		c.do(ipam.CreateNetwork{Name: name, Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i + 1), 0, 0}), 16), SubnetBits: 24})
+		prefix := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i + 1), 0, 0}), 16)
+		c.do(ipam.CreateNetwork{Name: name, Prefix: prefix, SubnetBits: 24, Namespaces: "*"})
 		c.do(ipam.ClaimSubnet{Node: nodeID("home"), Network: name})
 	}
 	return c

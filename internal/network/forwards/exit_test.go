@@ -11,11 +11,15 @@ import (
 // TestExitOwnsTheTunnel checks that only a node's exit may forward ports to it through the tunnel.
 func TestExitOwnsTheTunnel(t *testing.T) {
 	t.Parallel()
+	portOn := func(node string) (f ipam.PortForward) {
+		f.Node = node
+		return f
+	}
 	home := Machine{Name: "home", Exit: "server"}
-	if message, _ := (Planner{}).pathProblem(ipam.PortForward{Node: "server"}, home, routes.Tunnel); message != "" {
+	if message, _ := (Planner{}).pathProblem(portOn("server"), home, routes.Tunnel); message != "" {
 		t.Errorf("the exit node's port has the problem %q", message)
 	}
-	if message, fix := (Planner{}).pathProblem(ipam.PortForward{Node: "other"}, home, routes.Tunnel); message == "" || !strings.Contains(fix, "node server") {
+	if message, fix := (Planner{}).pathProblem(portOn("other"), home, routes.Tunnel); message == "" || !strings.Contains(fix, "node server") {
 		t.Errorf("another node's port has the problem %q with the fix %q", message, fix)
 	}
 }
