@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// cluster is a replica with the nodes home, server and backup, each on its own LAN. home has subnets in the networks
-// mail and game.
+// cluster is a replica with the nodes home, server and backup, each on its own LAN. Each has subnets in the networks
+// mail and game, and home has the first ones.
 type cluster struct {
 	t    *testing.T
 	log  [][]byte
@@ -39,7 +39,6 @@ func newCluster(t *testing.T) *cluster {
 	for i, name := range []string{"mail", "game"} {
 		prefix := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i + 1), 0, 0}), 16)
 		c.do(ipam.CreateNetwork{Name: name, Prefix: prefix, SubnetBits: 24, Namespaces: "*"})
-		c.do(ipam.ClaimSubnet{Node: nodeID("home"), Network: name})
 	}
 	return c
 }
@@ -88,24 +87,25 @@ func (c *cluster) expect(last Plan, mail, game exitroute.Treatment) Plan {
 	return plan
 }
 
-func (c *cluster) clientsOf(name string) []netip.Addr {
-	return planFor(c.view.State, nodeID(name), nil, Plan{}).Clients
+// servesHome reports whether a node forwards the internet traffic of home.
+func (c *cluster) servesHome(name string) bool {
+	return slices.Contains(planFor(c.view.State, nodeID(name), nil, Plan{}).Clients, transitOf(c.view.State, nodeID("home")))
 }
 
 func TestOldestUsableExitWins(t *testing.T) {
 	c := newCluster(t)
 	c.expect(Plan{}, exitroute.Direct, exitroute.Direct)
 	c.setExit("mail", "server")
-	home := []netip.Addr{c.expect(Plan{}, exitroute.Routed, exitroute.Direct).Transit}
+	c.expect(Plan{}, exitroute.Routed, exitroute.Direct)
 	c.setExit("game", "backup")
 	c.expect(Plan{}, exitroute.Routed, exitroute.Blocked)
-	if server, backup := c.clientsOf("server"), c.clientsOf("backup"); !slices.Equal(server, home) || backup != nil {
-		t.Errorf("the clients are %v and %v, want %v and none", server, backup, home)
+	if server, backup := c.servesHome("server"), c.servesHome("backup"); !server || backup {
+		t.Errorf("server forwards for home: %t; backup forwards for home: %t", server, backup)
 	}
 	c.do(ipam.RemoveNode{Node: nodeID("server"), Force: true})
 	c.expect(Plan{}, exitroute.Blocked, exitroute.Routed)
-	if backup := c.clientsOf("backup"); !slices.Equal(backup, home) {
-		t.Errorf("the clients are %v, want %v", backup, home)
+	if !c.servesHome("backup") {
+		t.Error("after the removal of server, backup does not forward for home")
 	}
 }
 
@@ -129,6 +129,7 @@ func TestNodeWithoutSubnetStaysLocked(t *testing.T) {
 	c.do(ipam.RemoveNode{Node: nodeID("home"), Force: true})
 	c.expect(last, exitroute.Blocked, exitroute.Direct)
 
+	c.do(ipam.RemoveNetwork{Name: "mail"})
 	members := map[string]string{"mail_default": "mail"}
 	state := saved{Plan: planFor(c.view.State, nodeID("backup"), members, Plan{}), Bridges: bridgeOwners{mailBridge: "mail_default"}}
 	if got := state.spec(members, "stellar-wg", exitroute.Host{}).Treatment(mailBridge, netip.Addr{}); got != exitroute.Blocked {

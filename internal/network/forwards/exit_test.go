@@ -11,10 +11,7 @@ import (
 // TestExitOwnsTheTunnel checks that only a node's exit may forward ports to it through the tunnel.
 func TestExitOwnsTheTunnel(t *testing.T) {
 	t.Parallel()
-	portOn := func(node string) (f ipam.PortForward) {
-		f.Node = node
-		return f
-	}
+	portOn := func(node string) ipam.PortForward { return ipam.PortForward{ListenPort: ipam.ListenPort{Node: node}} }
 	home := Machine{Name: "home", Exit: "server"}
 	if message, _ := (Planner{}).pathProblem(portOn("server"), home, routes.Tunnel); message != "" {
 		t.Errorf("the exit node's port has the problem %q", message)
