@@ -3,11 +3,9 @@ package natns
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
-	"syscall"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -15,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/synprobe"
 )
 
 // table is the name of the nftables table inside a namespace.
@@ -124,14 +123,7 @@ func (t Translation) outdates(f nlx.Flow) bool {
 // Probe connects to a TCP port from inside the namespace, and returns nil if the port accepts the connection. It resets
 // the connection before the handshake's last ACK, so the program at the port sees nothing.
 func (ns *Namespace) Probe(ctx context.Context, to netip.AddrPort) error {
-	dialer := net.Dialer{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
-		var optionErr error
-		err := c.Control(func(fd uintptr) {
-			optionErr = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1),
-				unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}))
-		})
-		return errors.Join(err, optionErr)
-	}}
+	dialer := synprobe.Dialer()
 	// For one literal address, the dialer creates its socket on the calling goroutine.
 	return nsx.Do(ns.handle(), func() error {
 		conn, err := dialer.DialContext(ctx, "tcp4", to.String())

@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/internal/linux/synprobe"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
@@ -231,17 +232,10 @@ func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 	return cause.Finding{}
 }
 
-// probe returns nil if a SYN is answered. It sends a reset instead of the final ACK, so that the listening program
-// never sees a connection. Otherwise sshd would log the probe and penalize its source.
+// probe returns nil if a SYN is answered. The listening program never sees a connection.
 func probe(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
-	d := net.Dialer{Timeout: probeTimeout, KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
-		var optionErr error
-		err := c.Control(func(fd uintptr) {
-			optionErr = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1),
-				unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}))
-		})
-		return errors.Join(err, optionErr)
-	}}
+	d := synprobe.Dialer()
+	d.Timeout = probeTimeout
 	if from.IsValid() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
 	}
