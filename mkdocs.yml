@@ -21,6 +21,7 @@ nav:
       - Route by Traefik's labels: guides/traefik.md
       - Move Traefik to the server: guides/move-traefik.md
       - Forward a port: forwarded-ports.md
+      - What is public: public.md
       - Reach a NAS or a program of the host: external-services.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md

@@ -233,6 +233,14 @@ func (a *app) confirm(action string) error {
 	return nil
 }
 
+// confirmOnTerminal is like confirm, but lets a script go on without asking.
+func (a *app) confirmOnTerminal(action string) error {
+	if !a.canAsk() || !isTerminal(a.stderr) {
+		return nil
+	}
+	return a.confirm(action)
+}
+
 // canAsk reports whether standard input is a terminal.
 func (a *app) canAsk() bool {
 	_, err := unix.IoctlGetTermios(int(a.stdin.Fd()), unix.TCGETS)

@@ -67,12 +67,7 @@ func (a *app) engineEnv() *engine.Env {
 		Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdin) && isTerminal(a.stdout), Getenv: a.getenv,
 		Say:  func(format string, args ...any) { a.progress().Println(printable(fmt.Sprintf(format, args...))) },
 		Warn: a.warn, Dial: a.dial, Connect: func(ctx context.Context) (*client.Client, error) { return a.connect(ctx, stageNode) },
-		Confirm: func(action string) error {
-			if !a.canAsk() || !isTerminal(a.stderr) {
-				return nil
-			}
-			return a.confirm(action)
-		},
+		Confirm: a.confirmOnTerminal,
 		DataDir: func() string {
 			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // If the file is invalid, the agent reports the error.
 			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)

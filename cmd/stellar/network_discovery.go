@@ -45,6 +45,10 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 		fmt.Fprintln(w, " The socket lists:")
 	}
 	printDiscovered(w, socket.Containers)
+	if len(socket.Routes) > 0 {
+		fmt.Fprintln(w, "Their labels give Traefik these host names:")
+		printRoutes(w, socket.Routes)
+	}
 	if len(socket.LeftOut) > 0 {
 		fmt.Fprintln(w, "The socket leaves out these labelled containers, so the proxy will not have their routes and middlewares:")
 		printDiscovered(w, socket.LeftOut)

@@ -26,6 +26,8 @@ func (a *app) portAddCommand() *cobra.Command {
 			"container to container, and the program sees its clients' addresses.\n\n" +
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
+			"It first says what becomes public. If TARGET is a proxy that routes by labels, it lists the\n" +
+			"proxy's host names with their middlewares, and asks on a terminal; --yes skips the question.\n\n" +
 			"With --allow-from, the port admits only those clients from outside the cluster. Repeat the\n" +
 			"command to replace the list, which cuts the connections of removed clients. Without the flag\n" +
 			"the list stays, and --allow-from any removes it.\n\n" +
@@ -39,9 +41,14 @@ func (a *app) portAddCommand() *cobra.Command {
 	cmd.Flags().StringVar(&spec.Network, "network", "", "network of TARGET (default: the only one that has the name)")
 	cmd.Flags().StringVar(&spec.Node, "node", "", "node that listens (default: this one)")
 	addAllowFromFlag(cmd, &spec.AllowFrom, "clients outside the cluster that may connect: none, private, any or PREFIX,...; replaces the current list")
-	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check whether the port would be accepted")
+	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check the port, and say what it would make public")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Port, spec.Target = args[0], args[1]
+		if err := a.announcePort(ctx, cl, spec, stderr); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(a.timeout, callTimeout)) // The user's time to answer does not count.
+		defer cancel()
 		f, err := cl.AddPortForward(ctx, spec)
 		if err != nil {
 			return err
@@ -84,9 +91,17 @@ func (a *app) portLsCommand() *cobra.Command {
 		Use: "ls", Aliases: aliases("ls"), Short: "List the forwarded ports of all nodes", Args: cobra.NoArgs,
 		Long: "STATUS says why a port does not answer, and -o wide adds the fix. If a host's firewall closes a\n" +
 			"port, the command prints the rule that opens it. TCP ports are probed, in a way that their\n" +
-			"programs do not see. `stellar ps` lists the ports that containers publish.",
+			"programs do not see. `stellar ps` lists the ports that containers publish.\n\n" +
+			"--public answers what the internet can reach: the forwarded and published ports of the nodes\n" +
+			"with a public address, including Docker's, and the host names of the proxies behind them. It\n" +
+			"sends no probes. If a node does not answer, it says that the list is incomplete.",
+		Example: "  stellar port ls\n  stellar port ls --public",
 	}
+	public := cmd.Flags().Bool("public", false, "list everything that the internet can reach")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
+		if *public {
+			return a.listPublicPorts(ctx, cl, stdout, stderr)
+		}
 		items, err := cl.PortForwards(ctx, api.PortForwardQuery{Probe: true})
 		if err != nil {
 			return err

@@ -62,7 +62,7 @@ var owners = map[string][]string{
 	"connectrpc.com/connect":          {"api/..."},
 	"github.com/prometheus/client_":   {"raftstore/telemetry", "agent", "internal/observe/...", "internal/node"},
 	"github.com/spf13/cobra":          {"cmd/stellar/..."},
-	"github.com/pelletier/go-toml/v2": {"internal/base/config", "internal/engine/nerdctl", "internal/testx/..."},
+	"github.com/pelletier/go-toml/v2": {"internal/base/config", "internal/engine/nerdctl", "internal/service/proxies", "internal/testx/..."},
 	"github.com/coreos/go-systemd/":   {"internal/observe/..."},
 	"github.com/containernetworking/": {"internal/runtime/..."},
 	"golang.org/x/text":               {"internal/base/input"},

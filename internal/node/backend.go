@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/observe/bugreport"
@@ -29,6 +30,7 @@ import (
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/leases"
 	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/internal/service/publicports"
 	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -51,6 +53,7 @@ type (
 	networkBackend   = networks.Backend
 	attachBackend    = attachments.Backend
 	portBackend      = portadmin.Backend
+	publicBackend    = publicports.Backend
 	externalBackend  = externaladmin.Backend
 	inventoryBackend = inventory.Inventory
 )
@@ -72,6 +75,7 @@ type backends struct {
 	*networkBackend
 	*attachBackend
 	*portBackend
+	*publicBackend
 	*externalBackend
 	*inventoryBackend
 }
@@ -79,6 +83,7 @@ type backends struct {
 var (
 	_ server.Backend          = (*Node)(nil)
 	_ server.Ports            = (*Node)(nil)
+	_ server.PublicPorts      = (*Node)(nil)
 	_ server.PortChecker      = (*Node)(nil)
 	_ server.Services         = (*Node)(nil)
 	_ server.ExternalServices = (*Node)(nil)
@@ -108,6 +113,7 @@ func (n *Node) newBackends() backends {
 		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall},
+		publicBackend:   &publicports.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Docker: dockerstate.NewAPI(n.opts.Config.Docker.Address), Served: n.catalog.Served},
 		externalBackend: &externaladmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
 
@@ -135,7 +136,7 @@ func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySoc
 		now = k.published.Load()
 	}
 	n := now.networks[network]
-	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network)}
+	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network), Routes: traefik.EnabledRoutes(n.running())}
 	for _, c := range n.checks() {
 		if c.State != api.OK {
 			out.Problems = append(out.Problems, c.Reason)

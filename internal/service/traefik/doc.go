@@ -11,5 +11,7 @@
 //   - conflict.go finds the routers of different machines that have the same rule.
 //   - separate.go writes the labels.
 //
+// Static.Routes lists the host names that a Traefik serves, from its static configuration and the containers' labels.
+//
 // Labels can hold secrets, so a finding names only containers, routers and middlewares.
 package traefik

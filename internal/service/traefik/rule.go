@@ -98,6 +98,8 @@ func isParenthesized(tokens []string) bool {
 
 func isSpace(token string) bool { return strings.TrimSpace(token) == "" }
 
+func isQuoted(token string) bool { return len(token) > 1 && (token[0] == '`' || token[0] == '"') }
+
 func trimSpaces(tokens []string) []string {
 	for len(tokens) > 0 && isSpace(tokens[0]) {
 		tokens = tokens[1:]
@@ -113,9 +115,8 @@ func trimSpaces(tokens []string) []string {
 func normalizeCondition(tokens []string) string {
 	var b strings.Builder
 	for _, token := range tokens {
-		isQuoted := len(token) > 1 && (token[0] == '`' || token[0] == '"')
 		switch {
-		case isQuoted:
+		case isQuoted(token):
 			b.WriteString("`" + token[1:len(token)-1] + "`")
 		case !isSpace(token):
 			b.WriteString(strings.ToLower(token))

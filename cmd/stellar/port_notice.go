@@ -1,0 +1,88 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+// announcePort says what a forwarded port will make public, before the port is added. On a terminal, it then asks for
+// consent if the port leads to a proxy, or if that is unknown. An error means that the port must not be added.
+func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec, stderr io.Writer) error {
+	isDryRun := spec.DryRun
+	spec.DryRun = true
+	planned, err := cl.AddPortForward(ctx, spec)
+	if err != nil {
+		return err
+	}
+	view, err := cl.PreviewPortForward(ctx, planned)
+	if err != nil {
+		view.Gaps = []api.CheckFinding{{Message: "cannot tell what the port makes public: " + err.Error(), Mend: "afterwards: stellar port ls --public"}}
+	}
+	needsConsent := len(view.Gaps) > 0
+	for _, port := range view.Items {
+		printPortNotice(stderr, port)
+		needsConsent = needsConsent || port.Proxy != nil
+	}
+	a.printProblems(stderr, view.Gaps)
+	if isDryRun || !needsConsent {
+		return nil
+	}
+	return a.confirmOnTerminal(printable("forward port " + planned.Listen() + " to " + planned.Target))
+}
+
+func printPortNotice(w io.Writer, p api.PublicPort) {
+	clients := "everyone on the internet"
+	switch {
+	case p.AllowFrom != "":
+		clients = string(p.AllowFrom)
+	case len(p.Addresses) == 0:
+		clients = "everyone who reaches " + p.Node
+	}
+	target := p.Destination()
+	if p.External != "" && p.External != api.ExternalHost {
+		target += " (the LAN device " + p.External + ")"
+	}
+	fmt.Fprintln(w, printable(fmt.Sprintf("Port %s of %s opens %s to %s.", p.Listen(), p.Node, target, clients)))
+	isWebPort := p.ContainerPort == 80 || p.ContainerPort == 443
+	switch {
+	case p.Proxy != nil:
+		fmt.Fprintln(w, printable(proxyText(p)+" serves these host names there, also without a public DNS record:"))
+		printRoutes(w, p.Proxy.Routes)
+		fmt.Fprintln(w, "Routes in the proxy's own files become public too, and so do the routes that you add later.")
+	case isWebPort:
+		fmt.Fprintln(w, printable("If "+p.Target+" is a reverse proxy, that includes each of its sites, also without a public DNS record."))
+	}
+}
+
+// printRoutes lists a proxy's host names with their middlewares. The notices of `port add` and of discovery share it
+// with `port ls --public`.
+func printRoutes(w io.Writer, routes []api.ProxyRoute) {
+	if len(routes) == 0 {
+		fmt.Fprintln(w, "  none in the labels of running containers")
+		return
+	}
+	tw := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(tw, "  HOST\tMIDDLEWARES\tROUTER\tCONTAINER")
+	for _, r := range routes {
+		host, router, container := r.Host, r.Router, none
+		if r.Conditional {
+			host += " (some requests)"
+		}
+		if r.Protocol != "http" {
+			router += " (" + r.Protocol + ")"
+		}
+		if r.Container != "" {
+			container = r.Container + " on " + r.Node
+		}
+		middlewares := cmp.Or(strings.Join(r.Middlewares, ","), "none")
+		fmt.Fprintf(tw, "  %s\t%s\t%s\t%s\n", printable(host), printable(middlewares), printable(router), printable(container))
+	}
+	_ = tw.Flush() // Like the lines around it, the list ignores a failed write.
+}

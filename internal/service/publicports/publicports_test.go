@@ -1,0 +1,120 @@
+package publicports
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
+)
+
+func addresses(text string) (all []netip.Addr) {
+	for word := range strings.FieldsSeq(text) {
+		all = append(all, netip.MustParseAddr(word))
+	}
+	return all
+}
+
+func TestOpenAt(t *testing.T) {
+	t.Parallel()
+	public, private := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("10.0.0.5")
+	server := host{own: addresses("2001:db8::1 192.0.2.1 192.0.2.2"), advertised: public, link: private}
+	cloud := host{advertised: public, link: private}
+	home := host{own: addresses("2001:db8::9"), link: private}
+	for _, tt := range []struct {
+		name       string
+		host       host
+		bound      string
+		servesIPv6 bool
+		want       string
+	}{
+		{"all addresses", server, "", true, "[192.0.2.1 192.0.2.2 2001:db8::1]"},
+		{"a container without IPv6", server, "", false, "[192.0.2.1 192.0.2.2]"},
+		{"all IPv4 addresses", server, "0.0.0.0", false, "[192.0.2.1 192.0.2.2]"},
+		{"all IPv6 addresses", server, "::", true, "[2001:db8::1]"},
+		{"a second public address", server, "192.0.2.2", false, "[192.0.2.2]"},
+		{"loopback", server, "127.0.0.1", false, "[]"},
+		{"a provider's private network", server, "10.0.0.5", false, "[]"},
+		{"behind a 1:1 NAT", cloud, "", true, "[192.0.2.1]"},
+		{"the inner address of a 1:1 NAT", cloud, "10.0.0.5", false, "[192.0.2.1]"},
+		{"another private address behind a 1:1 NAT", cloud, "172.17.0.1", false, "[]"},
+		{"a home with IPv6", home, "", true, "[2001:db8::9]"},
+		{"an IPv4 port at home", home, "", false, "[]"},
+	} {
+		bound, _ := netip.ParseAddr(tt.bound) // "" gives the zero Addr.
+		if got := fmt.Sprint(tt.host.openAt(bound, tt.servesIPv6)); got != tt.want {
+			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestAdmitsInternet(t *testing.T) {
+	t.Parallel()
+	for list, want := range map[ipam.AllowFrom]bool{"": true, "203.0.113.7/32": true, "private,203.0.113.7/32": true, "private": false, "192.168.1.0/24": false, "none": false} {
+		if got := admitsInternet(api.PublicPort{PublishedPort: api.PublishedPort{Reach: "anyone"}, AllowFrom: list}); got != want {
+			t.Errorf("allow-list %q: got %v, want %v", list, got, want)
+		}
+	}
+	if admitsInternet(api.PublicPort{PublishedPort: api.PublishedPort{Reach: "private"}}) {
+		t.Error("a private port admits the internet")
+	}
+}
+
+func TestDockerPortsBecomeRanges(t *testing.T) {
+	t.Parallel()
+	c := dockerContainer{Ports: []dockerPort{{"", 5432, 0, "tcp"}, {"0.0.0.0", 80, 8080, "tcp"}, {"127.0.0.1", 81, 8081, "tcp"}, {"::", 82, 8082, "tcp"}}}
+	for port := uint16(10000); port < 13000; port++ { // Docker's limit is higher than that of Stellar's own ports.
+		c.Ports = append(c.Ports, dockerPort{"0.0.0.0", port, port, "udp"}, dockerPort{"::", port, port, "udp"})
+	}
+	var got []string
+	for _, p := range c.published() {
+		got = append(got, fmt.Sprint(p, " ", p.IPv6))
+	}
+	want := []string{
+		"10000-12999:10000-12999/udp (anyone) true", "0.0.0.0:8080:80/tcp (anyone) false", "127.0.0.1:8081:81/tcp (host) false", "[::]:8082:82/tcp (anyone) true",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestOlderNodeIsAGap(t *testing.T) {
+	t.Parallel()
+	_, gap := askPeer(t.Context(), nil, ipam.Node{Name: "attic", Version: "v1 (level 5)"}, nil)
+	if gap == nil || gap.Mend != "upgrade Stellar on node attic" {
+		t.Errorf("got the gap %+v, want one that asks for an upgrade", gap)
+	}
+}
+
+func TestMerge(t *testing.T) {
+	t.Parallel()
+	forward := func(number int, targetNode, program string) api.PublicPort {
+		port := api.PublicPort{Node: "server", Kind: api.PublicForwarded, PublishedPort: api.PublishedPort{HostPort: number}, TargetNode: targetNode}
+		if program != "" {
+			port.Proxy = &api.Proxy{Program: program}
+		}
+		return port
+	}
+	view := merge(map[string]api.PublicView{
+		"server": {Items: []api.PublicPort{forward(443, "home", ""), forward(80, "", ""), forward(81, "attic", ""), forward(82, "shed", "")}},
+		// Port 99 is not public, and the listener has not chosen attic's replica of port 443.
+		"attic": {Items: []api.PublicPort{forward(443, "attic", "replica"), forward(99, "attic", "private")}},
+		"home":  {Items: []api.PublicPort{forward(443, "home", "chosen"), forward(80, "home", "listener is silent")}},
+		"shed":  {Gaps: []api.CheckFinding{{Node: "shed"}}},
+	})
+	var got []string
+	for _, port := range view.Items {
+		got = append(got, fmt.Sprint(port.HostPort, " ", port.TargetNode, " ", port.Proxy))
+	}
+	for _, gap := range view.Gaps {
+		got = append(got, "gap on "+gap.Node)
+	}
+	want := []string{"80 home &{listener is silent  []}", "81 attic <nil>", "82 shed <nil>", "443 home &{chosen  []}", "gap on attic", "gap on shed"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

@@ -1,0 +1,134 @@
+// Package publicports answers what the internet can reach: the forwarded and published ports of the nodes with a public
+// address, and the host names that a reverse proxy serves behind them.
+//
+// Each node reports its own ports and its own proxies on request, and the asking node merges the reports. Nothing is
+// replicated. Whatever a node fails to report becomes a gap, so an incomplete view never looks complete.
+//
+// The package runs in the agent. Start reading at view.go.
+package publicports
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/catalog"
+	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// reportTimeout limits the work on this node's own report. peerTimeout is longer, so that a peer whose dockerd hangs
+	// still has time to report that.
+	reportTimeout = 4 * time.Second
+	peerTimeout   = reportTimeout + membership.RelayTimeout
+	// reportLevel is the lowest ipam.Level at which a node reports its public ports.
+	reportLevel = 6
+	// codeOlderRelease is the code of the gap for a node below reportLevel.
+	codeOlderRelease = "older-release"
+)
+
+// Unseen returns what no view covers, as phrases for users.
+func Unseen() []string {
+	return []string{
+		"firewalls, such as a provider's, which may close a listed port",
+		"programs of the hosts, such as sshd and Stellar's own port, and containers in host mode",
+		"ports that a router or a tunnel service forwards, and ports of plain nerdctl, podman or Swarm",
+		"routes in a proxy's own files, and the sites of proxies that do not route by labels",
+	}
+}
+
+// Backend implements server.PublicPorts. ID and Name identify the local node.
+type Backend struct {
+	ID     ipam.NodeID
+	Name   string
+	Parts  service.Ready
+	Docker *dockerstate.API
+	// Served returns what this node's discovery sockets serve.
+	Served func() []catalog.Served
+}
+
+// PublicPorts implements server.PublicPorts.
+func (b *Backend) PublicPorts(ctx context.Context) (api.PublicView, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.PublicView{}, err
+	}
+	if _, forwarded := server.Forwarded(ctx); forwarded {
+		return b.ownReport(ctx, p), nil
+	}
+	var own api.PublicView
+	var reporting sync.WaitGroup
+	reporting.Go(func() { own = b.ownReport(ctx, p) })
+	var mu sync.Mutex // guards reports
+	reports := map[string]api.PublicView{}
+	p.EachPeer(func(node ipam.Node) {
+		report, gap := askPeer(ctx, p, node, (*client.Client).PublicPorts)
+		if gap != nil {
+			gap.Message += ", so its published ports and its proxies' host names are missing"
+			p.View(func(s *ipam.State) { report = replicatedReport(s, node, *gap) })
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		reports[node.Name] = report
+	})
+	reporting.Wait()
+	p.Read(func(v replica.View) {
+		if !v.Complete() {
+			own.Gaps = append(own.Gaps, newGap(b.Name, cause.NoLeader, "stellar status",
+				"node %s has not caught up with the cluster, so other nodes may be missing", b.Name))
+		}
+	})
+	reports[b.Name] = own
+	return merge(reports), nil
+}
+
+// askPeer returns another node's report, or a gap that says why there is none.
+func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*client.Client, context.Context) (api.PublicView, error)) (api.PublicView, *api.CheckFinding) {
+	tooOld := newGap(node.Name, codeOlderRelease, "upgrade Stellar on node "+node.Name, "node %s runs an older release (version %s)", node.Name, node.Version)
+	if node.Version.Level() < reportLevel {
+		return api.PublicView{}, &tooOld
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var report api.PublicView
+	c, err := p.Relay(ctx, node.ID, node.Address)
+	if err != nil {
+		return report, new(newGap(node.Name, cause.AgentDown, cause.FixPeerAgent(node.Name), "the agent of node %s does not answer", node.Name))
+	}
+	if report, err = call(c, ctx); err != nil {
+		return api.PublicView{}, new(newGap(node.Name, cause.AgentDown, "on node "+node.Name+": stellar status", "node %s sent no report (%v)", node.Name, err))
+	}
+	return report, nil
+}
+
+// replicatedReport stands in for the report of a silent node. That node's kernel keeps forwarding its ports.
+func replicatedReport(s *ipam.State, node ipam.Node, gap api.CheckFinding) api.PublicView {
+	host := advertisedHost(s, node)
+	report := api.PublicView{Nodes: []api.PublicNode{{Name: node.Name, Addresses: host.public()}}, Gaps: []api.CheckFinding{gap}}
+	for _, f := range s.PortForwards() {
+		port := forwardedPort(portadmin.Describe(f))
+		port.Addresses = host.openAt(port.HostAddress, false)
+		if f.Node == node.Name && admitsInternet(port) && len(port.Addresses) > 0 {
+			report.Items = append(report.Items, port)
+		}
+	}
+	return report
+}
+
+func forwardedPort(f api.PortForward) api.PublicPort {
+	return api.PublicPort{Node: f.Node, Kind: api.PublicForwarded, PublishedPort: f.PublishedPort, AllowFrom: f.AllowFrom, Target: f.Target, Network: f.Network}
+}
+
+func newGap(node, code, fix, format string, args ...any) api.CheckFinding {
+	return api.CheckFinding{Node: node, Code: code, Severity: api.SeverityWarning, Message: fmt.Sprintf(format, args...), Mend: fix}
+}
