@@ -190,6 +190,24 @@ func TestExitEndsOpenConnections(t *testing.T) {
 	}
 }
 
+// TestExitEndsDownloads sets the exit while a container only reads from its connection.
+func TestExitEndsDownloads(t *testing.T) {
+	t.Parallel()
+	e := newExitBed(t, testx.NewNetNS)
+	e.home.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2") // A strict filter drops the server's data.
+	client, server := e.connect(e.dockerContainer(mailBridge).Do)
+	if err := client.(*net.TCPConn).SetKeepAlive(false); err != nil {
+		t.Fatal(err)
+	}
+	e.apply(exitSpec())
+	if _, err := server.Write([]byte("data")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(client); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the download has the error %v, want a reset", err)
+	}
+}
+
 // TestExitNodeForwardsOnlyToTheInternet lets the home send all destinations into the tunnel.
 func TestExitNodeForwardsOnlyToTheInternet(t *testing.T) {
 	t.Parallel()

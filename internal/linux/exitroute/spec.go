@@ -14,6 +14,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink/nl"
+
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 )
@@ -81,13 +83,17 @@ func (s Spec) IsLocal(destination netip.Addr) bool { return contains(s.Local, de
 
 // Stale reports whether a conntrack entry contradicts s, because its network has gained or lost an exit. Such an entry
 // must be deleted, since the kernel keeps the NAT decision of the first packet.
+//
+// An established TCP connection keeps its entry when its network gains an exit. The server's next segment then still
+// reaches the container, whose acknowledgement gets a reset. Without the entry, a download would hang.
 func (s Spec) Stale(f nlx.Flow, h Host) bool {
 	source := f.Src.Addr()
 	treatment := s.Treatment(h.bridgeOf(source), source)
 	if f.HasLabel(Label) {
 		return treatment != Routed
 	}
-	return treatment != Direct && !s.IsLocal(f.ReplySrc.Addr())
+	established := f.TCPState >= nl.TCP_CONNTRACK_ESTABLISHED
+	return treatment != Direct && !established && !s.IsLocal(f.ReplySrc.Addr())
 }
 
 // NonPublic returns the IPv4 and IPv6 ranges that are not part of the internet.
