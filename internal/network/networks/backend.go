@@ -386,5 +386,8 @@ func (b *Backend) NetworksInForce(ctx context.Context, index uint64) (uint64, st
 			return 0, "the node has not applied its exits yet", nil
 		}
 	}
-	return at, cmp.Or(p.exitProblemAt(index), p.Manager.dockerProblemAt(ctx, index)), nil
+	if problem := p.exitProblemAt(index); problem != "" {
+		return at, problem, nil
+	}
+	return at, p.Manager.dockerProblemAt(ctx, index), nil
 }
