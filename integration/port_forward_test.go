@@ -142,8 +142,10 @@ func restrictClients(server, home *node, client, stranger visitor, git *sshd.Ser
 func (n *node) awaitNoFindings() {
 	n.t.Helper()
 	n.eventually("check on "+n.name+" finds nothing", func() error {
-		_, err := n.run("check")
-		return err
+		if out, err := n.run("check"); err != nil {
+			return fmt.Errorf("%w\n%s", err, out)
+		}
+		return nil
 	})
 }
 

@@ -71,7 +71,7 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 				nodes = append(nodes, h.Node)
 			}
 			interfaces[h.Node] = slices.Compact(append(interfaces[h.Node], h.Subject))
-		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram, trace.WhatConnection, trace.WhatExternal:
+		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram, trace.WhatConnection, trace.WhatExternal, trace.WhatExit:
 			notes = append(notes, "  "+h.What+": "+h.Detail)
 		case "source address":
 			if strings.HasPrefix(h.Detail, "masqueraded") {

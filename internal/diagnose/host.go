@@ -165,7 +165,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	}()
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
-	f.PortForwards = <-ports
+	f.PortForwards, f.ExitReport = <-ports, b.checkExits(ctx, p)
 	f.Unsent = probes.unsent
 	r := report(f)
 	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p))

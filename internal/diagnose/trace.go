@@ -169,6 +169,7 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 			return api.Trace{}, err
 		}
 	}
+	here = w.withExitNode(ctx, here, askHere)
 	t := trace.Join(w.from.shown(), w.to.shown(), &here, there, silent)
 	if t.Cause != nil || there == nil || w.from.Kind != api.TraceContainer || w.to.Kind != api.TraceContainer || w.from.id == w.to.id {
 		return w.withConnection(ctx, t, there), nil

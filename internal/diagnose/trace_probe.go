@@ -27,6 +27,9 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 		}
 		mtu, from = f.Guest.Link.MTU, f.Local.Address
 	}
+	if f.Exit != nil && f.Exit.MTU > 0 {
+		mtu = min(mtu, f.Exit.MTU)
+	}
 	if p.isClient(f.Remote.Address) {
 		mtu = min(mtu, routes.ClientMTU)
 	}

@@ -32,6 +32,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	if s.External {
 		return b.externalSide(ctx, p, s)
 	}
+	if s.Exit {
+		return b.exitSide(ctx, p, s)
+	}
 	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
 	if ipv6 {
 		s.Local, s.Remote = unmapped(prefix, s.Local), unmapped(prefix, s.Remote)
@@ -58,6 +61,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		if f.Router.IsValid() {
 			f.NextHop = f.Router
 		}
+	}
+	if err := b.addExitFacts(ctx, p, s, f); err != nil {
+		return api.TraceSide{}, err
 	}
 	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
 	b.placeClients(ctx, p, f, &place)

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dockernet"
@@ -73,7 +74,10 @@ func (n *Node) ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, err
 
 // networkParts returns the parts that the backend of the networks needs.
 func networkParts(p *parts) *networks.Parts {
-	return &networks.Parts{Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease}
+	return &networks.Parts{
+		Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease,
+		AwaitExits: p.Exits.Await, ExitProblem: func(network string) string { return diagnose.ExitProblem(&p.Parts, network) },
+	}
 }
 
 // dockerEndpoints implements networks.Parts.DockerEndpoints.

@@ -59,6 +59,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.agent()
 	j.portForwards()
 	j.probes()
+	j.exits()
 	j.unsent()
 	found := explain(f.Node, j.found)
 	for i := range found {

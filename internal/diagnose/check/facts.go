@@ -85,6 +85,8 @@ type Facts struct {
 	// PortForwards are probed. Collect leaves them to its caller.
 	PortForwards []api.PortForward
 
+	ExitReport ExitReport // Collect leaves it to its caller.
+
 	SourceRouted []SourceRouted // published ports on uplinks with source rules
 
 	Filters        firewall.Ruleset

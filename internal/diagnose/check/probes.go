@@ -52,7 +52,7 @@ var (
 	transientCauses = []string{
 		cause.NoLeader, cause.AgentDown, cause.PeerUnreachable, cause.NotAdjacent, cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.RouteMissing,
 		cause.UplinkDown, cause.IPv6Host, cause.IPv6Peer, cause.IPv6Container, cause.DNSUnreachable, cause.PacketsLost, cause.ContainerdDown, statusDNS,
-		cause.NotProbed, cause.DockerRules,
+		cause.NotProbed, cause.DockerRules, cause.Exit, cause.ExitSilent,
 	}
 )
 

@@ -63,6 +63,11 @@ type Facts struct {
 	Masquerade bool // as configured
 	BridgeName string
 
+	// Exit is nil unless the packets use a network's exit. Tunnel then leads to the exit node.
+	Exit *Exit
+	// ExitBypass is set if Local is in a network with an exit, but its default route avoids that exit.
+	ExitBypass cause.Finding
+
 	Client   *Client // nil: Local is no WireGuard client
 	Endpoint Endpoint
 	Guest    *Guest // nil: Local is the host itself, or the container could not be entered

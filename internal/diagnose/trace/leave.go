@@ -39,6 +39,13 @@ func Leave(f *Facts) []api.TraceHop {
 		}
 		return p.hops
 	}
+	if f.Exit != nil {
+		p.toExit()
+		return p.hops
+	}
+	if b := f.ExitBypass; b.Code != "" {
+		p.add(WhatExit, f.Local.String(), doubt(b.Code, b.Mend, "%s", b.Message))
+	}
 	right := p.hostRoute()
 	if f.Local.Kind == api.TraceContainer {
 		p.forward(f.door(), f.beyond())
@@ -68,7 +75,7 @@ func (p *path) toHost() {
 // end. Pure.
 func Enter(f *Facts) []api.TraceHop {
 	p := &path{f: f}
-	if !f.SameNode {
+	if !f.SameNode && f.Exit == nil { // The exit's probe has tested the way back.
 		p.arrive()
 		p.networkRule(whatIngress, cause.AllowFrom, f.Ingress)
 	}

@@ -1,0 +1,96 @@
+//go:build release
+
+package integration
+
+import (
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// TestExitCommands follows an exit through its life, as the operator sees it: refusals, check and trace, a restore from
+// an older backup, the move to a new server, and the removal of the exit node.
+func TestExitCommands(t *testing.T) {
+	t.Parallel()
+	const recipient = "192.0.2.77"
+	in := newInternet(t)
+	in.newVisitor(77)
+	server := in.newMachine(nodeOptions{}).atPublic(1)
+	home := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	spare := in.newMachine(nodeOptions{}).atPublic(2)
+	spare.host.Run(t, "iptables", "-P", "FORWARD", "DROP") // Docker and ufw set this policy.
+	for _, m := range []*machine{server, home, spare} {
+		m.startAgent()
+	}
+	server.cli("cluster", "init")
+	home.joinAt(server, "192.0.2.1")
+	spare.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token("--role", "node")))
+	spare.awaitReady()
+	home.upProject(projectOf("mail", false, api.ProjectNetwork{Name: "mail"}, api.ProjectNetwork{Name: "game"}))
+	home.respond("smtp", "network", "mail")
+	home.takes("tunnel", server.node, spare.node)
+	backup := server.backup()
+
+	t.Log("A node has one gateway.")
+	server.forward("25", "smtp:7000", "--node", spare.name)
+	server.refuses(7, "only one such gateway", "network", "set", "mail", "--exit", server.name)
+	server.cli("port", "rm", "25", "--node", spare.name)
+	server.cli("network", "set", "mail", "--exit", server.name)
+	server.refuses(7, "uses the exit "+server.name, "port", "add", "25", "smtp:7000", "--node", spare.name)
+	server.refuses(7, "only one such gateway", "network", "set", "game", "--exit", spare.name)
+
+	t.Log("The exit works.")
+	home.awaitNoFindings()
+	server.awaitNoFindings()
+	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "smtp", recipient)
+	server.awaitTrace("smtp", recipient, "", "which answers a probe")
+	server.awaitOutput("path mtu", "trace", "smtp", recipient, "--probe")
+
+	t.Log("The exit node drops the traffic.")
+	remove := server.filter("forward", "drop")
+	home.awaitOutput("the exit "+server.name+" does not forward", "check")
+	server.awaitTrace("smtp", recipient, cause.ForwardDrop)
+	remove()
+	remove = server.filter("prerouting", "ip ttl 1 drop")
+	home.awaitFinding(cause.ExitSilent, "does not answer a probe")
+	remove()
+
+	t.Log("Another network holds a container's default route.")
+	home.respond("both", "network", "game,mail")
+	server.awaitOutput("its default route leads through network game", "network", "inspect", "mail")
+	server.awaitOutput("its default route leads through network game", "trace", "both", recipient)
+	server.followHint(home.awaitFinding(cause.ExitBypassed, "both reaches the internet from this node's address").Mend)
+	home.awaitNoFindings()
+
+	t.Log("The server is restored from a backup without the exits.")
+	server.powerOff()
+	restored := in.newMachine(nodeOptions{}).atPublic(1)
+	restored.startAgent()
+	restored.cli("cluster", "restore", backup, "--wait", "0s")
+	restored.awaitReady()
+	restored.awaitRestored()
+	restored.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "smtp", recipient)
+
+	t.Log("The exits move one by one, and the port follows them.")
+	restored.forward("25", "smtp:7000")
+	restored.cli("port", "add", "25", "smtp:7000", "--node", spare.name)
+	restored.cli("network", "set", "mail", "--exit", spare.name)
+	restored.awaitTrace("smtp", recipient, cause.Exit, "a node can have only one exit")
+	restored.cli("network", "set", "game", "--exit", spare.name)
+	restored.awaitOutput("leaves node "+spare.name+" as 192.0.2.2", "trace", "smtp", recipient)
+	home.in("mail", "pinger")
+	home.reaches("pinger", recipient)
+	in.newVisitor(78).gets("tcp", "192.0.2.2:25", "smtp 7000")
+
+	t.Log("The exit node is removed.")
+	restored.cli("port", "rm", "25")
+	spare.powerOff()
+	restored.cli("node", "rm", "--force", "--dead", "--yes", spare.name)
+	restored.awaitTrace("smtp", recipient, cause.Exit, "is not a node of the cluster")
+	home.awaitOutput("network mail has no internet access", "check")
+	restored.cli("network", "set", "mail", "--exit", "none")
+	restored.cli("network", "set", "game", "--exit", "none")
+	restored.awaitTrace("smtp", recipient, "", "masqueraded")
+	home.awaitNoFindings()
+}

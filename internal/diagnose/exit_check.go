@@ -1,0 +1,99 @@
+package diagnose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/network/exits"
+	"stellar.io/stellar/ipam"
+)
+
+// checkExits inspects and probes the exits that this node's networks use, and this node's own work as an exit.
+func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport) {
+	state := p.Exits.State()
+	r.Unconnected = b.unconnectedExitNetworks(ctx, p)
+	r.Findings = slices.Clone(state.Problems)
+	if len(state.Clients) > 0 { // All clients share their rules.
+		remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(state.Spec)}
+		side, err := b.forwardingSide(ctx, p, state.Clients[0], remote)
+		r.AddHops(side.Leave)
+		r.AddError(err)
+	}
+	if len(state.Networks) == 0 {
+		return r
+	}
+	members, err := p.exitMembers(state, "")
+	r.AddError(err)
+	r.Add(bypasses(state, members)...)
+	for _, m := range members {
+		f, err := misroutedExit(state.Spec, m.network, m.routes)
+		r.Add(f)
+		r.AddError(err)
+	}
+	for _, n := range state.Networks {
+		r.Add(n.Problem)
+	}
+	for i, f := range r.Findings {
+		r.Findings[i] = b.withServerInFix(p, f)
+	}
+	// The usable networks share one exit node, so one probe covers all of them.
+	if i := slices.IndexFunc(state.Networks, func(n exits.Network) bool { return n.Problem.Code == "" }); i >= 0 {
+		b.checkExitNode(ctx, p, state, state.Networks[i], &r)
+	}
+	return r
+}
+
+// withServerInFix names a server in a fix that changes the cluster's settings, unless this node is a server.
+func (b *Backend) withServerInFix(p *parts, f cause.Finding) cause.Finding {
+	if strings.Contains(f.Mend, "stellar network set") || strings.Contains(f.Mend, "stellar cluster set") {
+		p.View(func(s *ipam.State) { f.Mend = onServer(s, b.id.ID) + f.Mend })
+	}
+	return f
+}
+
+// checkExitNode probes a network's exit node, and asks that node whether it forwards the traffic.
+func (b *Backend) checkExitNode(ctx context.Context, p *parts, state exits.State, n exits.Network, r *check.ExitReport) {
+	f, err := b.probeExit(ctx, p, state.Spec, n)
+	r.Add(f)
+	r.AddError(err)
+	local := api.TraceEnd{Kind: api.TraceHost, Node: b.id.Name, Address: state.Transit}
+	remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(state.Spec)}
+	hops, err := b.askExitNode(ctx, p, n.Exit, api.TraceSideSpec{Local: local, Remote: remote})
+	r.AddHops(hops)
+	if !isSilence(err) { // A silent agent gets a separate finding.
+		r.AddError(err)
+	}
+}
+
+// unconnectedExitNetworks returns a finding for each plain Docker network whose name has an exit, but no Stellar network.
+// That happens if Docker alone recreates a project after `stellar compose down`.
+func (b *Backend) unconnectedExitNetworks(ctx context.Context, p *parts) (findings []cause.Finding) {
+	orphaned := map[string]string{}
+	p.View(func(s *ipam.State) {
+		for _, e := range s.Exits() {
+			if _, exists := s.Network(e.Network); !exists && e.Node != b.id.Name {
+				orphaned[e.Network] = e.Node
+			}
+		}
+	})
+	if len(orphaned) == 0 {
+		return nil
+	}
+	for _, n := range b.dockerNetworks(ctx) {
+		name := compose.NetworkName(n.Name)
+		if exit := orphaned[name]; exit != "" && n.State == api.DockerPlain && len(n.Containers) > 0 {
+			findings = append(findings, cause.Finding{
+				Code: cause.ExitBypassed, Subject: n.Name,
+				Message: fmt.Sprintf("the Docker network %s is not connected to Stellar, so it does not use its exit %s", n.Name, exit),
+				Mend:    fmt.Sprintf("`stellar docker connect %s`; or, on a server: `stellar network set %s --exit none`", n.Name, name),
+			})
+		}
+	}
+	return findings
+}

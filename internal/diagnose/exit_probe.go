@@ -1,0 +1,115 @@
+package diagnose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/egress"
+	"stellar.io/stellar/internal/linux/exitroute"
+	"stellar.io/stellar/internal/linux/ping"
+	"stellar.io/stellar/internal/network/exits"
+	"stellar.io/stellar/netsetup"
+)
+
+const (
+	// exitProbeTTL makes a probe pass this node and expire at the exit node, so that no packet reaches the internet.
+	exitProbeTTL = 2
+	// The probes span several seconds, because Linux sends only one ICMP error per second to each address.
+	exitProbes, exitProbeInterval, exitProbeWait = 8, 400 * time.Millisecond, 1500 * time.Millisecond
+)
+
+// internetSample returns an address that stands for the internet. It is reserved for documentation (RFC 5737), and is
+// not on one of this host's links.
+func internetSample(spec exitroute.Spec) (sample netip.Addr) {
+	for _, text := range []string{"198.51.100.77", "203.0.113.77", "192.0.2.77"} {
+		if sample = netip.MustParseAddr(text); !spec.IsLocal(sample) {
+			break
+		}
+	}
+	return sample
+}
+
+// probeExit sends packets from a temporary endpoint in a network to the network's exit node. The finding is zero if that
+// node has answered. An error means that no packet could be sent.
+func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, n exits.Network) (cause.Finding, error) {
+	e, err := b.probes.acquire(ctx, p, probeSlot{network: n.Name})
+	if err != nil {
+		return cause.Finding{}, err
+	}
+	defer b.probes.release([]*probeEndpoint{e})
+	ns, err := b.probes.namespace(ctx, p, e.Ref())
+	if err != nil {
+		return cause.Finding{}, err
+	}
+	defer func() { _ = ns.Close() }() // The namespace was not modified, so a close error does not matter.
+	routes, err := egress.DefaultRoutes(ns.FD())
+	if err != nil {
+		return cause.Finding{}, err
+	}
+	if f, err := misroutedExit(spec, n, routes); f.Code != "" || err != nil {
+		return f, err
+	}
+	problem, err := expireAtNextNode(ctx, ns, internetSample(spec))
+	if problem == "" || err != nil {
+		return cause.Finding{}, err
+	}
+	return cause.Finding{
+		Code: cause.ExitSilent, Subject: n.Exit, Mend: "on node " + n.Exit + ": stellar check",
+		Message: fmt.Sprintf("network %s has no internet access: its exit %s does not answer a probe through the tunnel (%s)", n.Name, n.Exit, problem),
+	}, nil
+}
+
+// misroutedExit returns a finding if the kernel does not route a container's packets into the tunnel, although it should.
+func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute) (cause.Finding, error) {
+	for _, r := range routes {
+		if r.IPv6 || r.Ingress == "" || spec.Treatment(r.Ingress, r.Addr) != exitroute.Routed {
+			continue
+		}
+		link, err := egress.ForwardingLink(r.Ingress, r.Addr, internetSample(spec))
+		if err != nil || link == spec.Tunnel {
+			return cause.Finding{}, err
+		}
+		return cause.Finding{
+			Code: cause.Exit, Subject: n.Name, Mend: cause.FixRestart(),
+			Message: fmt.Sprintf("network %s has no internet access: the host routes its packets to %s instead of %s, which leads to its exit %s",
+				n.Name, cmp.Or(link, "nowhere"), spec.Tunnel, n.Exit),
+		}, nil
+	}
+	return cause.Finding{}, nil
+}
+
+// expireAtNextNode sends echo requests from a container's namespace that expire one router behind the host. It returns
+// "" once that router has reported the expiry, and otherwise what has happened to the last request.
+func expireAtNextNode(ctx context.Context, ns *netsetup.Namespace, target netip.Addr) (problem string, err error) {
+	var socket *ping.Socket
+	err = ns.Do(func() (err error) {
+		socket, err = ping.Open(false)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = socket.Close() }() // A raw socket buffers nothing.
+	if err := socket.SetTTL(exitProbeTTL); err != nil {
+		return "", err
+	}
+	sending, stop := context.WithCancel(ctx)
+	defer stop()
+	answered := false
+	options := ping.Options{Target: target, Count: exitProbes, Interval: exitProbeInterval, Wait: exitProbeWait}
+	err = socket.Run(sending, options, func(r ping.Result) error {
+		if problem = r.Problem; r.OK() || problem == ping.TTLExceeded {
+			answered = true
+			stop()
+		}
+		return nil
+	})
+	if answered {
+		return "", nil
+	}
+	return problem, cmp.Or(err, ctx.Err())
+}
