@@ -36,8 +36,9 @@ func (a *app) clientAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a client and print its WireGuard configuration", Args: cobra.ExactArgs(1),
 		Long: "Prints only the WireGuard configuration. Save it: it holds the only copy of the private\n" +
-			"key. The client connects to one node, and has the same access to the containers of all\n" +
-			"nodes as a container on that node.\n\n" +
+			"key. The client connects to one node, and has the same access as a container in the network\n" +
+			"default: it reaches that network, the networks that a grant opens to it, and the programs\n" +
+			"and published ports of every machine. The command lists them on standard error.\n\n" +
 			"AllowedIPs lists the cluster's range and the existing networks outside it. If you later\n" +
 			"create a network outside that range, add its prefix to AllowedIPs.\n\n" +
 			"On Linux, wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line.",
@@ -73,6 +74,7 @@ func (c *clientAdd) run(ctx context.Context, cl *client.Client, args []string, s
 		return api.Errorf(api.CodeInternal, "client %s was not added: cannot write its configuration: %w", access.Name, cmp.Or(undone, err))
 	}
 	fmt.Fprintf(stderr, "Client %s has address %s and connects to node %s at %s (UDP).\n", access.Name, access.Address, access.Via, at)
+	printClientReach(ctx, cl, access.Name, stderr)
 	if access.DNS.IsValid() && !c.qr {
 		fmt.Fprintf(stderr, "On Linux, wg-quick needs resolvconf for the DNS line (package openresolv or systemd-resolved).\n"+
 			"Without resolvconf, delete that line: addresses still work, and `dig @%s NAME.default.stellar.internal` resolves names.\n", access.DNS)
