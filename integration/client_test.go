@@ -102,6 +102,11 @@ func (l *laptop) reaches(n *node, addr string) {
 // ask returns the address of a name in the first domain that is searched.
 func (l *laptop) ask(name string) (string, error) {
 	domain, _, _ := strings.Cut(l.search, ", ")
+	return l.resolve(name + "." + domain)
+}
+
+// resolve returns the one address of a complete name.
+func (l *laptop) resolve(name string) (string, error) {
 	var r *dns.Msg
 	err := l.host.Do(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -111,7 +116,7 @@ func (l *laptop) ask(name string) (string, error) {
 			return err
 		}
 		defer conn.Close()
-		r, _, err = new(dns.Client).ExchangeWithConn(new(dns.Msg).SetQuestion(name+"."+domain+".", dns.TypeA), &dns.Conn{Conn: conn})
+		r, _, err = new(dns.Client).ExchangeWithConn(new(dns.Msg).SetQuestion(name+".", dns.TypeA), &dns.Conn{Conn: conn})
 		return err
 	})
 	if err != nil || len(r.Answer) != 1 {
@@ -233,6 +238,7 @@ func TestClients(t *testing.T) {
 	one.reaches(a, two.addr)
 	clientsAreNoMore(t, one, a, b, ca.Address)
 	clientsAreDiagnosed(t, one, a, b)
+	publicNamesAreOverridden(one, a, b, cb)
 
 	if out := a.cli("ipam", "check"); strings.Contains(out, one.addr) || strings.Contains(out, two.addr) {
 		t.Errorf("addresses of clients are called wrong:\n%s", out)
@@ -287,6 +293,29 @@ func TestClients(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// publicNamesAreOverridden sets records under a public domain, which the laptop and the container ca must get. The
+// laptop and ca use the DNS server of a, and target is the container cb.
+func publicNamesAreOverridden(l *laptop, a, b *node, target endpoint) {
+	a.cli("dns", "set", "album.example.com", "192.168.1.77")
+	a.cli("dns", "set", "*.example.com", "cb")
+	container := a.asker("ca")
+	for name, want := range map[string]string{"album.example.com": "192.168.1.77", "photos.example.com": target.Address} {
+		container.becomes(name, want)
+		a.eventually("the laptop resolves "+name, func() error {
+			got, err := l.resolve(name)
+			if err == nil && got != want {
+				err = fmt.Errorf("it is %s, not %s", got, want)
+			}
+			return err
+		})
+	}
+	b.eventually("trace follows the record", func() error {
+		_, err := b.trace("laptop", "photos.example.com")
+		return err
+	})
+	a.cli("dns", "rm", "*.example.com")
 }
 
 // clientsAreDiagnosed: trace and check know the paths of the laptop, which connects to a. Its names work behind

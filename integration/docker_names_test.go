@@ -30,6 +30,7 @@ func TestDockerNames(t *testing.T) {
 	b.awaitReady()
 	b.cli("network", "create", "mesh", "--docker")
 	b.cli("dns", "set", "printer", "192.0.2.77")
+	b.cli("dns", "set", "*.home.example.test", "printer")
 	for name, flag := range map[string]string{"bridged": "--network=mesh", "labelled": "--label=stellar.io/network=true"} {
 		b.docker("run", "-d", "--name", name, flag, "-v", musl+":/bin/musl", "resolvers", "sleep", "infinity")
 	}
@@ -48,6 +49,7 @@ func TestDockerNames(t *testing.T) {
 	bothWork := func() {
 		t.Helper()
 		resolves("printer", "192.0.2.77")
+		resolves("print.home.example.test", "192.0.2.77") // The upstream resolvers have another address.
 		resolves("www.test", otherResolver)
 	}
 	bothWork()

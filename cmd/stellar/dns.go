@@ -63,7 +63,9 @@ func (a *app) dnsLsCommand() *cobra.Command {
 		Long: "STATE is \"answered\", or the reason why the address is left out of answers: \"not ready\",\n" +
 			"\"draining\", \"machine does not answer\" or \"hidden by local container\". The last means that a\n" +
 			"container of this machine, which may be stopped, has the name in a connected network.\n" +
-			"A shared name belongs to several containers and resolves to all of them.",
+			"A shared name belongs to several containers and resolves to all of them.\n\n" +
+			"A record under your own domain has no address while its \"target is not running\", and\n" +
+			"leaves the name public while its \"last label names a network\".",
 	}
 	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
 		cl, err := a.names()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
@@ -55,23 +56,9 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	if err := c.findAsker(ctx, cl); err != nil {
 		return err
 	}
-	var reply *dns.Msg
-	typed := question.Question[0].Name
-	isQualified := dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed)
-	isSingleLabel := strings.Count(typed, ".") == 1
-	for _, domain := range append(zone.Search(c.network), "") {
-		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && isQualified {
-			continue
-		}
-		if reply, err = c.ask(ctx, cl, question); err != nil {
-			return err
-		}
-		// For a single-label name such as "web", end the search at the cluster's domain. The next attempt would send
-		// the bare name to the upstream servers, but such names exist only in the cluster.
-		isLastDomain := isSingleLabel && domain+"." == zone.Domain
-		if reply.Rcode != dns.RcodeNameError || isLastDomain {
-			break
-		}
+	reply, err := c.search(ctx, cl, question)
+	if err != nil {
+		return err
 	}
 	if reply.Rcode == dns.RcodeNameError {
 		if err := c.explainMissing(ctx, cl, args[0]); err != nil {
@@ -89,6 +76,41 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 		})
 	}
 	return answerList.print(c.app, stdout, items)
+}
+
+// search asks for the name in each search domain, until the name exists.
+func (c *dnsQuery) search(ctx context.Context, cl *control.Client, question *dns.Msg) (reply *dns.Msg, err error) {
+	typed := question.Question[0].Name
+	var domains []string
+	switch {
+	case dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed):
+		domains = []string{""}
+	case strings.Count(typed, ".") == 1:
+		// A single-label name such as "web" exists only in the cluster, so it is not sent to the upstream servers.
+		domains = zone.Search(c.network)
+	case sharesDomainWithOverride(ctx, cl, typed):
+		// Ask for the name itself first, as a container does. The override also exists under the cluster's domain, where
+		// it would hide the public records of other types and of its parent domains.
+		domains = append([]string{""}, zone.Search(c.network)...)
+	default:
+		domains = append(zone.Search(c.network), "")
+	}
+	for _, domain := range domains {
+		question.Question[0].Name = dns.Fqdn(typed + domain)
+		reply, err = c.ask(ctx, cl, question)
+		if err != nil || reply.Rcode != dns.RcodeNameError {
+			break
+		}
+	}
+	return reply, err
+}
+
+// sharesDomainWithOverride reports whether an override has the same top-level domain as the name.
+func sharesDomainWithOverride(ctx context.Context, cl *control.Client, name string) bool {
+	entries, _ := cl.Entries(ctx) // If the server does not answer, the query reports that.
+	return slices.ContainsFunc(entries, func(e zone.Entry) bool {
+		return e.Override && e.State != zone.StateNetworkName && strings.EqualFold(zone.LastLabel(e.Name), zone.LastLabel(name))
+	})
 }
 
 // findAsker looks up the container that --container names. The container's first network determines the search domain.
@@ -212,6 +234,9 @@ func replyError(name string, reply *dns.Msg) error {
 	case reply.Rcode != dns.RcodeSuccess:
 		return api.Errorf(api.CodeUnhealthy, "%q: %s", name, dns.RcodeToString[reply.Rcode]).
 			WithHint("queries for names outside the cluster go to the servers in this machine's /etc/resolv.conf")
+	case isEmptyOverride(reply):
+		return api.Errorf(api.CodeNotFound, "a record overrides %q, and gives this client no %s record", name, dns.TypeToString[reply.Question[0].Qtype]).
+			WithHint("`stellar dns ls` shows the record's target, which must be running in a network that the client reaches")
 	case len(reply.Answer) == 0 && reply.Question[0].Qtype == dns.TypeAAAA && reply.Authoritative:
 		return api.Errorf(api.CodeNotFound, "%q exists, but has no AAAA", name).
 			WithHint("a container needs the label stellar.io/aaaa=true and an IPv6 address; `stellar endpoint inspect NAME` shows whether it has one")
@@ -220,4 +245,12 @@ func replyError(name string, reply *dns.Msg) error {
 			WithHint("`stellar dns ls` says whether its containers are ready")
 	}
 	return nil
+}
+
+// isEmptyOverride reports whether the zone itself has answered a public name, without a record.
+func isEmptyOverride(reply *dns.Msg) bool {
+	isFromZone := len(reply.Ns) > 0 && reply.Ns[0].Header().Name == zone.Domain
+	name := reply.Question[0].Name
+	isPublic := zone.MayBePublic(name) && zone.LastLabel(name) != "arpa"
+	return isFromZone && isPublic && len(reply.Answer) == 0
 }

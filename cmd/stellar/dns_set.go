@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -18,24 +19,92 @@ func (a *app) dnsSetCommand() *cobra.Command {
 		Use: "set NAME ADDRESS...|NAME", Short: "Create or replace a static DNS record", Args: cobra.MinimumNArgs(2),
 		Long: "Containers on all nodes can then resolve NAME or NAME.stellar.internal. The record points\n" +
 			"to IPv4 or IPv6 addresses, or to one other name. A container with the same name in the\n" +
-			"client's network takes precedence.",
+			"client's network takes precedence.\n\n" +
+			"NAME may lie under your own domain, and may be a wildcard. Containers, laptops and phones\n" +
+			"then get the record in place of the public address. Other types of records, such as MX and\n" +
+			"TXT, stay public. If the last label of NAME is a network, NAME is a name in that network.",
 		Example: "  stellar dns set printer 192.168.1.7\n" +
-			"  stellar dns set db.default orders-db.default.stellar.internal",
+			"  stellar dns set db.default orders-db.default.stellar.internal\n" +
+			"  stellar dns set '*.home.example.com' traefik.proxy",
 	}
-	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
-		records, err := zone.ParseRecord(args[0], args[1:])
-		if err != nil {
-			return api.Errorf(api.CodeInvalid, "%w", err)
-		}
-		if _, err := cl.ChangeSetting(ctx, api.Setting{Key: api.SettingName + args[0], Value: strings.Join(args[1:], " ")}); err != nil {
-			return err
-		}
-		var items []dnsAnswer
-		for _, r := range records {
+	return a.call(cmd, callTimeout, a.setRecord)
+}
+
+func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+	if zone.MayBePublic(args[0]) {
+		args[1] = a.withStellarNetwork(ctx, args[1])
+	}
+	records, err := zone.ParseRecord(args[0], args[1:])
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "%w", err)
+	}
+	settings, err := cl.ChangeSetting(ctx, api.Setting{Key: api.SettingName + args[0], Value: strings.Join(args[1:], " ")})
+	if err != nil {
+		return err
+	}
+	records = asStored(records, settings)
+	var items []dnsAnswer
+	for _, r := range records {
+		if !zone.IsWildcard(r.Name) {
 			items = append(items, dnsAnswer{strings.TrimSuffix(r.Name, "."), r.Type(), r.Value()})
 		}
-		return answerList.print(a, stdout, items)
-	})
+		if r.Override {
+			items = append(items, dnsAnswer{r.PublicName(), r.Type(), r.Value()})
+		}
+	}
+	if err := answerList.print(a, stdout, items); err != nil {
+		return err
+	}
+	if !zone.MayBePublic(args[0]) {
+		return nil
+	}
+	networks, grants, err := cl.Networks(ctx)
+	if err != nil { // The record is set already, so the command must not fail.
+		fmt.Fprintf(stderr, "warning: cannot tell which networks get the record: %v\n", err)
+		return nil
+	}
+	recordNotice{record: records[0], settings: settings, networks: networks, grants: grants, entries: a.dnsEntries(ctx)}.print(stderr)
+	return nil
+}
+
+// dnsEntries returns the names that this node's DNS server has, or nil if the server does not answer.
+func (a *app) dnsEntries(ctx context.Context) []zone.Entry {
+	cl, err := a.names()
+	if err != nil {
+		return nil
+	}
+	defer cl.Close()
+	entries, _ := cl.Entries(ctx) // `stellar status` reports a silent server.
+	return entries
+}
+
+// withStellarNetwork replaces Docker's name of a network at the end of a target, as in app.shop_default. An override
+// would otherwise look for that target in the public DNS.
+func (a *app) withStellarNetwork(ctx context.Context, target string) string {
+	network := zone.LastLabel(target)
+	container, found := strings.CutSuffix(target, "."+network)
+	if !found || !strings.Contains(network, "_") {
+		return target
+	}
+	return container + "." + a.resolveNetworks(ctx, network)
+}
+
+// asStored returns the records of one name as the agent has stored them. The agent decides whether they are an override,
+// and completes an override's target.
+func asStored(typed []zone.Record, settings []api.Setting) []zone.Record {
+	name := typed[0].PublicName()
+	i := slices.IndexFunc(settings, func(s api.Setting) bool { return s.Key == api.SettingName+name })
+	if i < 0 || !settings[i].Override {
+		return typed
+	}
+	stored, err := zone.ParseRecord(name, strings.Fields(settings[i].Value))
+	if err != nil || len(stored) == 0 {
+		return typed
+	}
+	for i := range stored {
+		stored[i].Override = true
+	}
+	return stored
 }
 
 func (a *app) dnsRmCommand() *cobra.Command {
@@ -44,7 +113,7 @@ func (a *app) dnsRmCommand() *cobra.Command {
 		Example: "  stellar dns rm printer",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
-		name, err := zone.ParseName(args[0])
+		name, err := zone.ParseRecordName(args[0])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}

@@ -33,6 +33,7 @@ func TestDNSQueryNetworks(t *testing.T) {
 			{Addr: addr("172.16.0.2"), Network: "default", Name: "db", Owner: "default/db"}, {Addr: addr("172.31.0.2"), Network: "back", Name: "db", Owner: "default/db"},
 			{Addr: addr("10.9.4.2"), Network: "far", Name: "cache", Owner: "default/cache"},
 		},
+		Records: []zone.Record{{Name: "a.example.com." + zone.Domain, Target: "cache.far." + zone.Domain, Override: true}},
 	})
 	l, err := net.Listen("unix", control.SocketOf(socket))
 	if err != nil {
@@ -61,6 +62,9 @@ func TestDNSQueryNetworks(t *testing.T) {
 		"db.default --network back": "--network default",
 		"nobody":                    "stellar dns ls",
 		"db --network nowhere":      `no network "nowhere"`,
+
+		"A.example.com. --network far": "10.9.4.2",
+		"a.example.com":                `a record overrides "a.example.com", and gives this client no A record`,
 	} {
 		var out strings.Builder
 		a := &app{stdout: &out, stderr: &out, getenv: func(string) string { return "" }}

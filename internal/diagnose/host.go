@@ -166,9 +166,10 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
 	f.PortForwards, f.ExitReport = <-ports, b.checkExits(ctx, p)
+	f.Overrides = b.overrides(p)
 	f.Unsent = probes.unsent
 	r := report(f)
-	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p))
+	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))
 	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port
 		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+closed.Mend)
 	}

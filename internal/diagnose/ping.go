@@ -22,11 +22,12 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 	if err != nil {
 		return err
 	}
+	d := b.directory(ctx, p)
+	r.Target = p.overrideTarget(d, r.Target)
 	ipv6, err := usesIPv6(r.IPv6, r.Target)
 	if err != nil {
 		return err
 	}
-	d := b.directory(ctx, p)
 	from := place{node: b.id.ID}
 	if r.From != "" {
 		if from, err = d.source(r.From); err != nil {

@@ -43,6 +43,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		}
 		s.To = host
 	}
+	s.To = p.overrideTarget(d, s.To)
 	ipv6, err := usesIPv6(s.IPv6, s.From, s.To)
 	if err != nil {
 		return api.Trace{}, err

@@ -177,6 +177,8 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server is of an earlier version and hides unhealthy services" + restart
 	case s.Protocol < control.ProtocolLocal:
 		out.Reason = "the DNS server is of an earlier version and mixes up containers of one name on different machines" + restart
+	case s.Protocol < control.ProtocolOverride:
+		out.Reason = "the DNS server is of an earlier version and overrides no public names" + restart
 	case len(s.Silent) > 0:
 		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":

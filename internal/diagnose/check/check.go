@@ -54,6 +54,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.ipv6()
 	j.upstreams()
 	j.nameConflicts()
+	j.suspendedOverrides()
 	j.machine()
 	j.daemons()
 	j.agent()

@@ -81,6 +81,7 @@ type Facts struct {
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
 
 	NameConflicts []NameConflict // of the whole cluster; Collect leaves them to its caller
+	Overrides     []Override
 
 	// PortForwards are probed. Collect leaves them to its caller.
 	PortForwards []api.PortForward

@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -51,10 +50,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 		}
 		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		relay = m.Name
-		ipv6, routers = ipv6Settings(s), routerSettings(s)
-		for name, value := range s.Names() {
-			named = append(named, api.Setting{Key: api.SettingName + name, Value: value})
-		}
+		ipv6, routers, named = ipv6Settings(s), routerSettings(s), recordSettings(s)
 	})
 	return slices.Concat([]api.Setting{{Key: ipam.SettingEncrypt, Value: encrypt}, {Key: ipam.SettingRelay, Value: relay}}, ipv6, routers, named), nil
 }
@@ -66,13 +62,7 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 		return err
 	}
 	if name, ok := strings.CutPrefix(s.Key, api.SettingName); ok {
-		if name, err = zone.ParseName(name); err == nil {
-			_, err = zone.ParseRecord(name, strings.Fields(s.Value))
-		}
-		if err != nil {
-			return api.Errorf(api.CodeInvalid, "%w", err)
-		}
-		return n.Propose(ctx, ipam.Set{Key: ipam.SettingName + name, Value: s.Value})
+		return setRecord(ctx, n, name, s.Value)
 	}
 	if id, ok := strings.CutPrefix(s.Key, api.SettingRouter); ok {
 		return setRouter(ctx, n, ipam.NodeID(id), s.Value)

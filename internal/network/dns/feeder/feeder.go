@@ -145,6 +145,8 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 			case ipam.ClusterPut:
 				if key, ok := strings.CutPrefix(d.Setting, ipam.SettingName); ok {
 					c.record(key)
+				} else if key, ok := strings.CutPrefix(d.Setting, ipam.SettingOverride); ok {
+					c.record(key)
 				} else {
 					c.rest = true
 				}

@@ -107,6 +107,9 @@ func (c *churn) change() {
 		c.changeLease()
 	case n < 60:
 		c.changeEndpoint()
+	case n < 68:
+		key, value := pick(c, "*.example.com", "db.example.com", "db.prod"), pick(c, "192.0.2.7", "db")
+		c.try(pick[ipam.Command](c, ipam.SetOverride{Name: key, Value: value}, ipam.Set{Key: ipam.SettingName + key, Value: value}, ipam.Set{Key: ipam.SettingName + key}))
 	case n < 80:
 		value := pick(c, "", "", "192.0.2.7", "192.0.2.8 2001:db8::8 192.0.2.8", c.label(), "not an address")
 		key := c.label() + pick(c, "", ".default", ".prod")

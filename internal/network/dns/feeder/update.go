@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -142,15 +141,14 @@ func (f *Feeder) recordsToSend(b base, c *changes, protocol int) (all []zone.Rec
 	}
 	changed = map[string][]zone.Record{}
 	for key := range c.records {
-		// As in RecordsOf, an invalid value gives no records.
-		changed[key+"."+zone.Domain], _ = zone.ParseRecord(key, strings.Fields(b.state.Setting(ipam.SettingName+key)))
+		changed[key+"."+zone.Domain] = zone.RecordsNamed(b.state, key)
 	}
 	return nil, changed
 }
 
 // isIrregular reports whether a static record's key differs from the canonical form of its name.
 func isIrregular(key string) bool {
-	name, err := zone.ParseName(key)
+	name, err := zone.ParseRecordName(key)
 	return err == nil && name != key
 }
 

@@ -28,6 +28,11 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		return zone.Answer{}, false
 	}
 	a, addrs := s.resolveAs(q, full, r.Client)
+	if a.Override {
+		// A container's own name, such as mail.example.com, precedes an override. Docker would forward the other types.
+		isAddress := q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA
+		return s.withDockerAddrs(a, r), !isAddress || !r.DockerHas(name)
+	}
 	// r.DockerNames lacks the containers that have started since the agent last inspected the client.
 	resolvesInDocker := func(lease netip.Addr) bool {
 		return s.zone.DockerResolves(strings.TrimSuffix(name, "."), lease, r.HasLink)

@@ -2,7 +2,6 @@ package zone
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
@@ -15,6 +14,15 @@ const MaxChain = 2 * maxAliases
 // db.default, refers to a container if the client can resolve that name in the zone. Otherwise the target is treated as
 // an external name.
 func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
+	a := z.followAliases(q, client)
+	if a.Override {
+		return z.flatten(q, a)
+	}
+	return a
+}
+
+// followAliases returns the answer with the whole chain of its CNAME records.
+func (z *Zone) followAliases(q dns.Question, client netip.Addr) Answer {
 	a := z.ask(q, client)
 	for a.Code == dns.RcodeSuccess && len(a.RRs) > 0 {
 		last, ok := a.RRs[len(a.RRs)-1].(*dns.CNAME)
@@ -22,7 +30,7 @@ func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
 			break
 		}
 		if len(a.RRs) > MaxChain {
-			return Answer{Ours: true, Code: dns.RcodeServerFailure}
+			return Answer{Ours: true, Code: dns.RcodeServerFailure, Override: a.Override}
 		}
 		target := z.qualify(last.Target)
 		next := z.ask(dns.Question{Name: target, Qtype: q.Qtype, Qclass: q.Qclass}, client)
@@ -34,6 +42,7 @@ func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
 			break
 		}
 		a.RRs, a.Extra, a.Follow = append(a.RRs, next.RRs...), next.Extra, next.Follow
+		a.Override = a.Override || next.Override
 		if len(next.RRs) == 0 {
 			break
 		}
@@ -52,8 +61,7 @@ func (z *Zone) qualify(name string) string {
 	if dot <= 0 || InZone(name) {
 		return name
 	}
-	matchesLastLabel := func(n Network) bool { return n.Name == last }
-	if last == machines || slices.ContainsFunc(z.networks, matchesLastLabel) {
+	if last == machines || z.hasNetwork(last) {
 		return name + Domain
 	}
 	return name

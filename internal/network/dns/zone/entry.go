@@ -18,10 +18,12 @@ type Entry struct {
 	Source    string `json:"source"`
 	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
 	// State is "answered", or the reason why DNS answers omit the entry: "not ready", "machine does not answer",
-	// "draining" or StateHidden.
+	// "draining", StateHidden, StateNoTarget or StateNetworkName.
 	State string `json:"state"`
 	// Shared is true if this host name resolves to several containers.
 	Shared bool `json:"shared,omitempty"`
+	// Override is true if Name is a public name, for which clients get this record.
+	Override bool `json:"override,omitempty"`
 }
 
 // Entries returns all entries of the zone, sorted by name.
@@ -39,9 +41,15 @@ func (z *Zone) Entries() []Entry {
 		}
 		out = z.appendHostEntries(out, full, n)
 		for _, r := range z.records[full] {
-			out = append(out, r.entry(shown))
+			if !IsWildcard(full) {
+				out = append(out, r.entry(shown))
+			}
+			if r.Override {
+				out = append(out, z.overrideEntry(r))
+			}
 		}
 	}
+	slices.SortStableFunc(out, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

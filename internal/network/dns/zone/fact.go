@@ -2,7 +2,6 @@ package zone
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -66,13 +65,6 @@ type Host struct {
 	// FallbackNames are the names, in lower case, of the second name server in its resolv.conf, which
 	// also answers its outside names; none: it has no such server.
 	FallbackNames []string `json:"fallbackNames,omitempty"`
-}
-
-// Record is a name that somebody has set: an address, or another name.
-type Record struct {
-	Name   string     `json:"name"` // in full, lower case, with the last dot
-	Addr   netip.Addr `json:"addr,omitzero"`
-	Target string     `json:"target,omitempty"` // of a CNAME, with the last dot
 }
 
 // Machine is a node of the cluster.
@@ -209,51 +201,6 @@ func ValidName(name string) bool {
 		}
 	}
 	return true
-}
-
-// RecordsOf returns the names that somebody has set. What is wrong in one is left out.
-func RecordsOf(s *ipam.State) []Record {
-	out := []Record{} // none is an answer, too
-	for name, value := range s.Names() {
-		records, _ := ParseRecord(name, strings.Fields(value))
-		out = append(out, records...)
-	}
-	return out
-}
-
-// ParseName reads a name that somebody sets, in full or without the domain. It returns it as the
-// state has it: lower case, without the domain.
-func ParseName(typed string) (string, error) {
-	name := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(typed)), ".")
-	name = strings.TrimSuffix(name, "."+strings.TrimSuffix(Domain, "."))
-	if !ValidName(name) {
-		return "", fmt.Errorf("invalid DNS name %q: use labels of a-z, 0-9, - and _, separated by dots", typed)
-	}
-	return name, nil
-}
-
-// ParseRecord reads what a name stands for: addresses, or one other name.
-func ParseRecord(name string, values []string) ([]Record, error) {
-	name, err := ParseName(name)
-	if err != nil {
-		return nil, err
-	}
-	var out []Record
-	for _, v := range values {
-		r := Record{Name: name + "." + Domain}
-		if a, err := netip.ParseAddr(v); err == nil && a.Zone() == "" {
-			r.Addr = a.Unmap()
-		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
-			r.Target = v + "."
-		} else {
-			return nil, fmt.Errorf("%q is not an IP address, and a target name must be the only value", v)
-		}
-		if r.Target == r.Name {
-			return nil, fmt.Errorf("%s cannot point to itself", name)
-		}
-		out = append(out, r)
-	}
-	return out, nil
 }
 
 // MachineOf returns a node as the zone knows it; false for one that was removed.

@@ -51,7 +51,8 @@ func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 	}
 	var mapped []netip.Addr
 	for _, a := range z.addrs(full, client) {
-		if v6 := z.aaaaOf(z.hosts.get(a), client); v6.IsValid() && !slices.Contains(records, Record{Name: full, Addr: a}) {
+		isStatic := slices.ContainsFunc(records, func(r Record) bool { return r.Addr == a })
+		if v6 := z.aaaaOf(z.hosts.get(a), client); v6.IsValid() && !isStatic {
 			mapped = append(mapped, v6)
 		}
 	}

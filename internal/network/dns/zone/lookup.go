@@ -18,6 +18,8 @@ type Answer struct {
 	RRs    []dns.RR
 	Extra  []dns.RR
 	Follow string // the last name of rrs is an alias of this one, which is not ours
+	// Override is true if the answer takes the place of a public record; see override.go.
+	Override bool
 }
 
 const Reverse = ".in-addr.arpa."
@@ -49,10 +51,11 @@ func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
 		return a
 	}
 	v := z.viewOf(client)
-	if full = z.expand(full, v); full == "" {
-		return Answer{}
+	expanded := z.expand(full, v)
+	if expanded == "" {
+		return z.override(q, full)
 	}
-	return z.find(q, full, v, client)
+	return z.find(q, expanded, v, client)
 }
 
 // find answers a question for a name of the zone. The caller has locked z.

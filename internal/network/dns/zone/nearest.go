@@ -38,6 +38,9 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 		}
 	}
 	a := z.lookup(q, client)
+	if a.Override { // Under a public domain, "nearest" is an ordinary label.
+		return Answer{}, false
+	}
 	for _, rr := range a.RRs {
 		if h := rr.Header(); h.Name == q.Name {
 			h.Name = asked

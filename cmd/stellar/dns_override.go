@@ -1,0 +1,91 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// recordNotice explains who gets a record whose typed name may be a public one.
+type recordNotice struct {
+	record   zone.Record // as the cluster has stored it
+	settings []api.Setting
+	networks []api.Network
+	grants   []api.NetworkGrant
+	entries  []zone.Entry // of this node's DNS server
+}
+
+func (n recordNotice) hasNetwork(name string) bool {
+	return slices.ContainsFunc(n.networks, func(network api.Network) bool { return network.Name == name })
+}
+
+func (n recordNotice) print(stderr io.Writer) {
+	name, target := n.record.PublicName(), n.record.Value()
+	if !n.record.Override {
+		explainPlainRecord(name, n.hasNetwork(zone.LastLabel(name)), stderr)
+		return
+	}
+	if target == name {
+		fmt.Fprintf(stderr, "%s keeps its public address, even below a wildcard.\n", name)
+		return
+	}
+	fmt.Fprintf(stderr, "Containers, laptops and phones now get this record in place of the public address of %s.\n", name)
+	isRecord := slices.ContainsFunc(n.settings, func(s api.Setting) bool { return s.Key == api.SettingName+target })
+	network := zone.LastLabel(strings.TrimSuffix(n.record.Target, "."+zone.Domain))
+	switch {
+	case n.record.Target == "" || isRecord:
+	case !strings.Contains(target, "."):
+		fmt.Fprintf(stderr, "warning: no single network has a running container %s, so each client looks for that name only in its own networks. "+
+			"To select a network, repeat the command with the target %[1]s.NETWORK\n", target)
+	case !zone.InZone(n.record.Target):
+		fmt.Fprintf(stderr, "The cluster has no network %s, so the target %s is looked up as a public name.\n", network, target)
+	case n.hasNetwork(network):
+		explainTargetNetwork(network, n.grants, stderr)
+		n.warnOfNamesakes(stderr)
+	}
+}
+
+// warnOfNamesakes warns if containers on several machines have the target's name. Two Docker hosts often each have a
+// proxy of the same name, and a WireGuard client gets the addresses of both.
+func (n recordNotice) warnOfNamesakes(stderr io.Writer) {
+	var nodes []string
+	for _, e := range n.entries {
+		if e.Name == n.record.Value() && e.Container != "" && !slices.Contains(nodes, e.Node) {
+			nodes = append(nodes, e.Node)
+		}
+	}
+	if len(nodes) > 1 {
+		fmt.Fprintf(stderr, "warning: containers on several machines have the target's name (%s), and a client may reach any of them. "+
+			"Unless they are replicas, give one the label stellar.io/aliases=ALIAS, and use ALIAS as the target.\n", strings.Join(nodes, ", "))
+	}
+}
+
+// explainPlainRecord says why a record overrides no public name. It says nothing for the usual form NAME.NETWORK.
+func explainPlainRecord(name string, endsWithNetwork bool, stderr io.Writer) {
+	switch {
+	case !endsWithNetwork:
+		fmt.Fprintf(stderr, "warning: %s keeps its public address, because a node runs an older release. "+
+			"Upgrade the nodes that `stellar node ls` shows with an older version, and repeat this command.\n", name)
+	case strings.Count(name, ".") > 1:
+		fmt.Fprintf(stderr, "%s is a name in the network %s, so it overrides no public name.\n", name, zone.LastLabel(name))
+	}
+}
+
+// explainTargetNetwork says which networks resolve an override whose target is in the given network.
+func explainTargetNetwork(network string, grants []api.NetworkGrant, stderr io.Writer) {
+	askers := []string{network}
+	for _, g := range grants {
+		if g.To == network && !slices.Contains(askers, g.From) {
+			askers = append(askers, g.From)
+		}
+	}
+	fmt.Fprintf(stderr, "The name has an address only in the networks that reach its target: %s.\n", strings.Join(askers, ", "))
+	if !slices.Contains(askers, ipam.DefaultNetwork) {
+		fmt.Fprintf(stderr, "To let laptops and phones connect by HTTPS: stellar network allow %s %s --port tcp/443\n", ipam.DefaultNetwork, network)
+	}
+}

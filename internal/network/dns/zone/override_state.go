@@ -1,0 +1,99 @@
+package zone
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// This file answers questions about overrides from the replicated state, for the agent's commands and diagnosis.
+
+// IsPublic reports whether a typed name lies outside the cluster, so that a record with this name is an override.
+func IsPublic(s *ipam.State, typed string) bool {
+	_, namesNetwork := s.Network(LastLabel(canonicalName(typed)))
+	return MayBePublic(typed) && !namesNetwork
+}
+
+// QualifyTarget returns the fully qualified name of an override's target, without the last dot. An override has clients
+// in many networks, and a short name would mean another container in each of them.
+//
+// A name without a network means the one network in which a running container has that name. Among several such networks,
+// only those count that WireGuard clients reach. If that selects no single network, the name is returned unchanged, as is
+// a name outside the cluster and the name of another record.
+func QualifyTarget(s *ipam.State, typed string) string {
+	name := canonicalName(typed)
+	short := strings.TrimSuffix(name, ".")
+	if InZone(name) || IsPublic(s, name) {
+		return typed
+	}
+	if strings.Contains(short, ".") {
+		return strings.TrimSuffix(name+Domain, ".")
+	}
+	networks := networksWith(s, short)
+	if len(networks) > 1 {
+		networks = slices.DeleteFunc(networks, func(network string) bool { return !isReachedFromDefault(s, network) })
+	}
+	if len(networks) != 1 || s.Setting(ipam.SettingName+short) != "" {
+		return typed
+	}
+	return strings.TrimSuffix(HostName(short, networks[0]), ".")
+}
+
+// networksWith returns the networks in which a running container or an external service has a short name.
+func networksWith(s *ipam.State, short string) (networks []string) {
+	for _, h := range InventoryOf(s, "", nil).hosts {
+		if h.IsCalled(short) && !slices.Contains(networks, h.Network) {
+			networks = append(networks, h.Network)
+		}
+	}
+	return networks
+}
+
+func isReachedFromDefault(s *ipam.State, network string) bool {
+	for g := range s.Grants() {
+		if g.From == ipam.DefaultNetwork && g.To == network {
+			return true
+		}
+	}
+	return network == ipam.DefaultNetwork
+}
+
+// OverrideTarget returns the first address or the target of the override that covers a typed name. It follows a target
+// that another override covers. If no override covers the name, it returns the name unchanged.
+func OverrideTarget(s *ipam.State, typed string) string {
+	recordsAt := func(full string) []Record { return RecordsNamed(s, strings.TrimSuffix(full, "."+Domain)) }
+	for range maxAliases {
+		records := matchOverride(canonicalName(typed), recordsAt)
+		if records == nil || !IsPublic(s, typed) {
+			break
+		}
+		typed = records[0].Value()
+	}
+	return typed
+}
+
+// OverrideEntries returns one entry for each override of the state, sorted by name.
+func OverrideEntries(s *ipam.State) (entries []Entry) {
+	records := RecordsOf(s)
+	overrides := slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return !r.Override })
+	if len(overrides) == 0 {
+		return nil
+	}
+	u := Update{Hosts: InventoryOf(s, "", nil).hosts, Records: records}
+	cluster, _ := s.Cluster() // A state with records has a cluster.
+	for _, n := range cluster.Networks {
+		u.Networks = append(u.Networks, Network{Name: n.Name, Prefix: n.Prefix})
+	}
+	for n := range s.Nodes() {
+		if m, ok := MachineOf(n); ok {
+			u.Machines = append(u.Machines, m)
+		}
+	}
+	z := NewZone() // No other goroutine has z, so it needs no lock.
+	z.Apply(u)
+	for _, r := range slices.CompactFunc(overrides, func(a, b Record) bool { return a.Name == b.Name }) {
+		entries = append(entries, z.overrideEntry(r))
+	}
+	return entries
+}

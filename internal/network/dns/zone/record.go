@@ -1,0 +1,104 @@
+package zone
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// wildcardPrefix begins the name of a record that matches every name below the rest of its name.
+const wildcardPrefix = "*."
+
+// Record is a name that somebody has set: an address, or another name.
+type Record struct {
+	Name   string     `json:"name"` // in full, lower case, with the last dot
+	Addr   netip.Addr `json:"addr,omitzero"`
+	Target string     `json:"target,omitempty"` // of a CNAME, with the last dot
+	// Override is true if the record also answers for Name without Domain; see override.go. Servers of earlier releases
+	// ignore the field.
+	Override bool `json:"override,omitempty"`
+}
+
+// PublicName returns the record's name without Domain and without the last dot.
+func (r Record) PublicName() string { return strings.TrimSuffix(r.Name, "."+Domain) }
+
+// IsWildcard reports whether a record's name, with or without Domain, is a wildcard.
+func IsWildcard(name string) bool { return strings.HasPrefix(name, wildcardPrefix) }
+
+// RecordsOf returns the names that somebody has set. What is wrong in one is left out.
+func RecordsOf(s *ipam.State) []Record {
+	out := []Record{} // none is an answer, too
+	for name := range s.Names() {
+		out = append(out, RecordsNamed(s, name)...)
+	}
+	return out
+}
+
+// RecordsNamed returns the records that the state has under one name. An invalid value gives no records.
+func RecordsNamed(s *ipam.State, name string) []Record {
+	records, _ := ParseRecord(name, strings.Fields(s.Setting(ipam.SettingName+name)))
+	for i := range records {
+		records[i].Override = s.Overrides(name)
+	}
+	return records
+}
+
+// ParseName reads a name that somebody sets, in full or without the domain. It returns it as the
+// state has it: lower case, without the domain.
+func ParseName(typed string) (string, error) {
+	name := strings.TrimSuffix(canonicalName(typed), "."+Domain)
+	name = strings.TrimSuffix(name, ".")
+	if !ValidName(name) {
+		return "", fmt.Errorf("invalid DNS name %q: use labels of a-z, 0-9, - and _, separated by dots", typed)
+	}
+	return name, nil
+}
+
+// canonicalName returns a typed name in lower case, with the last dot.
+func canonicalName(typed string) string {
+	return strings.TrimSuffix(strings.ToLower(strings.TrimSpace(typed)), ".") + "."
+}
+
+// ParseRecordName is like ParseName, but also accepts a wildcard such as *.home.example.com.
+func ParseRecordName(typed string) (string, error) {
+	if !strings.Contains(typed, "*") {
+		return ParseName(typed)
+	}
+	name := strings.TrimSuffix(canonicalName(typed), ".")
+	domain, isWildcard := strings.CutPrefix(name, wildcardPrefix)
+	switch {
+	case !isWildcard || !ValidName(domain):
+		return "", fmt.Errorf("invalid wildcard %q: write * as the first label, as in *.home.example.com", typed)
+	case !strings.Contains(domain, "."):
+		return "", fmt.Errorf("the wildcard %q would cover a top-level domain: use your own domain, as in *.home.example.com", typed)
+	case InZone(domain + "."):
+		return "", fmt.Errorf("the wildcard %q would cover the cluster's names: use your own domain, as in *.home.example.com", typed)
+	}
+	return name, nil
+}
+
+// ParseRecord reads what a name stands for: addresses, or one other name.
+func ParseRecord(name string, values []string) ([]Record, error) {
+	name, err := ParseRecordName(name)
+	if err != nil {
+		return nil, err
+	}
+	var out []Record
+	for _, v := range values {
+		r := Record{Name: name + "." + Domain}
+		if a, err := netip.ParseAddr(v); err == nil && a.Zone() == "" {
+			r.Addr = a.Unmap()
+		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
+			r.Target = v + "."
+		} else {
+			return nil, fmt.Errorf("%q is not an IP address, and a target name must be the only value", v)
+		}
+		if r.Target == r.Name {
+			return nil, fmt.Errorf("%s cannot point to itself", name)
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}

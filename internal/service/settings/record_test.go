@@ -1,0 +1,172 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+const testNode ipam.NodeID = "0000000000000000000000000000000a"
+
+// testCluster applies commands to a state, unless they are above the level of its oldest member.
+type testCluster struct {
+	t     *testing.T
+	state *ipam.State
+	level int
+}
+
+func (c *testCluster) View(fn func(*ipam.State)) { fn(c.state) }
+
+func (c *testCluster) Propose(_ context.Context, first ipam.Command, more ...ipam.Command) error {
+	data, err := ipam.Envelope{Commands: append([]ipam.Command{first}, more...)}.Encode()
+	if err != nil {
+		return err
+	}
+	if level, _, _ := ipam.EntryLevel(data); level > c.level {
+		return raftstore.ErrOldMember
+	}
+	out, err := c.state.Apply(c.state.Index()+1, data)
+	for _, r := range out.Results {
+		err = errors.Join(err, r.Err)
+	}
+	return err
+}
+
+func (c *testCluster) must(first ipam.Command, more ...ipam.Command) {
+	c.t.Helper()
+	if err := c.Propose(c.t.Context(), first, more...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// newTestCluster has the networks proxy, which the default network reaches, and back. The container traefik is in both,
+// and db only in back.
+func newTestCluster(t *testing.T) *testCluster {
+	c := &testCluster{t: t, state: ipam.New(), level: ipam.Level}
+	c.must(ipam.InitCluster{ClusterID: string(testNode), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("10.64.0.0/12"), SubnetBits: 22},
+		ipam.RegisterNode{Node: testNode, Name: "home", MachineID: "a", Address: "192.0.2.1:9640", Version: ipam.VersionOf("1"), Mode: ipam.ModeBridge},
+		ipam.ClaimSubnet{Node: testNode, Network: ipam.DefaultNetwork})
+	for i, network := range []string{"proxy", "back"} {
+		c.must(ipam.CreateNetwork{Name: network, Prefix: netip.MustParsePrefix(fmt.Sprintf("172.%d.0.0/20", 20+i)), SubnetBits: 24, Namespaces: "*"})
+		c.must(ipam.ClaimSubnet{Node: testNode, Network: network})
+		c.start(network, "traefik", 5)
+	}
+	c.start("back", "db", 6)
+	c.must(ipam.AllowNetwork{Grant: ipam.Grant{From: ipam.DefaultNetwork, To: "proxy"}})
+	return c
+}
+
+func (c *testCluster) start(network, name string, host byte) {
+	subnet, _ := c.state.SubnetIn(network, testNode)
+	addr := subnet.Prefix.Addr().As4()
+	addr[3] = host
+	owner := ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: name, Created: 1, Interface: network}
+	bind := ipam.BindLease{Fence: subnet.Fence(), Addr: netip.AddrFrom4(addr), Owner: owner, Hostname: name}
+	c.must(bind, ipam.MarkLease{Fence: bind.Fence, Addr: bind.Addr, Owner: owner, State: ipam.Attached})
+}
+
+func (c *testCluster) set(name, value string) error { return setRecord(c.t.Context(), c, name, value) }
+
+func TestSetRecord(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, value string
+		want        api.Setting
+	}{
+		{"Photos.Example.com.", "192.0.2.7", api.Setting{Key: "photos.example.com", Value: "192.0.2.7", Override: true}},
+		{"*.Home.example.com.", "traefik", api.Setting{Key: "*.home.example.com", Value: "traefik.proxy.stellar.internal", Override: true}},
+		{"a.lan", "DB", api.Setting{Key: "a.lan", Value: "db.back.stellar.internal", Override: true}},
+		{"a.lan", "stopped.proxy", api.Setting{Key: "a.lan", Value: "stopped.proxy.stellar.internal", Override: true}},
+		{"a.lan", "stopped", api.Setting{Key: "a.lan", Value: "stopped", Override: true}},
+		{"a.lan", "example.org", api.Setting{Key: "a.lan", Value: "example.org", Override: true}},
+		{"printer", "db", api.Setting{Key: "printer", Value: "db"}},
+		{"a.b.proxy", "db", api.Setting{Key: "a.b.proxy", Value: "db"}},
+		{"a.node", "192.0.2.7", api.Setting{Key: "a.node", Value: "192.0.2.7"}},
+		{"example.com.stellar.internal", "192.0.2.7", api.Setting{Key: "example.com", Value: "192.0.2.7"}},
+	} {
+		c := newTestCluster(t)
+		tt.want.Key = api.SettingName + tt.want.Key
+		if err := c.set(tt.name, tt.value); err != nil {
+			t.Errorf("%s: %v", tt.name, err)
+		}
+		if diff := cmp.Diff([]api.Setting{tt.want}, recordSettings(c.state)); diff != "" {
+			t.Errorf("%s %s (-want +got):\n%s", tt.name, tt.value, diff)
+		}
+		if err := c.set(tt.name, ""); err != nil || len(recordSettings(c.state)) > 0 {
+			t.Errorf("%s is not removed: %v", tt.name, err)
+		}
+	}
+}
+
+func TestRefusedWildcards(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	for name, want := range map[string]string{
+		"*.com": "top-level domain", "*.COM.": "top-level domain", "*": "first label", "*.": "first label", "a.*.example.com": "first label",
+		"*a.example.com": "first label", "*.*.example.com": "first label", "*.stellar.internal": "cluster's names",
+		"*.proxy.stellar.internal": "cluster's names", "*.a.proxy": "cluster's names", "*.home.node": "cluster's names",
+	} {
+		if err := c.set(name, "192.0.2.7"); api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error about %q", name, err, want)
+		}
+	}
+}
+
+func TestRecordWithOlderMember(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	c.level = ipam.OverrideLevel - 1
+	if err := c.set("*.example.com", "traefik"); !errors.Is(err, raftstore.ErrOldMember) {
+		t.Errorf("a wildcard gives %v", err)
+	}
+	if err := c.set("photos.example.com", "traefik"); err != nil {
+		t.Fatal(err)
+	}
+	want := []api.Setting{{Key: api.SettingName + "photos.example.com", Value: "traefik"}}
+	if diff := cmp.Diff(want, recordSettings(c.state)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// TestOverrideDiagnosis checks what `stellar check` and `stellar trace` learn about the records that were set.
+func TestOverrideDiagnosis(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	for name, value := range map[string]string{
+		"*.example.com": "traefik", "a.example.com": "192.0.2.7 192.0.2.8", "b.example.com": "stopped.proxy", "c.example.com": "a.example.com",
+		"d.example.com": "home.node", "a.example.dev": "db",
+	} {
+		if err := c.set(name, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.must(ipam.CreateNetwork{Name: "dev", Prefix: netip.MustParsePrefix("172.30.0.0/20"), SubnetBits: 24, Namespaces: "*"})
+	var got []string
+	for _, e := range zone.OverrideEntries(c.state) {
+		got = append(got, e.Name+": "+e.State)
+	}
+	want := []string{
+		"*.example.com: answered", "a.example.com: answered", "a.example.dev: " + zone.StateNetworkName,
+		"b.example.com: " + zone.StateNoTarget, "c.example.com: answered", "d.example.com: answered",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	for typed, want := range map[string]string{
+		"X.example.com.": "traefik.proxy.stellar.internal", "c.example.com": "192.0.2.7", "a.example.dev": "a.example.dev", "db": "db", "": "",
+	} {
+		if got := zone.OverrideTarget(c.state, typed); got != want {
+			t.Errorf("%q leads to %q, want %q", typed, got, want)
+		}
+	}
+}
