@@ -24,7 +24,7 @@ nav:
       - What is public: public.md
       - Reach a NAS or a program of the host: external-services.md
       - Add a machine: guides/add-machine.md
-      - Reach containers from a laptop or a phone: guides/laptop.md
+      - Reach private apps from a laptop or a phone: guides/laptop.md
       - Back up, replace or move the server: guides/replace-server.md
       - Upgrade Stellar: operations/upgrade.md
       - Uninstall Stellar: guides/uninstall.md

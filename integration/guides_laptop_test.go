@@ -1,0 +1,124 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+const (
+	laptopGuide = "guides/laptop.md"
+	// guidePhone is the phone's address in the guide's example.
+	guidePhone = "10.64.0.2"
+)
+
+// TestLaptopGuide types the guide for a phone, after the guides that put the home's Traefik on the internet. The phone
+// must open a private app by its usual name, through WireGuard, while the internet gets 403.
+func TestLaptopGuide(t *testing.T) {
+	t.Parallel()
+	h := newGuideHomelab(t)
+	h.follow(readSection(t, existingHostGuide, "2. Connect the machines")...)
+	h.follow(readSection(t, existingHostGuide, "3. Connect the networks")...)
+	h.forwardProxyPorts()
+
+	steps := readGuide(t, laptopGuide)
+	var scripts string
+	for _, step := range steps {
+		scripts += step.script
+	}
+	if n := strings.Count(scripts, "stellar "); n > 3 {
+		t.Errorf("the guide has %d stellar commands, want at most three", n)
+	}
+	addPhone, leadName, labels, restart := steps[0], steps[1], steps[2], steps[3]
+	phone := h.addPhone(addPhone)
+	h.phoneReachesMachines(phone)
+
+	h.follow(leadName)
+	h.phoneGets(phone, "photos", "Forbidden")
+	excerpt := strings.ReplaceAll(labels.script, guidePhone, phone.addr)
+	h.home.addToProject("photos", "services:\n  photos:\n    "+strings.ReplaceAll(excerpt, "\n", "\n    "))
+	h.follow(restart)
+	h.phoneGets(phone, "photos", "photos")
+	h.internetGets("photos", "Forbidden")
+	h.lanGets("photos", "photos")
+	// The trace cannot open a connection from the phone, so its last hop stays unchecked.
+	h.server.refuses(5, "no broken hop found", "trace", "phone", "photos.example.com:443")
+	h.server.cli("check", "--all-nodes")
+
+	h.server.cli("dns", "set", "*.example.com", "traefik")
+	h.phoneGets(phone, "notes", "first note for "+phone.addr+" via 172.")
+	h.neighbourGetsDockerAddress()
+	h.recordFollowsProxy(phone)
+}
+
+// addPhone types the step that adds the phone, and connects the phone from the internet. The test cannot scan a QR
+// code, so it takes the configuration as text.
+func (h *guideHomelab) addPhone(step tutorialStep) *laptop {
+	step.script = strings.Replace(step.script, " --qr", " >~/phone.conf", 1)
+	step.output = strings.NewReplacer(guidePhone, "…", "\n  ", "\n…").Replace(step.output)
+	h.follow(step)
+	config := h.server.output(h.server.command(h.server.home, "cat", "phone.conf")).stdout
+	host := testx.NewNetNS(h.t)
+	h.reader.connect(host, "eth0", 30)
+	return newLaptop(h.t, host, config)
+}
+
+// phoneReachesMachines checks what `client add` says about the machines: without a grant, and despite ufw, the phone
+// reaches a port that Docker publishes at home.
+func (h *guideHomelab) phoneReachesMachines(phone *laptop) {
+	h.server.eventually("the phone reaches the published port at home", func() error {
+		home, err := phone.resolve("home.node.stellar.internal")
+		if err != nil {
+			return err
+		}
+		return checkPage(phone.host, home, "notes", "first note")
+	})
+}
+
+// phoneGets resolves SITE.example.com with the phone's DNS server, and requests the page there until it begins with prefix.
+func (h *guideHomelab) phoneGets(phone *laptop, site, prefix string) {
+	h.t.Helper()
+	h.server.eventually("the phone opens "+site, func() error {
+		address, err := phone.resolve(site + ".example.com")
+		if err != nil {
+			return err
+		}
+		return checkPage(phone.host, address, site, prefix)
+	})
+}
+
+// neighbourGetsDockerAddress checks that a container in the proxy's connected network gets the record from Docker's
+// resolver address, with the address that the proxy has in Docker.
+func (h *guideHomelab) neighbourGetsDockerAddress() {
+	want := h.home.docker("inspect", "--format", "{{.NetworkSettings.Networks.proxy.IPAddress}}", "traefik")
+	h.home.eventually("a container resolves the app's name", func() error {
+		out, err := h.home.daemon.do("exec", "photos-photos-1", "nslookup", "-type=a", "notes.example.com")
+		if err == nil && !strings.Contains(out, "Address: "+want) {
+			err = fmt.Errorf("the answer lacks %s:\n%s", want, out)
+		}
+		return err
+	})
+}
+
+// recordFollowsProxy stops the proxy and creates it anew. In between, the name has no address, and `check` says why.
+func (h *guideHomelab) recordFollowsProxy(phone *laptop) {
+	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose down\n"})
+	h.server.eventually("the name has no address", func() error {
+		_, err := h.server.run("dns", "query", "photos.example.com")
+		if err == nil {
+			return errors.New("the name still resolves")
+		}
+		if !strings.Contains(err.Error(), "a record overrides") {
+			return err
+		}
+		return nil
+	})
+	h.server.enter(tutorialStep{script: "stellar check 2>&1 || true\n", output: "…photos.example.com has no address…\n"})
+	h.home.enter(tutorialStep{script: "docker compose up -d\n"})
+	h.phoneGets(phone, "photos", "photos")
+}
