@@ -196,6 +196,9 @@ func (c *scenarioCluster) form() {
 	if w.Forward.Open {
 		c.changeForward(first, w)
 	}
+	if w.Exit.Set {
+		c.changeExit(first, w)
+	}
 	c.awaitVoters(w)
 	if w.Backup != nil && !early {
 		c.backupFile, c.inBackup = first.backup(), w.Members()

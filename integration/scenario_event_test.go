@@ -136,6 +136,8 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 		c.switchIPv6(server, next.IPv6)
 	case scenario.ToggleForward, scenario.SetAllowList:
 		c.changeForward(server, next)
+	case scenario.ToggleExit:
+		c.changeExit(server, next)
 	case scenario.AddLaptop:
 		c.addLaptop(next)
 	case scenario.RemoveLaptop:

@@ -234,7 +234,7 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 	case p.Forwarded:
 		want = container.Name + " " + strconv.Itoa(p.Port) + " "
 	case p.At == scenario.AtInternet:
-		want = "internet "
+		want = internetReply(p) + o.seenByInternet(p)
 	case p.At == scenario.AtContainer:
 		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer && !o.world.SeesGateway(p) {
 			want += hostOf(o.address(scenario.Source{Kind: scenario.FromContainer, Index: p.To}, scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))

@@ -72,6 +72,7 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 		x.near = w.NodeOf(p.From) == e.Node || w.Containers[p.To].Node == e.Node
 		out = append(out, x)
 	}
+	out = append(out, exitInvariants(before, now, e)...)
 	// A machine that is off keeps the names of its containers. While it boots, it reports them as stopped until they start.
 	boots := func(e scenario.Endpoint) bool {
 		return e != scenario.Outside && !w.On(w.Containers[e.Container].Node) && next.On(w.Containers[e.Container].Node)
@@ -184,6 +185,7 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 		c.awaitEncryption(now)
 	}
 	c.converge(c.diagnoses())
+	c.converge(c.publicViews(now))
 	c.must(c.plainText())
 }
 

@@ -1,7 +1,7 @@
 package scenario
 
 // ConnectedSeeds are the fixed seeds for GenerateConnected. TestConnectedSeedsCoverEverything lists what they contain.
-var ConnectedSeeds = []uint64{587, 740, 1268}
+var ConnectedSeeds = []uint64{587, 740, 1268, 39}
 
 // GenerateConnected is like Generate, but each node with Docker creates its own Docker networks and connects them with
 // `stellar docker connect`. A cluster that starts on the old release has no such node.

@@ -10,7 +10,7 @@ import (
 // connected networks, or to the node of such a container.
 var wantedConnectedFeatures = []string{
 	"a peer on the same bridge", "a connected peer on another node", "a peer without Docker", "a grant", "the laptop", "a stranger at a forwarded port",
-	"a guest at a private network", "several networks", "only internal networks", "bridge", "routed", string(Ufw),
+	"a guest at a private network", "several networks", "only internal networks", "an exit", "bridge", "routed", string(Ufw),
 	string(Attach), string(Detach), string(Recreate), string(Reboot), string(KillAgent), string(FlushFirewall), string(Join),
 	string(Restore), string(RestoreElsewhere), string(Rejoin), string(Replace),
 }
@@ -34,6 +34,7 @@ func connectedFeatures(s Scenario) map[string]bool {
 			add(string(e.Kind), e.Node == c.Node && (concernsNode || e.Container == i))
 			add("several networks", len(c.Networks) > 1)
 			add("only internal networks", w.internal(Source{FromContainer, i}))
+			add("an exit", w.usesExit(Source{FromContainer, i}, w.Settings))
 			add(w.Nodes[c.Node].Mode, true)
 			add(string(w.Nodes[c.Node].Iptables), true)
 		}

@@ -53,6 +53,7 @@ const (
 	ToggleForward      Kind = "add or remove the forwarded port"
 	SetAllowList       Kind = "set the forwarded port's allow-list"
 	ToggleExternalPort Kind = "add or remove a port of external service"
+	ToggleExit         Kind = "set or remove the exit"
 	AddLaptop          Kind = "add laptop"
 	RemoveLaptop       Kind = "remove laptop"
 	DamageStore        Kind = "damage store"
@@ -161,6 +162,8 @@ func (w *World) apply(e Event) {
 		w.IPv6 = !w.IPv6
 	case ToggleForward:
 		w.Forward.Open = !w.Forward.Open
+	case ToggleExit:
+		w.Exit.Set = !w.Exit.Set
 	case SetAllowList:
 		w.Forward.Clients = e.Clients
 	case ToggleExternalPort:
@@ -198,8 +201,8 @@ func (w *World) repair() {
 }
 
 // restore models a restore from the backup (operations/recovery.md, "What a recovery brings back"). Newer settings are
-// lost, but revoked grants and removed clients stay revoked. A network created after the backup returns with allow-from
-// none.
+// lost, but revoked grants and removed clients stay revoked, and an exit stays set. A network created after the backup
+// returns with allow-from none.
 func (w *World) restore() {
 	backup := w.Backup
 	for i := range w.Networks {
@@ -212,6 +215,7 @@ func (w *World) restore() {
 	w.Encrypt, w.IPv6 = backup.Encrypt, backup.IPv6
 	w.Laptop.Removed = w.Laptop.Removed || w.Laptop.ID != backup.Laptop.ID
 	w.Forward = w.Forward.restored(backup.Forward)
+	w.Exit.Set = w.Exit.Set || backup.Exit.Set
 	w.Backup = nil
 }
 
@@ -268,6 +272,9 @@ func (w *World) ends(p Path) []int {
 
 // MayInterrupt reports whether an event may interrupt a path that works before and after it.
 func (w *World) MayInterrupt(e Event, p Path) bool {
+	if w.mayInterruptExit(e, p) {
+		return true
+	}
 	if p.Forwarded {
 		return w.mayInterruptForwarded(e, p)
 	}

@@ -7,12 +7,12 @@ import (
 )
 
 // Events is the number of events in a scenario, not counting ToggleIPv6, disk faults, and the events of the forwarded
-// port and of external services.
+// port, of external services and of the exit.
 const Events = 10
 
 // FixedSeeds are seeds that together cover every kind of site, feature, client and event. CI runs the first SeedsInCI
 // of them.
-var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173, 1298, 2284}
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173, 1298, 2284, 272, 508}
 
 // SeedsInCI is the number of FixedSeeds that fit in CI's time limit. None of them needs the binary of an earlier
 // release.
@@ -43,6 +43,8 @@ func generate(seed uint64, events int, connected bool) Scenario {
 	externals, lists := rand.New(rand.NewPCG(seed, externalStream)), rand.New(rand.NewPCG(seed, allowListStream))
 	w.addExternals(externals)
 	usesLists := w.addAllowList(lists)
+	exits := rand.New(rand.NewPCG(seed, exitStream))
+	w.addExit(exits)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
@@ -59,6 +61,9 @@ func generate(seed uint64, events int, connected bool) Scenario {
 			add(e)
 		}
 		if e, ok := w.externalEvent(externals); ok {
+			add(e)
+		}
+		if e, ok := w.exitEvent(exits); ok {
 			add(e)
 		}
 		add(g.event(w))
@@ -322,7 +327,7 @@ var weights = []struct {
 
 // Kinds returns all kinds of events.
 func Kinds() []Kind {
-	kinds := []Kind{Repair, Upgrade, ToggleIPv6, ToggleForward, SetAllowList, ToggleExternalPort, FullDisk, ReadOnlyDisk}
+	kinds := []Kind{Repair, Upgrade, ToggleIPv6, ToggleForward, SetAllowList, ToggleExternalPort, ToggleExit, FullDisk, ReadOnlyDisk}
 	for _, w := range weights {
 		kinds = append(kinds, w.kind)
 	}

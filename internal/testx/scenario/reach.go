@@ -231,6 +231,9 @@ func (w *World) Reach(p Path) Verdict {
 	if mayUseOldSettings || v == Allowed && !w.up(p) {
 		return Unspecified
 	}
+	if v == Allowed {
+		return w.restrictByExit(p)
+	}
 	return v
 }
 

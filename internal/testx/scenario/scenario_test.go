@@ -13,6 +13,9 @@ import (
 // shapedFastPath is the feature in which containers' packets pass a shaper without a tunnel.
 const shapedFastPath = "a direct route to a node with a shaper and the fast path"
 
+// exitEvents are the events that the fixed seeds must cause at one end of an exit's tunnel.
+var exitEvents = []Kind{PowerOff, StopAgent, Reboot, FlushFirewall, Restore}
+
 // features names what a scenario contains.
 func features(s Scenario) map[string]bool {
 	has := map[string]bool{}
@@ -89,6 +92,12 @@ func features(s Scenario) map[string]bool {
 		add("reboot with an external service", e.Kind == Reboot && slices.ContainsFunc(w.Containers, func(c Container) bool { return c.Client == External && c.Node == e.Node }))
 		add("reboot with an allow-list", e.Kind == Reboot && w.Forward.Open && w.Forward.Clients != NoList && w.Forward.Node == e.Node)
 		add("restore with an allow-list", e.Kind == Restore && w.Forward.Open && w.Forward.Clients != NoList)
+		for i, c := range w.realContainers() {
+			from := Source{FromContainer, i}
+			add("exit for a container by "+string(c.Client), w.On(c.Node) && w.usesExit(from, w.Settings))
+			add("exit that a container bypasses", w.On(c.Node) && w.BypassesExit(from))
+			add("exit and the event "+string(e.Kind), slices.Contains(exitEvents, e.Kind) && w.On(c.Node) && w.usesExit(from, w.Settings) && (e.Node == c.Node || e.Node == ExitNode))
+		}
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {
@@ -145,7 +154,7 @@ func TestGenerate(t *testing.T) {
 			// What the model leaves open is not tested, so without a fault that must be little.
 			for _, p := range w.Paths() {
 				outsider := p.From.Kind == FromInternet || p.From.Kind == FromNeighbor
-				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !(outsider && (w.Nodes[w.Containers[p.To].Node].Firewall || w.Nodes[w.Host(p)].Firewall)) {
+				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !w.MayUseExit(p) && !(outsider && (w.Nodes[w.Containers[p.To].Node].Firewall || w.Nodes[w.Host(p)].Firewall)) {
 					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
 				}
 			}
@@ -275,6 +284,38 @@ func TestAllowListAndExternalService(t *testing.T) {
 		}
 		if got := w.Reach(tt.path); got != tt.want {
 			t.Errorf("%s after %v: verdict %d, want %d", w.DescribePath(tt.path), tt.events, got, tt.want)
+		}
+	}
+}
+
+// TestExit lets the network default leave through the server.
+func TestExit(t *testing.T) {
+	internet := func(container int, ipv6 bool) Path {
+		return Path{From: Source{FromContainer, container}, At: AtInternet, Proto: "tcp", Port: FirstPort, IPv6: ipv6}
+	}
+	toggle, ipv6, backup, restore := Event{Kind: ToggleExit}, Event{Kind: ToggleIPv6}, Event{Kind: MakeBackup}, Event{Kind: Restore}
+	for _, tt := range []struct {
+		events     []Event
+		path       Path
+		want       Verdict
+		wantByExit bool
+	}{
+		{nil, internet(1, false), Allowed, false},
+		{[]Event{toggle}, internet(1, false), Allowed, true},
+		{[]Event{toggle}, internet(0, false), Allowed, false},
+		{[]Event{toggle, ipv6}, internet(1, true), Forbidden, true},
+		{[]Event{toggle, ipv6}, internet(0, true), Allowed, false},
+		{[]Event{toggle, {Kind: PowerOff}}, internet(1, false), Unspecified, true},
+		{[]Event{toggle, {Kind: StopAgent}}, internet(1, false), Allowed, true},
+		{[]Event{toggle, toggle}, internet(1, false), Allowed, false},
+		{[]Event{backup, toggle, restore}, internet(1, false), Allowed, true},
+	} {
+		w := typical()
+		for _, e := range tt.events {
+			w = w.After(e)
+		}
+		if got, byExit := w.Reach(tt.path), w.LeavesByExit(tt.path); got != tt.want || byExit != tt.wantByExit {
+			t.Errorf("%s after %v: verdict %d, by the exit %t; want %d and %t", w.DescribePath(tt.path), tt.events, got, byExit, tt.want, tt.wantByExit)
 		}
 	}
 }

@@ -170,6 +170,7 @@ type Settings struct {
 	IPv6     bool
 	Laptop   Laptop
 	Forward  Forward
+	Exit     Exit
 }
 
 // Equal reports whether s and o are identical.
@@ -281,7 +282,7 @@ func (w *World) NetworkNames(c Container) (names []string) {
 // String describes the cluster, one line for each node.
 func (w *World) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "networks %v, grants %v, encrypt %t, IPv6 %t, laptop %+v, forwarded port %+v, old release %t", w.Networks, w.Grants, w.Encrypt, w.IPv6, w.Laptop, w.Forward, w.Old)
+	fmt.Fprintf(&b, "networks %v, grants %v, encrypt %t, IPv6 %t, laptop %+v, forwarded port %+v, exit %+v, old release %t", w.Networks, w.Grants, w.Encrypt, w.IPv6, w.Laptop, w.Forward, w.Exit, w.Old)
 	for i, n := range w.Nodes {
 		fmt.Fprintf(&b, "\nnode %s: site %d %v, %s", n.Name, n.Site, w.Sites[n.Site], n.Mode)
 		for _, flag := range []struct {
