@@ -38,9 +38,6 @@ func TestExit(t *testing.T) {
 			e.expect("the connected container", mail.Do, "192.168.1.1:80", "router 192.168.1.2")
 			e.expect("the labelled container", labelled.in, "172.16.4.2:80", "peer 172.16.0.2")
 			e.expect("the internet", e.remote.Do, homeAddress+":8001", "mail "+remoteAddress, "tcp4")
-			wait.Until(t, "the container reaches its LAN by IPv6", func() error {
-				return e.home.hostSays("dev eth0", "ip", "route", "get", "2001:db8:1::1", "from", "fd09:1::2", "iif", mailBridge)
-			})
 
 			// The internet host ignores ICMP errors, so only the clamped MSS lets its large segments through.
 			e.remote.Run(t, "nft", "table ip deaf { chain in { type filter hook input priority 0; ip protocol icmp drop; }; }")
@@ -51,6 +48,20 @@ func TestExit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestExitKeepsLocalIPv6 reaches the LAN by IPv6 through a rule that uses the fib expression, as Stellar's own table and
+// firewalld do.
+func TestExitKeepsLocalIPv6(t *testing.T) {
+	t.Parallel()
+	e := newExitBed(t, testx.NewNetNS)
+	mail, spec := e.dockerContainer(mailBridge), exitSpec()
+	spec.Routed.Prefixes = append(spec.Routed.Prefixes, netip.MustParsePrefix("fd09:1::/64"))
+	e.router.Run(t, "ip", "route", "add", "fd09:1::/64", "via", "2001:db8:1::2")
+	e.home.host.Run(t, "nft", "table ip6 routable { chain in { type filter hook prerouting priority 0; ip6 daddr 2001:db8:1::1 fib daddr oif missing drop; }; }")
+	serveFamily(t, e.router.Do, "6", "router", "[2001:db8:1::1]:80")
+	e.apply(spec)
+	e.expect("the container", mail.Do, "[2001:db8:1::1]:80", "router fd09:1::2", "tcp6", "udp6")
 }
 
 // connect opens a TCP connection to the internet host, and returns both ends.

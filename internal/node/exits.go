@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net"
 	"net/netip"
 	"path/filepath"
 
@@ -24,6 +25,9 @@ func (n *Node) newExitKeeper() *exits.Keeper {
 func (n *Node) discardSavedExit() {
 	if n.HasCluster() || n.exits.State().Spec.Active {
 		return
+	}
+	if _, err := net.InterfaceByName(n.opts.Config.Tunnel.Interface); err == nil {
+		return // An agent has set up this host since its boot.
 	}
 	if err := exitlock.Remove(-1); err != nil && !errors.Is(err, fs.ErrPermission) {
 		n.log.Warn("cannot discard a stale exit from a saved ruleset", "err", err)

@@ -73,7 +73,7 @@ func onLinkPrefixes(h uplinks.Host) (prefixes []netip.Prefix) {
 			}
 		}
 	}
-	return slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() < minLinkBits })
+	return slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() < minLinkBits || p.Addr().IsLoopback() })
 }
 
 // strictUplinks returns the value of exitroute.Host.StrictUplinks.

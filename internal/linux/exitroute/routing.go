@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -19,17 +20,10 @@ const (
 	usualMetric, unreachableMetric = 1, 4000
 )
 
-// Routes returns the routes of Table and BlockedTable for one address family, in the order in which to add them. A
-// throw route makes the kernel continue with the host's other routing rules.
-//
-//	throw 192.168.0.0/16
-//	unreachable default metric 4000
-//	default dev stellar-wg mtu 1440
+var allIPv4, allIPv6 = netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+
+// Routes returns the routes of Table and BlockedTable for one address family, in the order in which to add them.
 func Routes(s Spec, h Host, ipv6 bool) (routes []nlx.TableRoute) {
-	everything := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-	if ipv6 {
-		everything = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
-	}
 	add := func(table uint32, r nlx.Route) {
 		r.Protocol = uplinks.Protocol
 		routes = append(routes, nlx.TableRoute{Route: r, Table: table})
@@ -38,21 +32,46 @@ func Routes(s Spec, h Host, ipv6 bool) (routes []nlx.TableRoute) {
 	for _, r := range PolicyRules(s, nil, ipv6) {
 		used[r.Table] = true
 	}
+	closed := closedIPv4
+	if ipv6 {
+		closed = closedIPv6
+	}
 	for _, table := range []uint32{Table, BlockedTable} {
 		if !used[table] {
 			continue
 		}
-		for _, p := range s.Local {
-			if p.Addr().Is6() == ipv6 {
-				add(table, nlx.Route{Dst: p, Type: unix.RTN_THROW, Metric: usualMetric})
-			}
+		for _, r := range closed(s.Local) {
+			add(table, r)
 		}
-		add(table, nlx.Route{Dst: everything, Type: unix.RTN_UNREACHABLE, Metric: unreachableMetric})
 	}
 	if tunnel := h.upIndex(s.Tunnel); used[Table] && tunnel != 0 {
-		add(Table, nlx.Route{Dst: everything, Type: unix.RTN_UNICAST, Metric: usualMetric, Scope: unix.RT_SCOPE_LINK, Index: tunnel, MTU: uint32(s.MTU)})
+		add(Table, nlx.Route{Dst: allIPv4, Type: unix.RTN_UNICAST, Metric: usualMetric, Scope: unix.RT_SCOPE_LINK, Index: tunnel, MTU: uint32(s.MTU)})
 	}
 	return routes
+}
+
+// closedIPv4 returns routes that make all destinations unreachable, except the local ones. A throw route makes the
+// kernel continue with the host's other routing rules.
+func closedIPv4(local []netip.Prefix) (routes []nlx.Route) {
+	for _, p := range local {
+		if p.Addr().Is4() {
+			routes = append(routes, nlx.Route{Dst: p, Type: unix.RTN_THROW, Metric: usualMetric})
+		}
+	}
+	return append(routes, unreachable(allIPv4))
+}
+
+// closedIPv6 is like closedIPv4, but leaves the local destinations without a route. For IPv6, the fib expression of
+// nftables takes a throw route for a missing route, so firewalls would drop the local packets.
+func closedIPv6(local []netip.Prefix) (routes []nlx.Route) {
+	for _, p := range portforward.Without(allIPv6, local) {
+		routes = append(routes, unreachable(p))
+	}
+	return routes
+}
+
+func unreachable(p netip.Prefix) nlx.Route {
+	return nlx.Route{Dst: p, Type: unix.RTN_UNREACHABLE, Metric: unreachableMetric}
 }
 
 // PolicyRules returns the routing rules of one address family. They precede the host's own rules in have, because a

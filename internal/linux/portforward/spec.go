@@ -178,10 +178,11 @@ func (h Host) Admits(s Spec, t Target, client netip.Addr) bool {
 // OutsideSources returns the fewest prefixes that cover all IPv4 addresses outside the cluster and the LAN. A WireGuard
 // peer with these allowed IPs cannot spoof cluster or LAN addresses, even if the nftables rules are missing.
 func (h Host) OutsideSources() []netip.Prefix {
-	return without(netip.PrefixFrom(netip.IPv4Unspecified(), 0), slices.Concat(h.Cluster, h.LAN))
+	return Without(netip.PrefixFrom(netip.IPv4Unspecified(), 0), slices.Concat(h.Cluster, h.LAN))
 }
 
-func without(p netip.Prefix, excluded []netip.Prefix) []netip.Prefix {
+// Without returns the fewest prefixes that cover all addresses of p outside the excluded prefixes. p must be masked.
+func Without(p netip.Prefix, excluded []netip.Prefix) []netip.Prefix {
 	excluded = slices.DeleteFunc(slices.Clone(excluded), func(e netip.Prefix) bool { return !e.Overlaps(p) })
 	if len(excluded) == 0 {
 		return []netip.Prefix{p}
@@ -189,6 +190,8 @@ func without(p netip.Prefix, excluded []netip.Prefix) []netip.Prefix {
 	if slices.ContainsFunc(excluded, func(e netip.Prefix) bool { return e.Bits() <= p.Bits() }) {
 		return nil
 	}
-	lower := netip.PrefixFrom(p.Addr(), p.Bits()+1)
-	return append(without(lower, excluded), without(netip.PrefixFrom(TransitAddress(lower).Next(), lower.Bits()), excluded)...)
+	upper := p.Addr().AsSlice()
+	upper[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
+	upperAddr, _ := netip.AddrFromSlice(upper) // The slice has the length of an address.
+	return append(Without(netip.PrefixFrom(p.Addr(), p.Bits()+1), excluded), Without(netip.PrefixFrom(upperAddr, p.Bits()+1), excluded)...)
 }
