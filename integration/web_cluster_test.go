@@ -137,13 +137,18 @@ func TestWebCluster(t *testing.T) {
 	p.shows("tbody tr", "web.default.stellar.internal, service, 2 of 2 replicas, web-1 on pi, "+first.Address, "db.shop-back, shop-db-1 on nas",
 		"printer, record, 192.168.1.7", "proxy.default, container", "nas.node.stellar.internal")
 
+	c.vps.forward("2222", "app:80", "--network", "shop-front", "--allow-from", "203.0.113.7")
+
 	c.shed.powerOff()
 	p.shows("tbody tr", "web.default, 1 of 2 replicas, machine does not answer")
 	p.pictures("names")
 	p.open("machines")
 	p.shows("tbody tr", "shed, lost, dead")
 	p.shows(".machine, .figure, .line-label.down", "shed, dead", "1 dead", "✕ tunnel", "✕ relay via vps")
+	p.shows(".public-port", "80/tcp, published, vps, 192.0.2.1, proxy:80, Everyone", "2222/tcp, forwarded, app:80, on nas, Only 203.0.113.7")
+	p.shows(".problems li, .figure", "node shed does not answer", "Public ports, ≥ 3, incomplete", "Services, 2", "Problems, 1 machine")
 	p.pictures("machines")
+	p.Resize(1200, 1040)
 	p.Save("../bin/pictures/web.png", chromedp.CaptureScreenshot()) // docs/images/web.png
 	p.open("networks")
 	p.shows("tbody tr", "web-2 on shed, machine down")

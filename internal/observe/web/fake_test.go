@@ -30,6 +30,7 @@ type fake struct {
 	names     []zone.Entry
 	forwards  []api.PortForward
 	services  api.ServiceList
+	public    api.PublicView
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id
 	changed   chan struct{}
@@ -274,6 +275,6 @@ func cluster(nodes, endpoints int) *fake {
 	f.addSites(2)
 	f.addNetworks(2, 1)
 	f.addNamesAndPorts()
-	f.services = sampleServices()
+	f.services, f.public = sampleServices(), samplePublic()
 	return f
 }

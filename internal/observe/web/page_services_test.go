@@ -19,9 +19,6 @@ func TestPageServices(t *testing.T) {
 		p.Eval(`[...document.querySelectorAll("`+selector+`")].map((e) => e.innerText)`, &out)
 		return out
 	}
-	show(p, "ports")
-	wantEqual(t, "requests before the view is opened", f.serviceRequests(), 0)
-
 	show(p, "services")
 	wantEqual(t, "projects", texts("tr.group h3"), []string{"code", "shop"})
 	wantEqual(t, "commands", texts(".problems code"), []string{"docker logs shop-app-1", "stellar compose down db", "stellar compose up -d db"})

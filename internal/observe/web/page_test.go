@@ -32,7 +32,7 @@ var viewNames = []string{"machines", "services", "networks", "names", "ports", "
 
 // drawn is true when a view has its data.
 var drawn = map[string]string{
-	"machines":  `document.querySelector(".machine") && document.querySelector("tbody tr")`,
+	"machines":  `document.querySelector(".machine") && document.querySelector(".limits") && document.querySelector("tbody tr")`,
 	"networks":  `document.querySelector("[aria-label=networks] tbody tr") && document.querySelector("[aria-label=grants] tbody tr")`,
 	"services":  `document.querySelector("[aria-label=services] tbody tr")`,
 	"names":     `document.querySelector(".entries")`,
@@ -256,6 +256,11 @@ func TestPageUntrusted(t *testing.T) {
 	f.nodes[0].Name, f.networks[1].Name, f.networks[1].Project, f.grants[0].To = evil+"!", evil, evil, evil
 	f.names[0].Name, f.names[0].Value, f.names[1].Container, f.names[1].Node = evil, evil, evil, evil
 	f.services.Items[0] = api.ServiceInstance{Project: evil, Service: evil, Node: evil, Name: evil, Reason: evil, Problem: &api.CheckFinding{Message: evil, Mend: evil}}
+	f.public.Items[0] = api.PublicPort{
+		Node: evil, Kind: evil, AllowFrom: evil, Target: evil, TargetNode: evil, External: evil, Inactive: evil, Addresses: f.public.Items[0].Addresses,
+		Proxy: &api.Proxy{Program: evil, Discovery: evil, Routes: []api.ProxyRoute{{Host: evil, Router: evil, Middlewares: []string{evil}, Container: evil, Node: evil}}},
+	}
+	f.public.Gaps, f.public.Nodes = []api.CheckFinding{{Message: evil, Mend: evil}}, []api.PublicNode{{Name: evil}}
 	f.happen("attach", evil, evil)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)

@@ -40,16 +40,8 @@ func serviceRows(list api.ServiceList) (rows []serviceRow) {
 // maxProblemsListed is the maximum number of problems shown above the services table.
 const maxProblemsListed = 10
 
-// listServices fetches the services of all nodes, and ignores the cancellation of ctx. The browser aborts its pending
-// request at each refresh. If that canceled the fetch, healthy nodes would be cached as unreachable.
-func listServices(ctx context.Context, src Source) (api.ServiceList, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
-	defer cancel()
-	return src.Services(ctx, "")
-}
-
-// services returns the requested page of the services table. Only this handler asks the other nodes for their services,
-// so the queries stop when no browser shows the table.
+// services returns the requested page of the services table. Only this handler and the overview ask the other nodes for
+// their services, so the queries stop when no browser shows either.
 func (s *Server) services(ctx context.Context, query url.Values) (servicePage, error) {
 	list, err := s.views.services.get(ctx)
 	if err != nil {

@@ -29,7 +29,11 @@ type views struct {
 	raft      *cached[raftView]
 	forwards  *cached[[]api.PortForward]
 	services  *cached[api.ServiceList]
+	public    *cached[api.PublicView]
 	peers     peerCache
+
+	// unprobedForwards serves the first screen, which may stay open for days and so sends no probes.
+	unprobedForwards *cached[[]api.PortForward]
 }
 
 func newViews(src Source) *views {
@@ -43,12 +47,26 @@ func newViews(src Source) *views {
 	v.forwards = newCached(peerInterval, func(ctx context.Context) ([]api.PortForward, error) {
 		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
 	})
-	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return listServices(ctx, src) })
+	v.unprobedForwards = askingPeers(func(ctx context.Context) ([]api.PortForward, error) {
+		return src.PortForwards(ctx, api.PortForwardQuery{})
+	})
+	v.services = askingPeers(func(ctx context.Context) (api.ServiceList, error) { return src.Services(ctx, "") })
+	v.public = askingPeers(src.PublicPorts)
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })
 	v.routes = newCached(viewTTL, func(ctx context.Context) (routeView, error) { return lookAtRoutes(ctx, src) })
 	v.raft = newCached(viewTTL, func(ctx context.Context) (raftView, error) { return lookAtRaft(ctx, src) })
 	return v
+}
+
+// askingPeers caches a question to all nodes, and ignores the cancellation of its context. The browser aborts its pending
+// requests when it refreshes or leaves a view. If that canceled the question, healthy nodes would be cached as unreachable.
+func askingPeers[T any](ask func(context.Context) (T, error)) *cached[T] {
+	return newCached(peerInterval, func(ctx context.Context) (T, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+		defer cancel()
+		return ask(ctx)
+	})
 }
 
 func (v *views) listEndpoints(ctx context.Context) (endpointView, error) {

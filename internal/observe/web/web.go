@@ -1,6 +1,6 @@
-// Package web serves a page on which an operator sees what the agent knows: machines
-// and the paths between them, services, networks, names, published ports, endpoints,
-// subnets, routes, Raft and events. It is read-only.
+// Package web serves a page on which an operator sees what the agent knows: what the
+// internet can reach, machines and the paths between them, services, networks, names,
+// published ports, endpoints, subnets, routes, Raft and events. It is read-only.
 //
 // The page is for people on this machine, or at the other end of their ssh: it is
 // served on a loopback address alone, to connections from loopback addresses alone,
@@ -44,6 +44,8 @@ type Source interface {
 	// PeerEndpoints requests another node's endpoints from its agent.
 	PeerEndpoints(ctx context.Context, nodeID string) ([]api.Endpoint, error)
 	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
+	// PublicPorts asks all nodes what the internet can reach.
+	PublicPorts(ctx context.Context) (api.PublicView, error)
 	// Services asks all nodes for the services of a compose project, or of all projects for "".
 	Services(ctx context.Context, project string) (api.ServiceList, error)
 	Topology(ctx context.Context) (Topology, error)
@@ -89,6 +91,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 func (s *Server) Handler(ctx context.Context) http.Handler {
 	data := http.NewServeMux()
 	data.HandleFunc("GET /api/summary", serveJSON(s.summary))
+	data.HandleFunc("GET /api/overview", serveJSON(s.overview))
 	data.HandleFunc("GET /api/topology", serveJSON(s.topology))
 	data.HandleFunc("GET /api/machines", serveJSON(s.machines))
 	data.HandleFunc("GET /api/services", serveJSON(s.services))

@@ -53,6 +53,7 @@ func TestWhoIsRefused(t *testing.T) {
 		{"the page", "/", nil, 200},
 		{"its script", "/app.js", nil, 200},
 		{"data", "/api/summary", nil, 200},
+		{"no token, overview", "/api/overview", func(r *http.Request) { r.Header.Del("Authorization") }, 401},
 		{"the page needs no token", "/", func(r *http.Request) { r.Header.Del("Authorization") }, 200},
 		{"no token", "/api/summary", func(r *http.Request) { r.Header.Del("Authorization") }, 401},
 		{"no token, names", "/api/names", func(r *http.Request) { r.Header.Del("Authorization") }, 401},

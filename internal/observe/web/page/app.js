@@ -1,7 +1,8 @@
 // What is around the views: which one is open, the figures on top, whether the agent
 // is there, and when to ask it again.
-import { h, text, number, plural, percent, chip, printable, span, grow } from './dom.js';
+import { h, text, plural, chip, printable, span, grow, keepFocus } from './dom.js';
 import { link, ask, takeToken, useToken, Problem } from './link.js';
+import { figures } from './figures.js';
 import { machinesView } from './machines.js';
 import { servicesView } from './services.js';
 import { networksView } from './networks.js';
@@ -23,13 +24,20 @@ const SOON = 2000; // after an event; many come at once
 const $ = (id) => document.getElementById(id);
 const main = $('main');
 let summary = null;
+let overview = null; // what all nodes have answered for the first screen
 let view = null;
 let answered = Date.now(); // when the agent last did
 
 const top = h('section', { class: 'summary', 'aria-label': 'This node and its cluster' });
 const stage = h('div', { class: 'stage' });
 
-const app = { node: () => summary?.node };
+const app = {
+  node: () => summary?.node,
+  setOverview(data) {
+    overview = data;
+    showTop();
+  },
+};
 
 function open() {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
@@ -42,27 +50,10 @@ function open() {
     else a.removeAttribute('aria-current');
   }
   main.dataset.view = name;
+  overview = null;
+  showTop();
   stage.replaceChildren(view.el);
   if (link.state !== 'denied') view.refresh();
-}
-
-// figures are the line on top of every view.
-function figures(s) {
-  const nodes = Object.values(s.nodes).reduce((a, b) => a + b, 0);
-  const endpoints = Object.values(s.endpoints).reduce((a, b) => a + b, 0);
-  const bad = (s.endpoints.rejected ?? 0) + (s.endpoints.retrying ?? 0);
-  const total = s.used + s.cooling + s.free;
-  const figure = (title, value, more, kind) => h('div', { class: 'figure' }, h('dt', {}, title), h('dd', {}, value), h('dd', { class: `more ${kind ?? ''}` }, more));
-  const raft = s.checks.find((c) => c.name === 'raft')?.reason ?? '';
-  const leader = s.checks.find((c) => c.name === 'leader');
-  const dead = Object.values(s.dead).reduce((a, b) => a + b, 0);
-  const others = Object.entries(s.nodes).filter(([status]) => status !== 'ready').map(([status, n]) => [status, n - (s.dead[status] ?? 0)]);
-  const troubles = [['dead', dead], ...others].filter(([, n]) => n > 0).map(([word, n]) => `${number(n)} ${word}`).join(', ');
-  return h('dl', { class: 'figures' },
-    figure('Nodes', number(nodes), troubles || 'all ready', dead ? 'err' : troubles ? 'warn' : ''),
-    figure('Addresses used', percent(s.used + s.cooling, total), `${number(s.used)} of ${number(total)}`),
-    figure('Endpoints', number(endpoints), bad ? `${number(bad)} failing on this node` : `${number(s.endpoints.attached ?? 0)} attached`, bad ? 'warn' : ''),
-    figure('Raft', leader?.state === 'OK' ? 'Leader answers' : 'No leader', printable(raft), leader?.state === 'OK' ? '' : 'warn'));
 }
 
 function health(s) {
@@ -74,6 +65,14 @@ function health(s) {
     h('ul', { class: 'checks' }, s.checks.map((c) => h('li', {}, chip(c.state, c.name), h('span', {}, text(c.reason || 'OK'))))));
 }
 
+// showTop draws the open view's tiles and this node's health.
+function showTop() {
+  if (!summary) return;
+  const focused = top.querySelector('summary') === document.activeElement;
+  keepFocus(top, () => top.replaceChildren(...[figures(main.dataset.view, summary, overview), health(summary)].filter(Boolean)));
+  if (focused) top.querySelector('summary').focus();
+}
+
 async function summarize() {
   try {
     const { data, changed } = await ask('/api/summary');
@@ -83,9 +82,7 @@ async function summarize() {
     summary = data;
     $('place').replaceChildren(h('strong', {}, text(data.node)), data.cluster ? h('span', {}, ` in cluster ${printable(data.cluster.slice(0, 8))}`) : h('span', {}, ' in no cluster yet'));
     $('version').textContent = `Stellar ${printable(data.version)}`;
-    const focused = top.querySelector('summary') === document.activeElement && !first;
-    top.replaceChildren(...[data.problem ? null : figures(data), health(data)].filter(Boolean));
-    if (focused) top.querySelector('summary').focus();
+    showTop();
     if (first) document.title = `${view.title} · Stellar · ${printable(data.node)}`;
   } catch (e) {
     if (!(e instanceof Problem)) throw e;

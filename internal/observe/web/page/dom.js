@@ -185,3 +185,16 @@ export function failure(problem, again) {
   return note(kind, printable(problem.message), problem.hint ? printable(problem.hint) : '',
     again ? h('button', { type: 'button', onclick: again }, 'Try again') : null);
 }
+
+// fix renders one suggested fix, such as "on node home: stellar check". The part after the first colon is formatted as
+// a command. Without a colon, the whole text is the command.
+function fix(way) {
+  const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
+  return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
+}
+
+// problemItem is a list item with a finding and its fixes.
+export function problemItem({ severity, message, mend }) {
+  const ways = mend ? mend.split(/; (?=or )/) : [];
+  return h('li', { class: severity === 'error' ? 'err' : 'warn' }, h('p', {}, text(message)), ways.map(fix));
+}

@@ -1,8 +1,9 @@
-// The machines of the cluster and the paths between them.
+// The first screen: what the internet can reach, the machines of the cluster, and the paths between them.
 import { h, text, number, plural, milliseconds, span, chip, tag, pathBadge, href, command, card, note, failure, printable, keepFocus } from './dom.js';
 import { ask } from './link.js';
 import { Table } from './table.js';
 import { Diagram, condition, host } from './diagram.js';
+import { PublicCard } from './public.js';
 
 const MAX_CLIENTS = 8;
 
@@ -58,7 +59,7 @@ const columns = [
   { name: 'role', title: 'Role', wide: true, cell: (m) => m.role },
 ];
 
-export function machinesView(_, params) {
+export function machinesView(app, params) {
   let from = params.get('from') ?? '';
   let abort = null;
   let shown = null;
@@ -66,7 +67,14 @@ export function machinesView(_, params) {
     url: '/api/machines', what: ['machine', 'machines'], hint: 'name, address, path, dead, NAT', states: 'Status', columns,
     params: () => ({ from }), key: (m) => m.id, empty: () => note('empty', 'No machines yet'),
   });
-  const refresh = () => Promise.all([draw(), table.refresh()]);
+  const publicCard = new PublicCard();
+  const left = new AbortController();
+  let askingNodes = false;
+  let overview = null;
+  const refresh = () => {
+    askNodes(); // A silent node delays this answer by seconds, so the next refresh does not wait for it.
+    return Promise.all([draw(), table.refresh()]);
+  };
   const diagram = new Diagram((name) => {
     from = name;
     history.replaceState(null, '', href('machines', { from }));
@@ -102,11 +110,28 @@ export function machinesView(_, params) {
     }
   }
 
-  const el = h('div', {}, card('machines', 'Machines', count, state, body),
+  async function askNodes() {
+    if (askingNodes) return;
+    askingNodes = true;
+    const previous = overview;
+    try {
+      overview = (await ask('/api/overview', left.signal)).data;
+    } catch (problem) {
+      const keepsOldData = problem.code === 'gone' && overview; // The banner says that the data is old.
+      if (!keepsOldData) overview = { services: { problem }, public: { problem: { code: problem.code, message: problem.message } }, forwards: { problem } };
+    }
+    askingNodes = false;
+    if (left.signal.aborted || overview === previous) return;
+    publicCard.show(overview.public);
+    app.setOverview(overview);
+  }
+
+  const el = h('div', {}, publicCard.el, card('machines', 'Machines', count, state, body),
     card('paths', tableTitle, h('p', { class: 'count' }, 'Machine, RTT and last answer are measured from this node.'), table.el));
   return {
-    title: 'Machines', el, refresh,
+    title: 'Overview', el, refresh,
     leave() {
+      left.abort();
       abort?.abort();
       diagram.leave();
       table.leave();

@@ -2,7 +2,7 @@
 import { h, text, tag, href, command, card, coverage, note, Filter } from './dom.js';
 import { Table } from './table.js';
 
-const range = (first, count) => (count > 1 ? `${first}-${first + count - 1}` : String(first));
+export const range = (first, count) => (count > 1 ? `${first}-${first + count - 1}` : String(first));
 const join = (address, ports) => (address ? `${address.includes(':') ? `[${address}]` : address}:${ports}` : ports);
 export const hostPort = (p) => join(p.hostAddress, range(p.hostPort, p.count));
 

@@ -1,5 +1,5 @@
 // This module renders the Services view: a table of the services of all compose projects and the external services, and a list of their problems.
-import { h, text, number, tag, chip, age, href, command, card, coverage, note } from './dom.js';
+import { h, text, number, tag, chip, age, href, command, card, coverage, note, problemItem } from './dom.js';
 import { Table } from './table.js';
 import { mapping, hostPort } from './ports.js';
 
@@ -27,22 +27,10 @@ function state(s) {
   ];
 }
 
-// fix renders one suggested fix, such as "on node home: stellar check". The part after the first colon is formatted as
-// a command. Without a colon, the whole text is the command.
-function fix(way) {
-  const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
-  return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
-}
-
-function problem({ severity, message, mend }) {
-  const ways = mend ? mend.split(/; (?=or )/) : [];
-  return h('li', { class: severity === 'error' ? 'err' : 'warn' }, h('p', {}, text(message)), ways.map(fix));
-}
-
 function problems({ problems: listed, problemCount }) {
   if (problemCount === 0) return [];
   const more = problemCount - listed.length;
-  return [h('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.map(problem),
+  return [h('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.map(problemItem),
     more ? h('li', {}, `And ${number(more)} more: `, h('code', {}, 'sudo stellar service ls')) : null)];
 }
 

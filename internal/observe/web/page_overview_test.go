@@ -1,0 +1,66 @@
+//go:build release
+
+package web_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/chrome"
+)
+
+// textsOf returns the visible text of each matching element, on one line.
+func textsOf(p *chrome.Page, selector string) (out []string) {
+	p.Eval(fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.innerText.replace(/\s+/g, " "))`, selector), &out)
+	return out
+}
+
+// TestPageOverview checks the first screen's tiles and public ports on a phone, while a node stops answering and the
+// list then fails altogether.
+func TestPageOverview(t *testing.T) {
+	f := cluster(3, 10)
+	base, _ := serve(t, f, "127.0.0.1:0")
+	p := open(t, chrome.Start(t, nil, base), base)
+	p.Resize(360, 740)
+	p.Until(timeout, "the first screen is drawn", drawn["machines"])
+	wantEqual(t, "tiles", textsOf(p, ".summary dt"), []string{"Machines", "Services", "Public ports", "Problems"})
+	wantEqual(t, "the tile of the public ports", textsOf(p, ".summary .figure")[2], "Public ports 5 forwarded or published")
+	wantEqual(t, "ports", textsOf(p, ".public-port"), []string{
+		"80/tcpforwarded server 192.0.2.1 → traefik:80 on home Everyone",
+		"443/tcpforwarded server 192.0.2.1 → traefik:443 on home Everyone",
+		"2222/tcpforwarded server 192.0.2.1 → git:22 on home Only 198.51.100.0/24, 203.0.113.7/32",
+		"5001/tcpforwarded server 192.0.2.1 → nas:5001 192.168.1.50, via home Everyone Inactive: the external service nas does not list the port",
+		"27015-27020/udppublished server 192.0.2.1, 2001:db8:1234:5678:9abc:def0:1234:5678 → game:27015-27020 on server Everyone",
+	})
+	wantEqual(t, "host names, once for both ports", textsOf(p, ".routes .host"), []string{"notes.example.com", "notes.example.com", "photos.example.com"})
+	wantEqual(t, "middlewares", textsOf(p, ".middlewares"), []string{"sso@file compress", "▲ no middleware", "lan-only"})
+
+	p.Eval(`document.querySelector(".public summary").click(); document.querySelector(".public summary").focus()`, nil)
+	f.set(func() {
+		f.public.Gaps = []api.CheckFinding{{Message: "the agent of node attic does not answer", Mend: "on node attic: stellar status"}}
+	})
+	p.Until(timeout, "the gap is shown", `document.querySelector(".problems")?.innerText.includes("node attic does not answer")`)
+	wantEqual(t, "the tile of an incomplete list", textsOf(p, ".summary .figure")[2], "Public ports ≥ 5 the list is incomplete")
+	p.Until(timeout, "the closed list stays closed, and keeps the focus", `document.activeElement.matches(".public details:not([open]) summary")`)
+	for _, found := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut)) {
+		t.Error(found)
+	}
+	p.Save(filepath.Join(pictures, "overview-incomplete.png"), chromedp.FullScreenshot(100))
+
+	f.set(func() { f.fail["PublicPorts"] = api.Errorf(api.CodeInternal, "no luck") })
+	p.Until(timeout, "the failure replaces the list", `!document.querySelector(".public") && document.querySelector("main").textContent.includes("no luck")`)
+	wantEqual(t, "the tile of a failed list", textsOf(p, ".summary .figure")[2], "Public ports – unknown")
+
+	for view, want := range map[string][]string{"map": {"Addresses used"}, "endpoints": {"Endpoints"}, "raft": {"Raft"}, "names": {}} {
+		show(p, view)
+		wantEqual(t, "tiles of "+view, textsOf(p, ".summary dt"), want)
+	}
+	if got := p.Problems(); len(got) > 0 {
+		t.Errorf("the console says: %s", got)
+	}
+}
