@@ -63,6 +63,7 @@ func TestPublicView(t *testing.T) {
 	b.startHomeTraefik()
 	b.lists()
 	b.asksBeforeForwarding()
+	b.followsExternalServices()
 
 	b.home.docker(routedApp("wiki")...)
 	b.startTraefik()
@@ -115,6 +116,27 @@ func (b publicBed) asksBeforeForwarding() {
 	for host, want := range map[string]string{"nas-apps": "nas", "photos": "403 Forbidden", "printer": noRoute, "hidden-apps": noRoute} {
 		b.serves("http://"+host+".example.com:8080/", want)
 	}
+}
+
+// followsExternalServices forwards ports to a LAN device and to a Traefik in host mode, and removes the ports again.
+func (b publicBed) followsExternalServices() {
+	args := strings.Fields("run -d --name hosted --stop-signal SIGKILL --network host -l traefik.enable=false -v " + b.home.daemon.socket() + ":/docker.sock:ro")
+	for _, mount := range traefikMounts(b.t) {
+		args = append(args, "-v", mount)
+	}
+	b.home.docker(append(args, testx.BusyboxName, "/traefik", "--global.checknewversion=false", "--entrypoints.lan.address=:8123",
+		"--providers.docker.endpoint=unix:///docker.sock")...)
+	b.home.cli("service", "add", "hostproxy", "host", "--network", "proxy", "--port", "8123")
+	b.home.cli("service", "add", "disk", "192.168.1.50", "--network", "proxy", "--port", "5001")
+	b.server.awaitOutput("8123", "port", "add", "8123", "hostproxy", "--dry-run")
+	b.server.awaitOutput("5001", "port", "add", "5001", "disk", "--dry-run")
+	b.server.says("/", "stellar port add 8123 hostproxy", 0, "Traefik in hostproxy on b", "printer.example.com")
+	b.server.says("/", "stellar port add 5002 disk", 0, "opens disk:5002 (the LAN device 192.168.1.50)")
+	b.serves("http://printer.example.com:8123/", "printer")
+	b.home.says("/", "stellar port ls --public", 0, "192.168.1.50", "disk does not list the port", "printer.example.com")
+	b.server.cli("port", "rm", "8123")
+	b.server.cli("port", "rm", "5002")
+	b.home.docker("rm", "-f", "hosted")
 }
 
 // admitsSilentNodes stops each agent in turn. The ports keep working, so the other node must still list what it knows.
