@@ -21,7 +21,6 @@ nav:
       - Route by Traefik's labels: guides/traefik.md
       - Move Traefik to the server: guides/move-traefik.md
       - Forward a port: forwarded-ports.md
-      - What is public: public.md
       - Reach a NAS or a program of the host: external-services.md
       - Add a machine: guides/add-machine.md
       - Reach private apps from a laptop or a phone: guides/laptop.md
@@ -46,6 +45,7 @@ nav:
           - Networks: networks.md
           - Names: names.md
           - Published ports: ports.md
+          - What is public: public.md
           - Discovery: discovery.md
           - IPv6: ipv6.md
           - Firewalls: firewalls.md
