@@ -3,10 +3,12 @@
 package integration
 
 import (
+	"fmt"
 	"testing"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/testx"
 )
 
 // TestExitCommands follows an exit through its life, as the operator sees it: refusals, check and trace, a restore from
@@ -74,7 +76,10 @@ func TestExitCommands(t *testing.T) {
 
 	t.Log("The exits move one by one, and the port follows them.")
 	restored.forward("25", "smtp:7000")
-	restored.cli("port", "add", "25", "smtp:7000", "--node", spare.name)
+	restored.eventually("the spare port is added", func() error {
+		_, err := restored.run("port", "add", "25", "smtp:7000", "--node", spare.name)
+		return err
+	})
 	restored.cli("network", "set", "mail", "--exit", spare.name)
 	restored.awaitTrace("smtp", recipient, cause.Exit, "a node can have only one exit")
 	restored.cli("network", "set", "game", "--exit", spare.name)
@@ -93,4 +98,46 @@ func TestExitCommands(t *testing.T) {
 	restored.cli("network", "set", "game", "--exit", "none")
 	restored.awaitTrace("smtp", recipient, "", "masqueraded")
 	home.awaitNoFindings()
+}
+
+// TestExitDiagnosisWithDocker checks and traces a connected and a managed network, whose packets leave by Docker's bridges.
+func TestExitDiagnosisWithDocker(t *testing.T) {
+	t.Parallel()
+	const recipient = "192.0.2.77"
+	in := newInternet(t)
+	in.newVisitor(77)
+	site, server := in.newSite(10), in.newMachine(nodeOptions{}).atPublic(1)
+	home := in.newDockerBed(nodeOptions{images: []testx.Image{testx.MustProbe(t)}}, func(m *machine) *machine { return m.atSite(site, 12) })
+	server.startAgent()
+	server.cli("cluster", "init", "--network", "10.64.0.0/12")
+	home.startAgent()
+	home.machine.joinAt(server, "192.0.2.1")
+	project := func(name string) *composeDir {
+		const file = "services: {app: {container_name: %s, image: %q, pull_policy: never, stop_signal: SIGKILL, command: [probe, respond, app, '7000']}}"
+		return home.project(name, fmt.Sprintf(file, name, testx.ProbeName))
+	}
+	project("connected").plain("up", "-d")
+	home.stellarDocker("connect", "connected_default")
+	managed := project("managed")
+	managed.compose("up", "-d")
+	home.takes("tunnel", server.node)
+
+	for _, name := range []string{"connected", "managed"} {
+		server.cli("network", "set", name+"-default", "--exit", server.name)
+		server.awaitTrace(name, recipient, "")
+		server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", name, recipient)
+	}
+	home.awaitNoFindings()
+
+	t.Log("The exit outlives the project's network.")
+	managed.compose("down")
+	managed.plain("up", "-d")
+	home.awaitFinding(cause.ExitBypassed, "managed_default is not connected to Stellar")
+	managed.plain("down")
+	managed.compose("up", "-d")
+	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "managed", recipient)
+	managed.compose("down")
+	server.cli("network", "set", "managed-default", "--exit", "none")
+	managed.compose("up", "-d")
+	server.awaitOutput("masqueraded", "trace", "managed", recipient)
 }
