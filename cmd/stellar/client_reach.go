@@ -18,7 +18,7 @@ import (
 func printClientReach(ctx context.Context, cl *client.Client, name string, stderr io.Writer) {
 	fmt.Fprintf(stderr, "Whoever has this configuration can connect to:\n"+
 		"  every machine of the cluster: its published and forwarded ports, and its sshd and other programs unless its firewall blocks them\n"+
-		"  the network %s: all ports of its containers, laptops and phones\n", ipam.DefaultNetwork)
+		"  the network %s: all ports of its containers, external services, laptops and phones\n", ipam.DefaultNetwork)
 	if _, grants, err := cl.Networks(ctx); err != nil { // The client exists already, so the command must not fail.
 		fmt.Fprintf(stderr, "  the networks that `stellar network allow %s` has opened, which are unknown: %v\n", ipam.DefaultNetwork, err)
 	} else {
@@ -41,6 +41,6 @@ func printGrantedNetworks(grants []api.NetworkGrant, stderr io.Writer) {
 		if slices.Contains(ports[network], allPorts) {
 			open = allPorts
 		}
-		fmt.Fprintf(stderr, "  the network %s: %s of its containers\n", network, open)
+		fmt.Fprintf(stderr, "  the network %s: %s of its containers and external services\n", network, open)
 	}
 }

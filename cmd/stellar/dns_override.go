@@ -35,7 +35,8 @@ func (n recordNotice) print(stderr io.Writer) {
 		return
 	}
 	fmt.Fprintf(stderr, "Containers, laptops and phones now get this record in place of the public address of %s.\n", name)
-	isRecord := slices.ContainsFunc(n.settings, func(s api.Setting) bool { return s.Key == api.SettingName+target })
+	targetKey := api.SettingName + strings.TrimSuffix(n.record.Target, "."+zone.Domain)
+	isRecord := slices.ContainsFunc(n.settings, func(s api.Setting) bool { return s.Key == api.SettingName+target || s.Key == targetKey })
 	network := zone.LastLabel(strings.TrimSuffix(n.record.Target, "."+zone.Domain))
 	switch {
 	case n.record.Target == "" || isRecord:

@@ -39,7 +39,8 @@ func setRecord(ctx context.Context, n Cluster, typed, value string) error {
 	var isPublic bool
 	n.View(func(s *ipam.State) {
 		isPublic = zone.IsPublic(s, typed)
-		if isPublic && records[0].Target != "" {
+		// A record that points to itself exempts its name from a wildcard.
+		if isPublic && records[0].Target != "" && records[0].Value() != name {
 			override.Value = zone.QualifyTarget(s, records[0].Value())
 		}
 	})

@@ -170,3 +170,19 @@ func TestOverrideDiagnosis(t *testing.T) {
 		}
 	}
 }
+
+// A record of an earlier release overrides nothing, so its name as a target would resolve to the public address.
+func TestOverrideToPlainRecord(t *testing.T) {
+	t.Parallel()
+	const nas = "nas.example.com"
+	for name, want := range map[string]string{"photos.example.com": nas + ".stellar.internal", nas: nas} {
+		c := newTestCluster(t)
+		c.must(ipam.Set{Key: ipam.SettingName + nas, Value: "192.168.1.50"})
+		if err := c.set(name, nas); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.state.Setting(ipam.SettingName + name); got != want {
+			t.Errorf("%s leads to %s, want %s", name, got, want)
+		}
+	}
+}

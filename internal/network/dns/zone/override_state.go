@@ -20,11 +20,13 @@ func IsPublic(s *ipam.State, typed string) bool {
 //
 // A name without a network means the one network in which a running container has that name. Among several such networks,
 // only those count that WireGuard clients reach. If that selects no single network, the name is returned unchanged, as is
-// a name outside the cluster and the name of another record.
+// a name outside the cluster and the short name of another record. A record that is no override exists only under the
+// cluster's domain, so its name gets that domain even if it looks like a public name.
 func QualifyTarget(s *ipam.State, typed string) string {
 	name := canonicalName(typed)
 	short := strings.TrimSuffix(name, ".")
-	if InZone(name) || IsPublic(s, name) {
+	isPlainRecord := s.Setting(ipam.SettingName+short) != "" && !s.Overrides(short)
+	if InZone(name) || IsPublic(s, name) && !isPlainRecord {
 		return typed
 	}
 	if strings.Contains(short, ".") {
