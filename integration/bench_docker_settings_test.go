@@ -16,11 +16,11 @@ type hostSetting struct {
 	rowPrefix    string
 	bridgeFilter int  // the value of br_netfilter's sysctls
 	networks     int  // the minimum number of bridge networks on each host
-	fastPath     bool // whether the fast path is measured too
+	allSetups    bool // whether the fast path and the tunnel are measured too
 }
 
 var (
-	withBridgeFilter    = hostSetting{name: "filtered", bridgeFilter: 1, fastPath: true}
+	withBridgeFilter    = hostSetting{name: "filtered", bridgeFilter: 1, allSetups: true}
 	withoutBridgeFilter = hostSetting{name: "unfiltered", rowPrefix: "without br_netfilter, "}
 	// withManyNetworks must be applied last, because its networks are never removed.
 	withManyNetworks = hostSetting{name: "crowded", rowPrefix: "30 networks, ", bridgeFilter: 1, networks: 30}
@@ -37,9 +37,9 @@ done
 
 // apply configures all machines that are measured under the setting.
 func (s hostSetting) apply(b *testing.B, m dockerMachines) {
-	beds := slices.Concat(m.stellar[:], m.swarm[:], []*dockerBed{m.plain})
-	if s.fastPath {
-		beds = append(beds, m.fast[:]...)
+	beds := slices.Concat(m.stellar[:], m.swarm[:], []*dockerBed{m.plain, m.twin})
+	if s.allSetups {
+		beds = slices.Concat(beds, m.fast[:], m.encrypted[:], m.wireGuard[:])
 	}
 	each(b, "configure hosts", len(beds), func(i int) error {
 		if err := beds[i].daemon.fillNetworks(s.networks); err != nil {

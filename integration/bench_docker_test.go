@@ -16,8 +16,12 @@ import (
 // dockerMachines are the machines of one version of Docker. They share one unlimited link, so that the CPU is the limit.
 type dockerMachines struct {
 	stellar, fast [2]*dockerBed // two clusters: without and with the fast path
+	encrypted     [2]*dockerBed // a cluster that always uses the tunnel
 	swarm         [2]*dockerBed // without an agent
+	wireGuard     [2]*dockerBed // without an agent
 	plain         *dockerBed    // without an agent
+	twin          *dockerBed    // without an agent, but with as many networks and containers as stellar[0]
+	device        guest         // a host without Docker and without rules
 }
 
 // dockerVersions lists the measured versions of Docker, each with the host settings under which its traffic is measured.
@@ -29,7 +33,8 @@ var dockerVersions = []struct {
 	{"Docker 28", newDocker, []hostSetting{withBridgeFilter, withoutBridgeFilter}},
 }
 
-// benchDocker compares Docker's containers in a network of Stellar with those on Swarm's overlay and on a plain bridge.
+// benchDocker compares Docker's containers on Stellar's machines with those on Swarm's overlay, behind a bare WireGuard
+// tunnel, and on a plain bridge.
 func benchDocker(b *testing.B, t *table) {
 	for _, version := range dockerVersions {
 		// Each version has a benchmark of its own, whose machines end before the next starts.
@@ -88,7 +93,16 @@ func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
 		second.machine.joinAt(first.machine, address)
 		return [2]*dockerBed{first, second}
 	}
-	return dockerMachines{stellar: cluster(""), fast: cluster(fastPathConfig), swarm: [2]*dockerBed{add(""), add("")}, plain: add("")}
+	return dockerMachines{
+		stellar:   cluster(""),
+		fast:      cluster(fastPathConfig),
+		encrypted: cluster(""),
+		swarm:     [2]*dockerBed{add(""), add("")},
+		wireGuard: [2]*dockerBed{add(""), add("")},
+		plain:     add(""),
+		twin:      add(""),
+		device:    guest{site.newDevice(100), netip.MustParseAddr(site.prefix + ".100")},
+	}
 }
 
 // dockerLookups measures how long a container waits for the address of another on its bridge, with a new socket for each query as in libc.

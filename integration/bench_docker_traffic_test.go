@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -20,6 +21,12 @@ const (
 	sideUnrelated   = "containers outside Stellar"
 	sideSwarm       = "Swarm's overlay"
 	sidePlainDocker = "a plain bridge"
+	sideTunnel      = "a connected network through the tunnel"
+	sideWireGuard   = "bare WireGuard"
+	sidePublished   = "a published port outside Stellar"
+	sidePlainPort   = "a published port without Stellar"
+	sideEgress      = "egress outside Stellar"
+	sidePlainEgress = "egress without Stellar"
 )
 
 // dockerRounds is the number of rounds per measurement. It is higher than the usual flowRounds because the README
@@ -30,39 +37,64 @@ const dockerRounds = 31
 // the fast path also have a connected network, and the first of them has a network that Stellar does not touch.
 const meshNetwork, connectedNetwork, unrelatedNetwork = "mesh", "connected", "unrelated"
 
-// dockerSides holds the setups whose traffic is compared. Both arrays are indexed like paths.
-type dockerSides struct {
-	ordinary [2][]side // on Stellar's machines without the fast path
-	fast     side
-	baseline [2]side // on machines without Stellar
+// sideGroup is a group of setups that are measured in turns, on one path.
+type sideGroup struct {
+	path     int // an index of paths
+	compared []side
+	baseline side // on machines without Stellar, so that Stellar's rules cannot slow it down
 }
 
-// startSides starts the containers of all setups. The baseline is a plain bridge within one machine, and Swarm's overlay
-// between two machines. The baselines run on separate machines, so that Stellar's rules cannot slow them down.
+// dockerSides holds the setups whose traffic is compared.
+type dockerSides struct {
+	within, between   sideGroup // containers of one machine, and of two machines
+	published, egress sideGroup // a container outside Stellar's networks, and a device on the link
+	tunnel            sideGroup
+	fast              side // joins within and between
+}
+
+// startSides starts the containers of all setups.
 func (m dockerMachines) startSides(b *testing.B) dockerSides {
 	managed := side{sideStellar, stellarMesh(b, m.stellar)}
+	unrelated := side{sideUnrelated, plainBridge(b, m.stellar[0], unrelatedNetwork, "unrelated-")}
+	connected := side{sideConnected, connectedBridges(b, m.stellar)}
+	plain := side{sidePlainDocker, plainBridge(b, m.plain, meshNetwork, "")}
+	published, egress := publishedPort(b, m.stellar[0], unrelatedNetwork, m.device)
+	startTwinNetworks(b, m.twin)
+	plainPort, plainEgress := publishedPort(b, m.twin, unrelatedNetwork, m.device)
 	return dockerSides{
-		ordinary: [2][]side{
-			{managed, {sideUnrelated, plainBridge(b, m.stellar[0], unrelatedNetwork, "unrelated-")}},
-			{managed, {sideConnected, connectedBridges(b, m.stellar)}},
-		},
-		fast:     side{sideStellarFast, stellarMesh(b, m.fast)},
-		baseline: [2]side{{sidePlainDocker, plainBridge(b, m.plain, meshNetwork, "")}, {sideSwarm, swarmOverlay(b, m.swarm)}},
+		within:    sideGroup{0, []side{managed, unrelated}, plain},
+		between:   sideGroup{1, []side{managed, connected}, side{sideSwarm, swarmOverlay(b, m.swarm)}},
+		published: sideGroup{1, []side{{sidePublished, published}}, side{sidePlainPort, plainPort}},
+		egress:    sideGroup{1, []side{{sideEgress, egress}}, side{sidePlainEgress, plainEgress}},
+		tunnel:    sideGroup{1, []side{{sideTunnel, connectedByTunnel(b, m.encrypted)}}, side{sideWireGuard, bareWireGuard(b, m.wireGuard)}},
+		fast:      side{sideStellarFast, stellarMesh(b, m.fast)},
 	}
 }
 
-// measure adds the rows of all four measures on both paths. The caller must have applied the setting.
+// measure adds the rows of all groups. The caller must have applied the setting.
 func (s dockerSides) measure(b *testing.B, t *table, setting hostSetting) {
-	for path, baseline := range s.baseline {
-		compared := slices.Clone(s.ordinary[path])
-		if setting.fastPath {
-			compared = append(compared, s.fast)
-		}
-		for _, measure := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
-			results := measureSides(b, t, setting.rowPrefix, dockerRounds, measure, path, append(compared, baseline))
-			for _, own := range compared {
-				results.ratio(own.name, baseline.name)
-			}
+	groups := []sideGroup{s.within, s.between, s.published, s.egress}
+	if setting.allSetups {
+		groups = []sideGroup{s.within.with(s.fast), s.between.with(s.fast), s.published, s.egress, s.tunnel}
+	}
+	for _, group := range groups {
+		group.measure(b, t, setting.rowPrefix)
+	}
+}
+
+// with returns a copy of the group that also compares another setup.
+func (g sideGroup) with(another side) sideGroup {
+	g.compared = append(slices.Clone(g.compared), another)
+	return g
+}
+
+// measure adds the rows of all four measures.
+func (g sideGroup) measure(b *testing.B, t *table, rowPrefix string) {
+	sides := g.with(g.baseline).compared
+	for _, measure := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
+		results := measureSides(b, t, rowPrefix, dockerRounds, measure, g.path, sides)
+		for _, own := range g.compared {
+			results.ratio(own.name, g.baseline.name)
 		}
 	}
 }
@@ -106,6 +138,30 @@ func plainBridge(b *testing.B, bed *dockerBed, network, prefix string) paths {
 	return paths{0: bed.startGuest(b, network, prefix+"client").to(bed.startGuest(b, network, prefix+"near"))}
 }
 
+// startTwinNetworks gives a machine without Stellar the Docker networks and containers that the first of Stellar's
+// machines has. Docker's own rules grow with both, and a routed packet passes most of those rules.
+func startTwinNetworks(b *testing.B, bed *dockerBed) {
+	plainBridge(b, bed, meshNetwork, "")
+	plainBridge(b, bed, unrelatedNetwork, "unrelated-")
+	bed.docker("network", "create", connectedNetwork)
+	bed.startGuest(b, connectedNetwork, "connected-client")
+}
+
+// publishedPort starts a container that publishes the measured port in an existing network. It returns the pair for a
+// device's calls to that port, and the pair for the container's calls to the device.
+func publishedPort(b *testing.B, bed *dockerBed, network string, device guest) (published, egress paths) {
+	port := fmt.Sprintf("%d:%[1]d", flowPort)
+	container := bed.startGuest(b, network, "published", "-p", port+"/tcp", "-p", port+"/udp")
+	return paths{1: flow{device.ns, container.ns, bed.uplinkAddress()}}, paths{1: container.to(device)}
+}
+
+// uplinkAddress returns the machine's IPv4 address on its link.
+func (b *dockerBed) uplinkAddress() netip.Addr {
+	b.t.Helper()
+	fields := strings.Fields(b.host.Run(b.t, "ip", "-4", "-brief", "address", "show", "dev", "eth0"))
+	return netip.MustParsePrefix(fields[len(fields)-1]).Addr()
+}
+
 // swarmOverlay joins two machines into a Swarm with an attachable overlay network. It starts a client on one machine
 // and a server on the other, and returns them as the pair to measure across machines.
 func swarmOverlay(b *testing.B, beds [2]*dockerBed) paths {
@@ -129,9 +185,9 @@ func (b *dockerBed) awaitPing(name string, addr netip.Addr) {
 }
 
 // startGuest starts a container in a Docker network, and returns its namespace and the address that Docker has given it.
-func (b *dockerBed) startGuest(t *testing.B, network, name string) guest {
+func (b *dockerBed) startGuest(t *testing.B, network, name string, flags ...string) guest {
 	t.Helper()
-	b.docker("run", "-d", "--name", name, "--network", network, testx.BusyboxName, "sleep", "infinity")
+	b.docker(slices.Concat([]string{"run", "-d", "--name", name, "--network", network}, flags, []string{testx.BusyboxName, "sleep", "infinity"})...)
 	ns, err := os.Open(fmt.Sprintf("/proc/%s/ns/net", b.docker("inspect", "-f", "{{.State.Pid}}", name)))
 	if err != nil {
 		t.Fatal(err)

@@ -65,8 +65,22 @@ type flowSample struct {
 
 func (s *flowSample) running() bool { return time.Now().Before(s.end) }
 
-// measure returns one sample.
+// measure returns one sample. It repeats a sample in which nothing has arrived, because a WireGuard device in user
+// space can stall for longer than flowTime.
 func (f flow) measure(b *testing.B, m flowMeasure) float64 {
+	b.Helper()
+	const attempts = 5
+	for range attempts {
+		if rate := f.rate(b, m); rate > 0 {
+			return m.figure(rate)
+		}
+	}
+	b.Fatalf("%s to %s: nothing has arrived in %d samples", m.name, f.addr, attempts)
+	return 0
+}
+
+// rate returns what the server has counted per second, during one sample.
+func (f flow) rate(b *testing.B, m flowMeasure) float64 {
 	b.Helper()
 	s := &flowSample{family: unix.AF_INET6, server: &unix.SockaddrInet6{Addr: f.addr.As16(), Port: flowPort}}
 	var local unix.Sockaddr = &unix.SockaddrInet6{Port: flowPort}
@@ -90,10 +104,10 @@ func (f flow) measure(b *testing.B, m flowMeasure) float64 {
 		return m.client(s)
 	})
 	s.done.Store(true)
-	if err := errors.Join(err, <-served, unix.Close(fd)); err != nil || s.count == 0 {
+	if err := errors.Join(err, <-served, unix.Close(fd)); err != nil {
 		b.Fatalf("%s to %s: counted %d: %v", m.name, f.addr, s.count, err)
 	}
-	return m.figure(float64(s.count) / took.Seconds())
+	return float64(s.count) / took.Seconds()
 }
 
 // onCore runs fn in a namespace, on a thread that is bound to the n-th of the process's cores.
