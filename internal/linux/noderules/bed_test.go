@@ -1,6 +1,7 @@
 package noderules
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -141,4 +142,14 @@ func (r router) passed(t *testing.T, packets []packet) map[packet]string {
 	}
 	r.Run(t, "nft", "flush set inet observer seen")
 	return marks
+}
+
+// reportDifferences compares two results of router.passed.
+func reportDifferences(t *testing.T, packets []packet, got, want map[packet]string) {
+	t.Helper()
+	for _, p := range packets {
+		if got[p] != want[p] {
+			t.Errorf("%+v: got %s, want %s", p, cmp.Or(got[p], "dropped"), cmp.Or(want[p], "dropped"))
+		}
+	}
 }

@@ -105,12 +105,13 @@ func (b *builder) forwardedPackets() {
 func (b *builder) hostPackets() {
 	b.ip.filter(layout.Input, rules.Input, beforeConntrack,
 		b.protectHostFromExitClients(),
-		b.answerProbes(),
-		b.protectDockerGateways(),
-		b.protectDNSSocket(),
-		b.limitInternalDNSToHost(),
-		b.protectHostFromNetworks(),
-		b.protectHost()) // This check ends the chain.
+		b.guardServiceChecks( // A check in this list sees only the addresses and ports that the guards name.
+			b.answerProbes(),
+			b.protectDockerGateways(),
+			b.protectDNSSocket(),
+			b.limitInternalDNSToHost(),
+			b.protectHostFromNetworks(),
+			b.protectHost())) // This check ends the chain.
 	b.ip.filter(layout.InputLast, rules.Input, afterFilters,
 		b.restoreLoopbackReplies(),
 		b.redirectDNSQueries())

@@ -86,11 +86,13 @@ func (ipt Iptables) Exception(n Node) Exception {
 	for _, bridge := range n.unmanagedDeliveryBridges() {
 		acceptMarked(bridge, forwardedMark)
 	}
-	var first []string
+	first := n.returnUnrelated(supernet(n.clusterPrefixes()...))
 	for _, transit := range n.Forwards.Spec.Remotes() {
 		first = append(first, "-d "+single(transit).String()+" -j ACCEPT", "-s "+single(transit).String()+" -j ACCEPT")
 	}
-	if ipt.DockerPresent { // With br_netfilter, the traffic inside Docker's other networks would pass all the following rules.
+	// With a network outside the cluster's range, the first rule may take Docker's addresses for the cluster's. With
+	// br_netfilter, the traffic inside Docker's other networks would then pass all the following rules.
+	if ipt.DockerPresent && len(n.outsideRange()) > 0 {
 		for _, link := range []string{DockerBridgePrefix + "+", DockerDefaultBridge} {
 			first = append(first, fmt.Sprintf("! -s %s ! -d %[1]s -i %s -o %[2]s -j RETURN", n.Range, link))
 		}
@@ -119,7 +121,22 @@ func (ipt Iptables) IPv6Exception(n Node, prefix ula.Prefix) Exception {
 	for i, s := range selectors {
 		selectors[i].addrs = prefix.Subnet(s.addrs)
 	}
-	return ipt.acceptContainers(selectors, n.Tunnel, prefix.Subnet(n.Subnet))
+	e := ipt.acceptContainers(selectors, n.Tunnel, prefix.Subnet(n.Subnet))
+	e.Forward = append(n.returnUnrelated(prefix.Subnet(anyAddress)), e.Forward...)
+	return e
+}
+
+// returnUnrelated returns the rule with which a packet without a cluster address leaves the chain at once. cluster must
+// contain all of the cluster's addresses. The rule spares Stellar's bridge, whose packets are accepted by interface alone.
+func (n Node) returnUnrelated(cluster netip.Prefix) []string {
+	if cluster.Bits() <= 0 {
+		return nil
+	}
+	match := fmt.Sprintf("! -s %s ! -d %[1]s", cluster)
+	if !n.routed() {
+		match += fmt.Sprintf(" ! -i %s ! -o %[1]s", n.Bridge)
+	}
+	return []string{match + " -j RETURN"}
 }
 
 // selectors returns selectors that match the containers on routed links and on Stellar's bridge.

@@ -1,6 +1,8 @@
 package noderules
 
 import (
+	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -16,6 +18,9 @@ const (
 	// maxComparisons is the maximum number of prefixes to compare one by one. With more prefixes, a set lookup is
 	// faster.
 	maxComparisons = 8
+
+	// bridgeChainMap maps the network of each managed bridge to the chain with that bridge's shortcuts.
+	bridgeChainMap = "bridge-chains"
 )
 
 // acceptUnrelated returns a rule that accepts packets early if they involve none of Stellar's addresses or interfaces.
@@ -44,9 +49,6 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 	if !b.shortcuts {
 		return nil
 	}
-	for _, bridge := range b.bridges {
-		list = append(list, b.acceptOnBridge(bridge))
-	}
 	sent, received := fromContainers(), slices.Concat(toContainers(), b.fromMember())
 	if len(b.bridges) > 0 {
 		sent = slices.Concat(sent, rules.ForIPv4(outLacksManagedPrefix()))
@@ -59,6 +61,7 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 			rule(shortcutPrefix+"sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
 			rule(shortcutPrefix+"received "+m.comment, m.comparison, received, m.search, rules.Accept()))
 	}
+	list = append(list, b.acceptOnBridges()...)
 	// Unlike named networks, the default network contains addresses of other nodes' agents. So outgoing packets must
 	// still pass the chain that protects those agents.
 	return append(list,
@@ -71,7 +74,7 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 // networks.
 func (b *builder) localNetworkMatches() (matches []networkMatch) {
 	var local []netip.Prefix
-	bridged := b.bridgeNetworks() // acceptOnBridge covers the usual packets of these networks.
+	bridged := b.bridgeNetworks() // acceptOnBridges covers the usual packets of these networks.
 	for _, w := range b.Networks.Named {
 		if w.Subnet.IsValid() && !slices.Contains(bridged, w.Prefix) {
 			local = append(local, w.Prefix)
@@ -86,16 +89,37 @@ func (b *builder) localNetworkMatches() (matches []networkMatch) {
 	return matches
 }
 
-// acceptOnBridge returns the shortcut for a managed bridge. The rule accepts a packet if both its source and its
-// destination are in the bridge's Stellar network.
+// acceptOnBridges returns the shortcuts for the managed bridges. A packet inside a bridge's Stellar network finds that
+// bridge's chain in a verdict map, so the number of rules depends only on the number of different prefix lengths.
+func (b *builder) acceptOnBridges() (list []rules.Rule) {
+	if len(b.bridges) == 0 {
+		return nil
+	}
+	chains := b.ip.set(rules.Set{Name: bridgeChainMap, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}, Value: []rules.Type{rules.ChainName}})
+	byLength := map[int][]netip.Prefix{}
+	for _, bridge := range b.bridges {
+		p := bridge.Prefixes[0]
+		chains[prefixKey(p)] = b.insideBridgeChain(bridge)
+		byLength[p.Bits()] = append(byLength[p.Bits()], p)
+	}
+	for _, bits := range slices.Sorted(maps.Keys(byLength)) {
+		comment := fmt.Sprintf("%scheck packets inside a managed network of size /%d", shortcutPrefix, bits)
+		toChain := rules.JumpByMap(bridgeChainMap, rules.Source.First(bits), rules.Destination.Last(bits))
+		list = append(list, rule(comment, inside(supernet(byLength[bits]...)), toChain))
+	}
+	return list
+}
+
+// insideBridgeChain declares the chain for the packets whose source and destination are in a managed bridge's Stellar
+// network, and returns its name.
 //
 // That network extends beyond the bridge, for example to other nodes, so the host routes some of these packets. The
-// rule sets approvedMark on them, because they skip checkDockerBridges, which normally sets it.
-func (b *builder) acceptOnBridge(bridge DockerBridge) rules.Rule {
+// chain sets approvedMark on them, because they skip checkDockerBridges, which normally sets it.
+func (b *builder) insideBridgeChain(bridge DockerBridge) string {
 	fromBridge := slices.Concat(rules.Source.Within(bridge.Pool), in(bridge.Name))
 	toBridge := slices.Concat(rules.Destination.Within(bridge.Pool), out(bridge.Name))
-	return rule(shortcutPrefix+"inside the network of "+bridge.Name, inside(bridge.Prefixes[0]), b.ip.jumpIPv4("inside-"+bridge.Name,
+	return b.ip.ipv4Chain("inside-"+bridge.Name,
 		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.isBridgeOrUplink(rules.OutName), approve(), rules.Accept()),
 		rule("received", rules.Source.Outside(bridge.Pool), toBridge, inLacksManagedPrefix(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
-		rule("bridged", fromBridge, toBridge, rules.Accept())))
+		rule("bridged", fromBridge, toBridge, rules.Accept()))
 }

@@ -127,3 +127,39 @@ func compareVerdicts(t *testing.T, n Node, packets []packet) {
 		}
 	}
 }
+
+// withBridges returns mixedHost with further managed bridges. It also returns mixedLinks with those bridges, and a packet
+// inside each.
+func withBridges(count int) (n Node, links []link, packets []packet) {
+	n, links = mixedHost(), slices.Clone(mixedLinks)
+	addNetworks(&n, count)
+	for i, w := range n.Networks.Named[:count] {
+		name, pool := fmt.Sprint("br-stmore", i), netip.PrefixFrom(w.Subnet.Addr(), 25)
+		from, to := fmt.Sprintf("10.222.%d.2", 4*i), fmt.Sprintf("10.222.%d.3", 4*i)
+		n.Docker.Bridges = append(n.Docker.Bridges, DockerBridge{Name: name, Pool: pool, Prefixes: w.Prefixes})
+		links = append(links, link{name, false, []string{from, to}})
+		packets = append(packets, packet{in: name, from: from, to: to, port: 80})
+	}
+	return n, links, packets
+}
+
+// TestBridgesShareShortcut checks that further managed bridges add no rule to the chain "forward", and that each
+// bridge's packets still take the shortcut.
+func TestBridgesShareShortcut(t *testing.T) {
+	t.Parallel()
+	one, _, _ := withBridges(1)
+	many, links, packets := withBridges(20)
+	r := newRouter(t, links)
+	countRules := func() int { return strings.Count(r.Run(t, "nft", "list chain ip stellar forward"), " comment ") }
+	w := startWriter(t, r.NetNS, one)
+	before := countRules()
+	mustUpdate(t, w, func(n *Node) { *n = many })
+	if after := countRules(); after != before {
+		t.Errorf("the chain has %d rules with 20 further bridges, and %d with one", after, before)
+	}
+	r.Run(t, "nft", "insert rule ip stellar docker drop")
+	r.send(t, packets)
+	if passed := r.passed(t, packets); len(passed) != len(packets) {
+		t.Errorf("only these packets have taken a shortcut: %v", passed)
+	}
+}

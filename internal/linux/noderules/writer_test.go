@@ -35,7 +35,10 @@ func TestUpdateInPlace(t *testing.T) {
 	ns := testx.NewNetNS(t)
 	w := startWriter(t, ns, member())
 	tables := handles(t, ns, "table")
-	for _, next := range []Node{dockerHost(), listener(), containerdHost(), dockerHost(), relay(), listener(), member()} {
+	moreBridges, _, _ := withBridges(2)
+	otherBridge := dockerHost()
+	otherBridge.Docker.Bridges[0].Name = "br-stother"
+	for _, next := range []Node{dockerHost(), moreBridges, otherBridge, listener(), containerdHost(), dockerHost(), relay(), listener(), member()} {
 		next.ClusterIPv6 = false
 		mustUpdate(t, w, func(n *Node) { *n = next })
 		fresh := testx.NewNetNS(t)
@@ -129,6 +132,8 @@ func TestRepair(t *testing.T) {
 		"add element ip stellar members { 203.0.113.0/24 }",
 		// An interrupted update leaves a rule that uses a set's temporary copy.
 		"add set ip stellar members-next { type ipv4_addr; flags interval; }; add rule ip stellar allow-from ip saddr @members-next return; flush set ip stellar members",
+		"flush map ip stellar bridge-chains",
+		"flush map ip stellar bridge-chains; add element ip stellar bridge-chains { 10.223.0.0 . 10.223.63.255 : accept }",
 		"add chain ip stellar extra { type filter hook input priority 0; }",
 		"add table ip stellar-networks; add table inet stellar",
 	} {

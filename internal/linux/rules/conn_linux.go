@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
@@ -114,18 +115,18 @@ func (k *Keeper) generation() (generation uint32, err error) {
 // unix.ENOENT; adding an existing element is no error.
 type setChange struct {
 	family Family
-	set    string
+	set    Set
 	remove []string
 	add    map[string]string
 }
 
 // changeBetween returns the change that turns the elements of a set from have into want.
-func changeBetween(family Family, set string, have, want map[string]string) setChange {
+func changeBetween(family Family, set Set, have, want map[string]string) setChange {
 	return setChange{family, set, slices.Collect(maps.Keys(lacking(want, have))), lacking(have, want)}
 }
 
 func (change setChange) queue(c *nftables.Conn, table string) error {
-	set := &nftables.Set{Table: &nftables.Table{Name: table, Family: change.family}, Name: change.set}
+	set := &nftables.Set{Table: &nftables.Table{Name: table, Family: change.family}, Name: change.set.Name}
 	var keys []nftables.SetElement
 	for _, key := range change.remove {
 		keys = append(keys, nftables.SetElement{Key: []byte(key)})
@@ -135,8 +136,17 @@ func (change setChange) queue(c *nftables.Conn, table string) error {
 			return err
 		}
 	}
-	for part := range slices.Chunk(setElements(change.add), elementsPerMessage) {
+	for part := range slices.Chunk(change.set.kernelElements(change.add), elementsPerMessage) {
 		if err := c.SetAddElements(set, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func queueChanges(c *nftables.Conn, table string, changes []setChange) error {
+	for _, change := range changes {
+		if err := change.queue(c, table); err != nil {
 			return err
 		}
 	}
@@ -149,10 +159,8 @@ func (s *Section) commit(changes []setChange) error {
 		return nil
 	}
 	err := s.keeper.exchange(func(c *lastingConn) error {
-		for _, change := range changes {
-			if err := change.queue(c.Conn, s.name); err != nil {
-				return err
-			}
+		if err := queueChanges(c.Conn, s.name, changes); err != nil {
+			return err
 		}
 		return distinct(c.Flush())
 	})
@@ -163,9 +171,14 @@ func (s *Section) commit(changes []setChange) error {
 	return nil
 }
 
-func setElements(elements map[string]string) (list []nftables.SetElement) {
+// kernelElements encodes elements of a set without Ranges.
+func (s Set) kernelElements(elements map[string]string) (list []nftables.SetElement) {
 	for key, value := range elements {
-		list = append(list, nftables.SetElement{Key: []byte(key), Val: []byte(value)})
+		e := nftables.SetElement{Key: []byte(key), Val: []byte(value)}
+		if s.holdsChains() {
+			e.Val, e.VerdictData = nil, &expr.Verdict{Kind: expr.VerdictJump, Chain: value}
+		}
+		list = append(list, e)
 	}
 	return list
 }

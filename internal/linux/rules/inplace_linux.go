@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -89,6 +90,9 @@ type setID struct {
 
 // definitionOf describes everything about a set that the kernel cannot change without recreating the set.
 func definitionOf(set *nftables.Set) string {
+	if isVerdictMap(set) {
+		return verdictMapDefinition
+	}
 	return fmt.Sprint(set.KeyType.Name, set.KeyType.Bytes, set.IsMap, set.DataType.Bytes, set.Interval, set.HasTimeout)
 }
 
@@ -115,7 +119,8 @@ func (st *state) hasActiveTable(t *nftables.Table) bool {
 }
 
 // queueUpdate queues the messages that turn the existing table t into want. The kernel deletes only sets and
-// chains that no rule uses, so the outdated rules go first and the new rules come last.
+// chains that nothing uses, so the outdated rules go first and the new rules come last. Elements of verdict maps use
+// chains too, so they are removed before any chain is deleted, and added after the new chains.
 func (b *baseline) queueUpdate(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) error {
 	keptSets, newSets, staleSets := b.planSets(want, elements)
 	newChains, staleChains := b.planChains(t, want)
@@ -130,39 +135,55 @@ func (b *baseline) queueUpdate(c *nftables.Conn, t *nftables.Table, want Table, 
 			}
 		}
 	}
+	removals, additions := b.planElements(t.Family, keptSets, staleSets, elements)
+	if err := queueChanges(c, t.Name, removals); err != nil {
+		return err
+	}
 	for _, name := range staleChains {
 		c.DelChain(&nftables.Chain{Table: t, Name: name})
 	}
 	for _, name := range staleSets {
 		c.DelSet(&nftables.Set{Table: t, Name: name})
 	}
-	for _, name := range keptSets {
-		if err := changeBetween(t.Family, name, b.elements[name], elements[name]).queue(c, t.Name); err != nil {
-			return err
-		}
-	}
-	if err := addSets(c, t, newSets, elements); err != nil {
+	addChains(c, t, newChains)
+	if err := errors.Join(queueChanges(c, t.Name, additions), addSets(c, t, newSets, elements)); err != nil {
 		return err
 	}
-	addChains(c, t, newChains)
 	addRules(c, t, rewritten)
 	return nil
 }
 
+// planElements returns the elements to remove and to add. It also empties the stale verdict maps, because older kernels
+// release the chains of a deleted map only after the transaction.
+func (b *baseline) planElements(family Family, kept []Set, stale []string, want Elements) (removals, additions []setChange) {
+	for _, set := range kept {
+		change := changeBetween(family, set, b.elements[set.Name], want[set.Name])
+		removals = append(removals, setChange{family: family, set: set, remove: change.remove})
+		additions = append(additions, setChange{family: family, set: set, add: change.add})
+	}
+	for _, name := range stale {
+		if b.sets[setID{family, name}] == verdictMapDefinition {
+			removals = append(removals, changeBetween(family, Set{Name: name}, b.elements[name], nil))
+		}
+	}
+	return removals, additions
+}
+
 // planSets returns the sets to keep, to create and to delete. An interval set is recreated when its
 // elements change; see Section.sameRanges.
-func (b *baseline) planSets(want Table, elements Elements) (kept []string, added []Set, stale []string) {
+func (b *baseline) planSets(want Table, elements Elements) (kept, added []Set, stale []string) {
 	for _, set := range want.Sets {
 		sameDefinition := b.sets[setID{want.Family, set.Name}] == definitionOf(set.forKernel())
 		rangesChanged := set.Ranges && !maps.Equal(b.elements[set.Name], elements[set.Name])
 		if sameDefinition && !rangesChanged {
-			kept = append(kept, set.Name)
+			kept = append(kept, set)
 		} else {
 			added = append(added, set)
 		}
 	}
 	for id := range b.sets {
-		if id.family == want.Family && !slices.Contains(kept, id.name) {
+		isKept := slices.ContainsFunc(kept, func(set Set) bool { return set.Name == id.name })
+		if id.family == want.Family && !isKept {
 			stale = append(stale, id.name)
 		}
 	}

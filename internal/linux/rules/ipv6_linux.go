@@ -35,8 +35,8 @@ func (s *Section) draft(source []Table, elements Elements, prefix ula.Prefix) (d
 // The second result reports whether the section declares the set. The IPv6 counterpart of a PerFamily set counts as
 // declared even while IPv6 is off.
 func (s *Section) changes(name string, remove []string, add map[string]string) (changes []setChange, known bool) {
-	if _, family, found := findSet(s.tables, name); found {
-		changes = append(changes, setChange{family, name, remove, add})
+	if set, family, found := findSet(s.tables, name); found {
+		changes = append(changes, setChange{family, set, remove, add})
 	}
 	for _, t := range s.source {
 		for _, set := range t.Sets {
@@ -45,7 +45,7 @@ func (s *Section) changes(name string, remove []string, add map[string]string) (
 				continue
 			}
 			if family, ok := derived(set, s.source, s.tables); ok {
-				c := setChange{family, IPv6Set(name), nil, set.mapElements(add, s.keeper.ipv6.prefix)}
+				c := setChange{family, Set{Name: IPv6Set(name)}, nil, set.mapElements(add, s.keeper.ipv6.prefix)}
 				for _, key := range remove {
 					c.remove = append(c.remove, set.mapKey(key, s.keeper.ipv6.prefix))
 				}

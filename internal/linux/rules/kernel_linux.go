@@ -164,6 +164,9 @@ func (st *state) readSets(c *nftables.Conn, t *nftables.Table) error {
 		elements := make(map[string]string, len(list))
 		for _, e := range list {
 			elements[string(e.Key)] = string(e.Val)
+			if isVerdictMap(set) {
+				elements[string(e.Key)] = jumpTarget(e)
+			}
 		}
 		st.elements[set.Name] = elements
 	}
@@ -289,10 +292,10 @@ func sectionNames(drafts []draft) string {
 }
 
 func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) error {
+	addChains(c, t, want.Chains) // An element of a verdict map needs its chain.
 	if err := addSets(c, t, want.Sets, elements); err != nil {
 		return err
 	}
-	addChains(c, t, want.Chains)
 	addRules(c, t, want.Chains) // a rule may lead to any chain
 	return nil
 }
@@ -321,7 +324,7 @@ func addSets(c *nftables.Conn, t *nftables.Table, sets []Set, elements Elements)
 		if err := c.AddSet(set, nil); err != nil {
 			return fmt.Errorf("write set %s: %w", w.Name, err)
 		}
-		list := setElements(elements[w.Name])
+		list := w.kernelElements(elements[w.Name])
 		if w.Ranges {
 			list = bounds(w, elements[w.Name])
 		}

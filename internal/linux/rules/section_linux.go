@@ -89,10 +89,10 @@ func (s *Section) Change(set string, remove []string, add map[string]string) err
 		return ErrNotWritten
 	}
 	for _, c := range changes {
-		elements := s.left.elements[c.set]
+		elements := s.left.elements[c.set.Name]
 		if elements == nil {
 			elements = make(map[string]string)
-			s.left.elements[c.set] = elements
+			s.left.elements[c.set.Name] = elements
 		}
 		for _, key := range c.remove {
 			delete(elements, key)
@@ -315,7 +315,7 @@ func (k *Keeper) write(ipv6 ipv6State, drafts ...draft) error {
 func (s *Section) difference(have, want Elements) (changes []setChange) {
 	for _, t := range s.tables {
 		for _, set := range t.Sets {
-			if c := changeBetween(t.Family, set.Name, have[set.Name], want[set.Name]); len(c.remove)+len(c.add) > 0 {
+			if c := changeBetween(t.Family, set, have[set.Name], want[set.Name]); len(c.remove)+len(c.add) > 0 {
 				changes = append(changes, c)
 			}
 		}

@@ -60,6 +60,7 @@ func describeTable(c *nftables.Conn, t *nftables.Table) ([]string, error) {
 			return nil, err
 		}
 		for _, e := range elements {
+			keySizes[s.Name] = uint32(len(e.Key)) // The library loses the key's type of a verdict map.
 			if e.IntervalEnd && len(bytes.Trim(e.Key, "\x00")) == 0 {
 				continue // nft adds this marker before the first interval.
 			}
