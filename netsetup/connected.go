@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // In a connected Docker network, a container has Docker's interface with the address DOCKER, and Stellar's interface
@@ -23,7 +24,7 @@ const (
 	// These bases plus the index of Stellar's interface give two packet marks. NAT lets a socket at one of the container's
 	// addresses use the interface that has the other address. The marks route such a socket's packets through Stellar's
 	// interface, and through Docker's.
-	stellarMarkBase, dockerMarkBase = 0x91000000, 0x93000000
+	stellarMarkBase, dockerMarkBase = layout.ViaStellarMark, layout.ViaDockerMark
 
 	markRulePriority = sourceRulePriority - 1
 	// lastResortPriority comes after the kernel's own rules, so that the rule applies only if no other route exists.

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // SetOwnDNS records whether Stellar's DNS server is the one serving port 53 of the gateway. If own is false, internal
@@ -50,7 +51,7 @@ func (fs *filters) forgetUntranslatedDNS() error {
 	if err == nil {
 		defer c.Close()
 		_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, []uint16{publish.DNSPort}, func(f nlx.Flow) bool {
-			return f.Dst.Addr() == fs.cfg.Gateway && !f.HasLabel(noderules.DNSLabel)
+			return f.Dst.Addr() == fs.cfg.Gateway && !f.HasLabel(layout.DNSLabel)
 		})
 	}
 	if err != nil {

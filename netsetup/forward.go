@@ -8,20 +8,21 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 const (
 	// forwardComment marks our rules in the chains of others.
 	forwardComment = "stellar"
 	// forwardChain accepts what is forwarded from and to containers.
-	forwardChain = "STELLAR"
+	forwardChain = layout.IptablesForward
 	// localChain accepts packets to our links. forwardChain sends those from our links there, so
 	// that the number of rules is linear in the number of networks.
-	localChain = noderules.LocalChain
+	localChain = layout.IptablesLocal
 	// dnsChain accepts containers' and WireGuard clients' queries to their node's DNS server.
-	dnsChain = "STELLAR-DNS"
+	dnsChain = layout.IptablesDNS
 	// dockerChain exempts Docker's bridges in networks from Docker's rules, in the tables filter and raw.
-	dockerChain     = "STELLAR-DOCKER"
+	dockerChain     = layout.IptablesDocker
 	chainPrerouting = "PREROUTING"
 	chainForward    = "FORWARD"
 	chainHostInput  = "INPUT"

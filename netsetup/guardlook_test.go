@@ -32,10 +32,10 @@ func TestLookGuard(t *testing.T) {
 			{"the table with the set", "delete table " + set + " stellar", []string{first}, nil},
 			{"another family's", "delete table arp stellar", []string{"table arp stellar"}, nil},
 			{"rules of a chain", "flush chain arp stellar input", []string{
-				`rule "past the bridge" of chain arp stellar input`, `rule "links that are being deleted" of chain arp stellar input`}, nil},
+				`rule "drop ARP from routed containers" of chain arp stellar input`, `rule "drop packets from links that are being deleted" of chain arp stellar input`}, nil},
 			{"a chain", "flush chain arp stellar input; delete chain arp stellar input", []string{"chain arp stellar input"}, nil},
 			{"a hook", "flush chain arp stellar input; delete chain arp stellar input; add chain arp stellar input",
-				[]string{"chain arp stellar input", `rule "past the bridge" of chain arp stellar input`, `rule "links that are being deleted" of chain arp stellar input`}, nil},
+				[]string{"chain arp stellar input", `rule "drop ARP from routed containers" of chain arp stellar input`, `rule "drop packets from links that are being deleted" of chain arp stellar input`}, nil},
 			{"dormant", "add table arp stellar { flags dormant; }", []string{"table arp stellar"}, nil},
 			{"an element", "delete element " + set + " stellar endpoints " + element, nil, []*container{c}},
 			{"an element with another's address", "delete element " + set + " stellar endpoints " + element +

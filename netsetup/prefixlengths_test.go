@@ -68,7 +68,7 @@ func TestLookRulesByLength(t *testing.T) {
 	if err := b.n.BlockPlainTo([]netip.Prefix{netip.MustParsePrefix("172.16.4.0/22")}); err != nil {
 		t.Fatal(err)
 	}
-	for i, rule := range [][2]string{{layout.Forward, "by the tunnel or not at all"}, {layout.Isolation, "inside a /20"}} {
+	for i, rule := range [][2]string{{layout.Forward, "drop packets that would bypass the tunnel"}, {layout.Isolation, "inside a network of size /20"}} {
 		chain, comment := rule[0], rule[1]
 		listed := b.host.Run(t, "nft", "-a", "list", "chain", "ip", layout.Table, chain)
 		handle := regexp.MustCompile(comment + `" # (handle \d+)`).FindStringSubmatch(listed)

@@ -280,7 +280,7 @@ func TestDiscardKeepsIPv6Restriction(t *testing.T) {
 		if err := errors.Join(noderules.Discard(host.FD, previous), DiscardSavedTables(host.FD)); err != nil {
 			t.Fatal(err)
 		}
-		if listed := host.Run(t, "nft", "list ruleset ip6"); strings.Contains(listed, "forward only to containers") != want {
+		if listed := host.Run(t, "nft", "list ruleset ip6"); strings.Contains(listed, "did not forward before Stellar") != want {
 			t.Errorf("with forwarding = %d, the rules are:\n%s", forwarding, listed)
 		}
 	}

@@ -7,17 +7,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
 // Table is the name of the nftables table in a container's network namespace.
-const Table = "stellar-dns"
+const Table = layout.DNSRelayTable
 
 const (
 	aliveSet, aliveTCPSet = "alive", "alive-tcp"
 
 	// relayZone is the conntrack zone of the UDP queries that NAT sends to the relay.
-	relayZone = 147
+	relayZone = layout.RelayZone
 
 	// These are nftables chain priorities. For comparison, connection tracking runs at -200, Docker's DNAT at -100, and
 	// Docker's SNAT at 100.

@@ -18,14 +18,15 @@ import (
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 const (
 	// Label is the conntrack label of the connections that this node sends to its exit node.
-	Label = 73
+	Label = layout.ExitLabel
 	// BypassMark is the bit of the packet mark that exempts a packet from the routing rules. The marks of packages
 	// portforward and uplinks have this bit too, so the replies of forwarded ports keep their routes.
-	BypassMark = 1 << 31
+	BypassMark = layout.ExitBypassMark
 )
 
 // Spec describes the networks of one node that have an exit. The zero Spec needs no rules or routes.

@@ -5,13 +5,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // priorities of the tables of iptables at their hooks.
 var priorities = map[string]int{"raw": -300, "mangle": -150, "filter": 0, "security": 50, "nat": 100}
 
 // dockerChain accepts the packets of Docker's bridges that Stellar's nftables table has marked.
-const dockerChain = "STELLAR-DOCKER"
+const dockerChain = layout.IptablesDocker
 
 var markMatch = regexp.MustCompile(`-m mark --mark \S+ `)
 

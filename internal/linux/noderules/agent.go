@@ -33,8 +33,8 @@ func (b *builder) agentChain() string { return b.ip.chain(chainAgent, dropAgentP
 // also drop DNS queries from outside the cluster.
 func (b *builder) protectHost() []rules.Rule {
 	list := []rules.Rule{
-		rule("from this node's containers", fromContainers(), rules.Goto(b.agentChain())),
-		rule("from other nodes' containers", rules.Source.Within(b.Range), notIn("lo"), b.notNode(rules.Source), rules.Goto(b.agentChain())),
+		rule("check packets from this node's containers", fromContainers(), rules.Goto(b.agentChain())),
+		rule("check packets from other nodes' containers", rules.Source.Within(b.Range), notIn("lo"), b.notNode(rules.Source), rules.Goto(b.agentChain())),
 	}
 	if len(b.AgentPorts) > 0 {
 		list = append(list, fromMasqueradedContainers())
@@ -53,11 +53,11 @@ func (b *builder) protectHostFromNetworks() (list []rules.Rule) {
 	if !b.routed() {
 		list = dropForeignQueries(b.NamedGateway, dnsPort)
 	}
-	return append(list, rule("from containers of any network", notIn("lo"), b.inCluster(rules.Source), b.notNode(rules.Source), rules.Jump(b.agentChain())))
+	return append(list, rule("check packets from containers of any network", notIn("lo"), b.inCluster(rules.Source), b.notNode(rules.Source), rules.Jump(b.agentChain())))
 }
 
 func fromMasqueradedContainers() rules.Rule {
-	return rule("from other nodes' containers, masqueraded", rules.HasDSCP(containerDSCP), notIn("lo"), rules.Goto(chainAgent))
+	return rule("check packets that other nodes have tagged as their containers'", rules.HasDSCP(containerDSCP), notIn("lo"), rules.Goto(chainAgent))
 }
 
 // dropAgentPorts returns rules that drop TCP packets to the given addresses and ports. An unspecified address matches
@@ -68,7 +68,7 @@ func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
 		if addr := p.Addr().Unmap(); !addr.IsUnspecified() {
 			at = rules.Destination.Within(single(addr))
 		}
-		list = append(list, rule("the agent's port", toPort(unix.IPPROTO_TCP, p.Port()), at, deny()))
+		list = append(list, rule("drop containers' packets to an agent's port", toPort(unix.IPPROTO_TCP, p.Port()), at, deny()))
 	}
 	return list
 }
@@ -76,7 +76,7 @@ func dropAgentPorts(agents []netip.AddrPort) (list []rules.Rule) {
 // protectOtherAgents returns rules that keep this node's containers from connecting to the agents of other nodes.
 func (b *builder) protectOtherAgents() []rules.Rule {
 	check := rules.Jump(b.otherAgentsChain())
-	return append(oneRule("from containers", fromContainers(), check), b.unlessToManagedBridge("from Docker's bridges", b.fromManagedBridge(), check)...)
+	return append(oneRule("keep containers from other nodes' agents", fromContainers(), check), b.unlessToManagedBridge("keep managed bridges from other nodes' agents", b.fromManagedBridge(), check)...)
 }
 
 // otherAgentsChain declares a chain that blocks connections from local containers to other nodes' agents. The check
@@ -95,11 +95,11 @@ func (b *builder) otherAgentsChain() string {
 		}
 	}
 	list := []rules.Rule{
-		rule("to containers", toContainers(), rules.Return()),
-		rule("other agents' ports", rules.IsTCP(), rules.In(agentSet, rules.Destination, rules.DestPort), deny()),
+		rule("pass packets to containers", toContainers(), rules.Return()),
+		rule("drop packets to other nodes' agents", rules.IsTCP(), rules.In(agentSet, rules.Destination, rules.DestPort), deny()),
 	}
 	if !b.RewriteRefused {
-		list = append(list, rule("ports that some agent has", rules.IsTCP(), rules.In(agentPortSet, rules.DestPort), rules.SetDSCP(containerDSCP)))
+		list = append(list, rule("tag packets to an agent's port number, so that an agent's node drops them", rules.IsTCP(), rules.In(agentPortSet, rules.DestPort), rules.SetDSCP(containerDSCP)))
 	}
 	if b.ClusterIPv6 { // agentSet cannot hold these addresses, because its IPv6 counterpart is derived from its IPv4 elements.
 		list = append(list, dropAgentPorts(ipv6Among(b.Agents))...)

@@ -16,9 +16,6 @@ import (
 // This file has the table that is written into the network namespace of a container in a connected Docker network.
 
 const (
-	// viaStellarLabel is the conntrack label of the connections that use Stellar's interface, although their socket has
-	// Docker's address. viaDockerLabel is for connections that use Docker's interface, although their socket has the lease.
-	viaStellarLabel, viaDockerLabel = 76, 74
 	// These priorities let the container's own NAT rules take precedence over Stellar's.
 	afterContainerDNAT, afterContainerSNAT = usualDNAT + 1, usualSNAT + 1
 	// containerRaw is the priority of iptables' table raw, which precedes connection tracking.
@@ -74,10 +71,10 @@ func isUDP() rules.Expr { return rules.Protocol.Is(unix.IPPROTO_UDP) }
 // client has bound. The host drops packets with any other source on Stellar's interface.
 func (l ConnectedLink) sourceChain() rules.Chain {
 	// Rules are compared only by their comments. The checksum therefore ensures that the table is replaced when l changes.
-	comment := fmt.Sprintf("other local addresses (%08x)", crc32.ChecksumIEEE(fmt.Append(nil, l)))
+	comment := fmt.Sprintf("use the lease as the source on Stellar's interface (%08x)", crc32.ChecksumIEEE(fmt.Append(nil, l)))
 	list := oneRule(comment, out(l.Ifname), rules.Source.Not(l.Lease.AsSlice()...), rules.FromHost(), rules.SendAs(l.Lease))
 	if l.Docker.IsValid() {
-		list = append(list, rule("calls to neighbours", fromAddr(l.Lease), rules.HasLabel(viaDockerLabel), rules.SendAs(l.Docker.Addr())))
+		list = append(list, rule("use Docker's address as the source for neighbours", fromAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.SendAs(l.Docker.Addr())))
 	}
 	return rules.Chain{Name: "sources", Type: rules.NAT, Hook: rules.Postrouting, Priority: afterContainerSNAT, Rules: list}
 }
@@ -89,13 +86,13 @@ func (l ConnectedLink) routingChains() []rules.Chain {
 	toNeighbour := slices.Concat(rules.Destination.Within(l.Docker.Masked()), rules.NotToHost(), rules.ConnState.Has(rules.StateNew))
 	return []rules.Chain{
 		{Name: "departures", Type: rules.Route, Hook: rules.Output, Rules: []rules.Rule{
-			rule("calls to neighbours", fromAddr(l.Lease), toNeighbour, rules.SetLabel(viaDockerLabel)),
-			rule("by Stellar's interface", fromAddr(docker), rules.HasLabel(viaStellarLabel), rules.SetMark(l.StellarMark)),
-			rule("by Docker's interface", fromAddr(l.Lease), rules.HasLabel(viaDockerLabel), rules.SetMark(l.DockerMark)),
+			rule("label connections from the lease to neighbours", fromAddr(l.Lease), toNeighbour, rules.SetLabel(layout.ViaDockerLabel)),
+			rule("route translated connections through Stellar's interface", fromAddr(docker), rules.HasLabel(layout.ViaStellarLabel), rules.SetMark(l.StellarMark)),
+			rule("route translated connections through Docker's interface", fromAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.SetMark(l.DockerMark)),
 		}},
 		// A strict rp_filter on Docker's interface looks up the route of the reply, and needs the same mark to find it.
 		{Name: "arrivals", Type: rules.Filter, Hook: rules.Prerouting, Rules: []rules.Rule{
-			rule("by Docker's interface", toAddr(l.Lease), rules.HasLabel(viaDockerLabel), rules.SetMark(l.DockerMark)),
+			rule("mark translated connections for the reverse path filter", toAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.SetMark(l.DockerMark)),
 		}},
 	}
 }
@@ -106,14 +103,14 @@ func (l ConnectedLink) routingChains() []rules.Chain {
 //
 // Only a flow's first packet needs this check. The chain has the type NAT because such chains see no later packets.
 func (l ConnectedLink) closedPortsChain() rules.Chain {
-	list := oneRule("open ports", rules.HasAnySocket(), rules.Accept())
+	list := oneRule("accept packets to open ports", rules.HasAnySocket(), rules.Accept())
 	newDatagram := slices.Concat(isUDP(), rules.ConnState.Has(rules.StateNew))
 	if l.Docker.IsValid() {
 		for _, addr := range []netip.Addr{l.Lease, l.Docker.Addr()} {
-			list = append(list, rule("closed UDP ports of "+addr.String(), toAddr(addr), newDatagram, rules.Refuse()))
+			list = append(list, rule("reject datagrams to closed ports of "+addr.String(), toAddr(addr), newDatagram, rules.Refuse()))
 		}
 	} else { // Any of the container's addresses may turn out to be Docker's.
-		list = append(list, rule("closed UDP ports", newDatagram, rules.ToHost(), rules.Refuse()))
+		list = append(list, rule("reject datagrams to closed ports", newDatagram, rules.ToHost(), rules.Refuse()))
 	}
 	return rules.Chain{Name: "closed-ports", Type: rules.NAT, Hook: rules.Input, Priority: afterContainerSNAT, Rules: list}
 }
@@ -131,31 +128,31 @@ func (l ConnectedLink) requestChains() []rules.Chain {
 	// A UDP server on 0.0.0.0 must receive a request at the address from which it will reply. If the client is outside
 	// l.Routed, the reply takes the default route and gets Docker's address as its source. So translate the destination
 	// for those clients only.
-	wildcard := oneRule("the container's Docker address", fromAddr(docker), rules.Goto(chainToDocker))
+	wildcard := oneRule("translate requests from the container's Docker address", fromAddr(docker), rules.Goto(chainToDocker))
 	for _, prefix := range l.Routed {
-		wildcard = append(wildcard, rule("clients in "+prefix.String(), rules.Source.Within(prefix), rules.Accept()))
+		wildcard = append(wildcard, rule("accept clients in "+prefix.String(), rules.Source.Within(prefix), rules.Accept()))
 	}
-	wildcard = append(wildcard, rule("other clients", rules.Goto(chainToDocker)))
+	wildcard = append(wildcard, rule("translate the requests of other clients", rules.Goto(chainToDocker)))
 	return []rules.Chain{
 		{Name: layout.LinkRequests, Type: rules.NAT, Hook: rules.Prerouting, Priority: afterContainerDNAT, Rules: []rules.Rule{
-			rule("to the lease", toAddr(l.Lease), in(l.Ifname), rules.Goto(chainAtLease)),
-			rule("to the container's own lease", toAddr(l.Lease), in("lo"), rules.Goto(chainAtLease)),
-			rule("to Docker's address", toAddr(docker), notIn(l.Ifname), rules.Goto(chainAtDocker)),
+			rule("check requests to the lease", toAddr(l.Lease), in(l.Ifname), rules.Goto(chainAtLease)),
+			rule("check the container's requests to its own lease", toAddr(l.Lease), in("lo"), rules.Goto(chainAtLease)),
+			rule("check requests to Docker's address", toAddr(docker), notIn(l.Ifname), rules.Goto(chainAtDocker)),
 		}},
 		{Name: chainAtLease, Rules: slices.Concat(
-			oneRule("UDP servers on all addresses", isUDP(), rules.HasWildcardSocket(), rules.Goto(chainWildcard)),
+			oneRule("check datagrams for a server on all addresses", isUDP(), rules.HasWildcardSocket(), rules.Goto(chainWildcard)),
 			withoutServer(chainToDocker))},
 		{Name: chainAtDocker, Rules: slices.Concat(
-			oneRule("UDP servers that reply from the lease", fromAddr(l.Lease), isUDP(), rules.HasWildcardSocket(), rules.Goto(chainToLease)),
+			oneRule("translate datagrams for a server that will reply from the lease", fromAddr(l.Lease), isUDP(), rules.HasWildcardSocket(), rules.Goto(chainToLease)),
 			withoutServer(chainToLease))},
 		{Name: chainWildcard, Rules: wildcard},
 		{Name: chainToDocker, Rules: []rules.Rule{
-			rule("label", rules.SetLabel(viaStellarLabel)),
-			rule("translate", rules.SendToAddr(docker)),
+			rule("label connections through Stellar's interface", rules.SetLabel(layout.ViaStellarLabel)),
+			rule("translate the destination to Docker's address", rules.SendToAddr(docker)),
 		}},
 		{Name: chainToLease, Rules: []rules.Rule{
-			rule("label", rules.SetLabel(viaDockerLabel)),
-			rule("translate", rules.SendToAddr(l.Lease)),
+			rule("label connections through Docker's interface", rules.SetLabel(layout.ViaDockerLabel)),
+			rule("translate the destination to the lease", rules.SendToAddr(l.Lease)),
 		}},
 	}
 }
@@ -163,9 +160,9 @@ func (l ConnectedLink) requestChains() []rules.Chain {
 // withoutServer returns rules that pass a TCP or UDP request to a chain, unless a socket accepts the request.
 func withoutServer(chain string) []rules.Rule {
 	return []rules.Rule{
-		rule("servers at this address", rules.HasAnySocket(), rules.Accept()),
-		rule("other TCP servers", rules.IsTCP(), rules.Goto(chain)),
-		rule("other UDP servers", isUDP(), rules.Goto(chain)),
+		rule("accept requests for which a server listens at this address", rules.HasAnySocket(), rules.Accept()),
+		rule("try the other address for TCP", rules.IsTCP(), rules.Goto(chain)),
+		rule("try the other address for UDP", isUDP(), rules.Goto(chain)),
 	}
 }
 
@@ -190,16 +187,16 @@ func (l ConnectedLink) loopbackChains() []rules.Chain {
 	untracked := rules.ConnState.Has(rules.StateUntracked)
 	return []rules.Chain{
 		{Name: "own-requests", Type: rules.Filter, Hook: rules.Output, Priority: containerRaw, Rules: []rules.Rule{
-			rule("from loopback addresses, as Docker's DNS answers are", rules.Source.Within(loopback), rules.Accept()),
-			rule("TCP to the lease", toAddr(l.Lease), isSYN, rules.Untrack()),
-			rule("UDP to the lease", toAddr(l.Lease), isUDP(), rules.Untrack()),
-			rule("TCP to Docker's address", toAddr(docker), isSYN, atRefusedPort, rules.Untrack()),
-			rule("UDP to Docker's address", toAddr(docker), isUDP(), rules.Untrack()),
+			rule("accept packets from loopback addresses, such as Docker's DNS answers", rules.Source.Within(loopback), rules.Accept()),
+			rule("postpone the tracking of TCP to the lease", toAddr(l.Lease), isSYN, rules.Untrack()),
+			rule("postpone the tracking of UDP to the lease", toAddr(l.Lease), isUDP(), rules.Untrack()),
+			rule("postpone the tracking of TCP to refused ports of Docker's address", toAddr(docker), isSYN, atRefusedPort, rules.Untrack()),
+			rule("postpone the tracking of UDP to Docker's address", toAddr(docker), isUDP(), rules.Untrack()),
 		}},
 		{Name: "own-arrivals", Type: rules.Filter, Hook: rules.Prerouting, Priority: containerRaw, Rules: []rules.Rule{
-			rule("to the lease", toAddr(l.Lease), untracked, in("lo"), rules.SetZone(0)),
-			rule("to Docker's address", toAddr(docker), untracked, in("lo"), rules.SetZone(0)),
-			rule("first refusal", fromAddr(docker), in("lo"), refusesSYN, untranslated, atNewPort, rules.Drop()),
+			rule("track the container's requests to its lease again", toAddr(l.Lease), untracked, in("lo"), rules.SetZone(0)),
+			rule("track the container's requests to its Docker address again", toAddr(docker), untracked, in("lo"), rules.SetZone(0)),
+			rule("record a port's first refusal and drop it, so that the client retries", fromAddr(docker), in("lo"), refusesSYN, untranslated, atNewPort, rules.Drop()),
 		}},
 	}
 }

@@ -12,7 +12,7 @@ import (
 func ResolverTable(resolver, server netip.Addr) []rules.Table {
 	chain := rules.Chain{Name: layout.Resolver, Type: rules.NAT, Hook: rules.Output, Priority: usualDNAT - 1}
 	for _, protocol := range udpAndTCP {
-		chain.Rules = append(chain.Rules, rule("Docker's DNS address", toAddr(resolver), toPort(protocol, dnsPort), rules.SendToAddr(server)))
+		chain.Rules = append(chain.Rules, rule("send queries for Docker's DNS address to Stellar's server", toAddr(resolver), toPort(protocol, dnsPort), rules.SendToAddr(server)))
 	}
 	return []rules.Table{{Family: rules.IPv4, Chains: []rules.Chain{chain}, IPv4Only: true}}
 }

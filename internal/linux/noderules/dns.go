@@ -13,12 +13,7 @@ import (
 // The rules rewrite a query's port after all filters, and an answer's port before connection tracking. The host's firewall
 // therefore sees only port 53. Where the kernel refuses to rewrite packets, the rules use destination NAT instead.
 
-const (
-	dnsPort, dnsOverTLSPort = 53, 853
-
-	// DNSLabel is the conntrack label of the queries that destination NAT has sent to the server's port.
-	DNSLabel = 75
-)
+const dnsPort, dnsOverTLSPort = 53, 853
 
 // dnsInputPorts returns the destination ports that queries to the gateway can have in the host's input hook.
 func (h Host) dnsInputPorts() []uint16 {
@@ -32,7 +27,7 @@ func (h Host) dnsInputPorts() []uint16 {
 // The rules drop queries from anywhere else.
 func dropForeignQueries(gateway netip.Addr, port uint16) (list []rules.Rule) {
 	for _, protocol := range udpAndTCP {
-		list = append(list, rule("names are for this node's containers", toAddr(gateway), notFromContainers(), notIn("lo"), toPort(protocol, port), deny()))
+		list = append(list, rule("drop DNS queries from outside the cluster", toAddr(gateway), notFromContainers(), notIn("lo"), toPort(protocol, port), deny()))
 	}
 	return list
 }
@@ -48,13 +43,13 @@ func (b *builder) translateDNS() []rules.Rule {
 		query := toPort(protocol, dnsPort)
 		if b.RewriteRefused {
 			list = append(list,
-				rule("label queries", query, rules.SetLabel(DNSLabel)),
-				rule("queries", query, rules.SendToAddrPort(netip.AddrPortFrom(b.Gateway, dnsrelay.Port))))
+				rule("label DNS queries", query, rules.SetLabel(layout.DNSLabel)),
+				rule("translate DNS queries to the server's port", query, rules.SendToAddrPort(netip.AddrPortFrom(b.Gateway, dnsrelay.Port))))
 		} else {
-			list = append(list, rule("not to published ports", query, rules.SendToAddr(b.Gateway)))
+			list = append(list, rule("keep a published port 53 from taking the gateway's queries", query, rules.SendToAddr(b.Gateway)))
 		}
 	}
-	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4(layout.DNSNAT, list...))
+	return oneRule("translate DNS queries to the gateway", toAddr(b.Gateway), b.ip.jumpIPv4(layout.DNSNAT, list...))
 }
 
 // protectDNSSocket drops packets that are sent directly to the server's port, because they would bypass the filters for port 53.
@@ -67,12 +62,12 @@ func (b *builder) protectDNSSocket() []rules.Rule {
 		toSocket := toPort(protocol, dnsrelay.Port)
 		if b.RewriteRefused {
 			list = append(list,
-				rule("translated queries", toSocket, rules.HasLabel(DNSLabel), rules.Return()),
-				rule("other programs", toPort(protocol, dnsPort), rules.Drop()))
+				rule("pass translated DNS queries", toSocket, rules.HasLabel(layout.DNSLabel), rules.Return()),
+				rule("drop DNS queries that would reach another program", toPort(protocol, dnsPort), rules.Drop()))
 		}
-		list = append(list, rule("past the filters for port 53", toSocket, rules.Drop()))
+		list = append(list, rule("drop direct packets to the DNS server's port", toSocket, rules.Drop()))
 	}
-	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4("dns-socket", list...))
+	return oneRule("protect the DNS server's port", toAddr(b.Gateway), b.ip.jumpIPv4("dns-socket", list...))
 }
 
 // redirectDNSQueries returns rules that redirect DNS queries from port 53 to dnsrelay.Port. If nothing listens on
@@ -85,12 +80,12 @@ func (b *builder) redirectDNSQueries() []rules.Rule {
 	for _, protocol := range udpAndTCP {
 		query, toSocket := toPort(protocol, dnsPort), toPort(protocol, dnsrelay.Port)
 		list = append(list,
-			rule("queries", query, rules.SetDestPort(protocol, dnsrelay.Port)),
-			rule("the server's socket", toSocket, rules.HasSocket(), rules.Return()),
-			rule("no socket", toSocket, rules.SetDestPort(protocol, dnsPort)),
-			rule("other programs", query, rules.HasWildcardSocket(), rules.Drop()))
+			rule("rewrite DNS queries to the server's port", query, rules.SetDestPort(protocol, dnsrelay.Port)),
+			rule("pass the query if the DNS server listens", toSocket, rules.HasSocket(), rules.Return()),
+			rule("restore port 53 if the DNS server does not listen", toSocket, rules.SetDestPort(protocol, dnsPort)),
+			rule("drop DNS queries that would reach another program", query, rules.HasWildcardSocket(), rules.Drop()))
 	}
-	return oneRule("DNS at the gateway", toAddr(b.Gateway), b.ip.jumpIPv4("dns-queries", list...))
+	return oneRule("redirect DNS queries to the server's port", toAddr(b.Gateway), b.ip.jumpIPv4("dns-queries", list...))
 }
 
 func (b *builder) restoreDNSAnswers() (list []rules.Rule) {
@@ -99,7 +94,7 @@ func (b *builder) restoreDNSAnswers() (list []rules.Rule) {
 	}
 	for _, protocol := range udpAndTCP {
 		fromSocket := slices.Concat(fromAddr(b.Gateway), rules.Protocol.Is(protocol), rules.SourcePort.Is(bigEndian(dnsrelay.Port)...))
-		list = append(list, rule("DNS answers", fromSocket, rules.SetSourcePort(protocol, dnsPort)))
+		list = append(list, rule("give DNS answers the source port 53", fromSocket, rules.SetSourcePort(protocol, dnsPort)))
 	}
 	return ipv4Only(list...)
 }
@@ -116,10 +111,10 @@ func (b *builder) limitInternalDNS() (list []rules.Rule) {
 		return nil
 	}
 	chain := b.ip.chain("internal-queries",
-		rule("to containers", b.inCluster(rules.Destination), rules.NotToHost(), rules.Return()),
-		rule("to hosts", rules.Goto(b.ownDNSOnlyChain())))
+		rule("pass queries to containers", b.inCluster(rules.Destination), rules.NotToHost(), rules.Return()),
+		rule("check queries to hosts", rules.Goto(b.ownDNSOnlyChain())))
 	for _, port := range []uint16{dnsPort, dnsOverTLSPort} {
-		list = append(list, rule("DNS from internal networks", rules.DestPort.Is(bigEndian(port)...), fromInternal(), notIn("lo"), rules.Jump(chain)))
+		list = append(list, rule("check DNS queries from internal networks", rules.DestPort.Is(bigEndian(port)...), fromInternal(), notIn("lo"), rules.Jump(chain)))
 	}
 	return list
 }
@@ -131,23 +126,23 @@ func (b *builder) limitInternalDNSToHost() []rules.Rule {
 	if !b.hasInternalNetwork() {
 		return nil
 	}
-	return oneRule("from internal networks", fromInternal(), notIn("lo"), rules.Jump(b.ownDNSOnlyChain()))
+	return oneRule("check internal networks' queries to this host", fromInternal(), notIn("lo"), rules.Jump(b.ownDNSOnlyChain()))
 }
 
 // ownDNSOnlyChain drops all DNS queries except those to Stellar's server.
 func (b *builder) ownDNSOnlyChain() string {
 	redirected := translated()
 	if b.RewriteRefused { // The translation to Stellar's own server does not count.
-		redirected = slices.Concat(redirected, rules.LacksLabel(DNSLabel))
+		redirected = slices.Concat(redirected, rules.LacksLabel(layout.DNSLabel))
 	}
-	list := oneRule("replies", reply(), rules.Return())
+	list := oneRule("pass replies", reply(), rules.Return())
 	for _, protocol := range udpAndTCP {
 		query := toPort(protocol, dnsPort)
 		list = append(list,
-			rule("DNS that was redirected", query, redirected, deny()),
-			rule("Stellar's DNS", query, b.toOwnDNS(), rules.Return()),
-			rule("other DNS servers", query, deny()),
-			rule("DNS over TLS or QUIC", toPort(protocol, dnsOverTLSPort), deny()))
+			rule("drop DNS queries that another program has redirected", query, redirected, deny()),
+			rule("pass queries to Stellar's DNS server", query, b.toOwnDNS(), rules.Return()),
+			rule("drop queries to other DNS servers", query, deny()),
+			rule("drop DNS over TLS or QUIC", toPort(protocol, dnsOverTLSPort), deny()))
 	}
 	return b.ip.chain("own-dns-only", list...)
 }
@@ -160,7 +155,7 @@ func (b *builder) keepInternalDNS() (list []rules.Rule) {
 		return nil
 	}
 	for _, protocol := range udpAndTCP {
-		list = append(list, rule("nobody redirects Stellar's DNS", toPort(protocol, dnsPort), b.toOwnDNS(), fromInternal(), rules.SendToAddr(b.Gateway)))
+		list = append(list, rule("keep other programs from redirecting internal networks' queries", toPort(protocol, dnsPort), b.toOwnDNS(), fromInternal(), rules.SendToAddr(b.Gateway)))
 	}
 	return list
 }

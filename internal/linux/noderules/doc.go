@@ -1,6 +1,7 @@
 // Package noderules decides which firewall rules a node has. The agent runs it: package netsetup describes the node
 // in a [Node], the pure function [Build] turns that into nftables tables, and a [Writer] keeps them in the kernel.
-// Read build.go first. The folder testdata shows the result for typical nodes.
+// Read build.go first. The folder testdata shows the result for several nodes. Its files typical-* have all rules that
+// a packet passes on a Docker host with a tunnel and a forwarded port: the host's, iptables' and a container's.
 //
 // # A packet's path
 //
@@ -22,12 +23,12 @@
 //     Docker's bridges use their own addresses (docker.go), outside sources need --allow-from (ingress.go), traffic
 //     between networks needs a grant (isolation.go), and no container reaches another node's agent (agent.go).
 //  7. The host's own rules follow, because an accept ends only Stellar's chain. If iptables drops by default, it gets
-//     an exception after the user's rules (iptables.go).
+//     an exception after the user's rules, which a packet without a cluster address leaves at once (iptables.go).
 //  8. Source NAT translates Docker's address to the lease, or masquerades a packet that leaves the cluster (egress.go).
 //  9. On Docker's bridges, a pin drops the packet if Docker has given its destination to another container (pin.go).
 //
 // A packet for the host itself passes the chain "input" in place of steps 5 to 9. That chain protects the agent's
-// ports and the DNS server.
+// ports and the DNS server, and checks only the packets to their addresses and ports (input.go).
 //
 // No check accepts a packet merely because its connection is established. Revoking access therefore ends open connections.
 //
@@ -36,7 +37,11 @@
 // Entering a base chain costs more than several rules, so a hook gets a further base chain only if a rule must run on
 // the other side of connection tracking, NAT or iptables. Checks share their base chain. A check must therefore drop
 // or return, because an accept would skip the later checks. The exceptions are the shortcuts, and three checks that
-// build.go marks. A new check in "forward" must either precede the shortcuts or add its condition to them.
+// build.go marks. A new check in "forward" must either precede the shortcuts or add its condition to them. A new
+// check in "input" needs a guard for its address or port.
+//
+// A rule's comment says what the rule does, and begins with the verb: "accept" ends the base chain, whereas "pass" and
+// "skip" end one check. Inspect and the tables inside containers recognise a rule by its comment.
 //
 // # Other tables
 //

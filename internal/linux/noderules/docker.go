@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // This file allows cluster traffic on managed bridges, which are the Docker bridges that Stellar has created. Docker's
@@ -26,12 +26,6 @@ const (
 	noGuestSet = "no-guests" // Docker.NoGuests.
 
 	customBridgeSet = "custom-bridges" // Docker.CustomBridges.
-
-	// approvedMark is the bit of the packet mark that iptables accepts. It is removed right after iptables' forward chain.
-	approvedMark = 1 << 26
-	// leaseLabel is the conntrack label for connections that were addressed to a Docker container's Stellar address
-	// (Lease.Addr). The label numbers above it are reserved for package uplinks.
-	leaseLabel = 127 - uplinks.MaxSourceRoutes
 )
 
 // Docker describes the Docker bridges of a host. A managed bridge that is not in Bridges
@@ -65,20 +59,22 @@ type Lease struct {
 	NoDefaultRoute bool
 }
 
-func approve() rules.Expr { return rules.SetMarkBit(approvedMark, true) }
+func approve() rules.Expr { return rules.SetMarkBit(layout.ApprovedMark, true) }
 
 // translatedToPort matches connections to published ports, which it recognises by their destination NAT. Connections to
 // a Docker container's Stellar address have destination NAT too, so it excludes them by their conntrack label.
-func translatedToPort() rules.Expr { return slices.Concat(translated(), rules.LacksLabel(leaseLabel)) }
+func translatedToPort() rules.Expr {
+	return slices.Concat(translated(), rules.LacksLabel(layout.LeaseLabel))
+}
 
 // toPublishedPort matches connections to published ports. Unlike translatedToPort, it works on kernels without
 // conntrack labels.
 //
-// It matches packets that have destination NAT but lack approvedMark. The second condition excludes connections to a
+// It matches packets that have destination NAT but lack layout.ApprovedMark. The second condition excludes connections to a
 // Docker container's Stellar address, which are translated too. Use it only after checkDockerBridges, because that
 // check sets the mark.
 func toPublishedPort() rules.Expr {
-	return slices.Concat(translated(), rules.LacksMarkBit(approvedMark))
+	return slices.Concat(translated(), rules.LacksMarkBit(layout.ApprovedMark))
 }
 
 func (b *builder) bridgeNames() (names []string) {
@@ -100,7 +96,7 @@ func (b *builder) isBridgeOrUplink(ifname rules.Value) rules.Expr {
 	return rules.In(passageSet, ifname)
 }
 
-// checkDockerBridges sets approvedMark on the packets between a managed bridge and the rest of the cluster. It also drops
+// checkDockerBridges sets layout.ApprovedMark on the packets between a managed bridge and the rest of the cluster. It also drops
 // spoofed packets from such a bridge, and implements Docker.NoGuests.
 func (b *builder) checkDockerBridges() []rules.Rule {
 	if b.Docker == nil {
@@ -111,18 +107,18 @@ func (b *builder) checkDockerBridges() []rules.Rule {
 	closed := b.ip.rangeSet(noGuestSet, mergedSpans(b.Docker.NoGuests...))
 	guestRequest := slices.Concat(rules.NotIn(passageSet, rules.InName), request(), rules.In(closed, rules.Destination))
 	list := []rules.Rule{
-		rule("from a bridge", b.fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
-		rule("published ports", translatedToPort(), rules.Return()),
-		rule("from containers to a bridge", b.toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
-		rule("from uplinks to a bridge", b.toManagedBridge(), b.isBridgeOrUplink(rules.InName), rules.Goto(b.approveChain())),
-		rule("from other interfaces to a lease", rules.HasLabel(leaseLabel), request(), deny()),
-		rule("from Docker's default bridge", in(DockerDefaultBridge), guestRequest, deny()),
-		rule("from Docker's other networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny()),
+		rule("check packets from managed bridges", b.fromManagedBridge(), rules.Goto(b.fromBridgeChain())),
+		rule("pass connections to published ports", translatedToPort(), rules.Return()),
+		rule("approve packets from containers to managed bridges", b.toManagedBridge(), fromContainers(), rules.Goto(b.approveChain())),
+		rule("approve packets from uplinks to managed bridges", b.toManagedBridge(), b.isBridgeOrUplink(rules.InName), rules.Goto(b.approveChain())),
+		rule("drop requests to leases from other interfaces", rules.HasLabel(layout.LeaseLabel), request(), deny()),
+		rule("drop requests from Docker's default bridge to closed networks", in(DockerDefaultBridge), guestRequest, deny()),
+		rule("drop requests from Docker's other bridges to closed networks", rules.InName.HasPrefix(DockerBridgePrefix), guestRequest, deny()),
 	}
 	if len(b.Docker.CustomBridges) > 0 {
-		list = append(list, rule("from Docker's bridges with custom names", rules.In(b.customBridges(), rules.InName), guestRequest, deny()))
+		list = append(list, rule("drop requests from custom-named Docker bridges to closed networks", rules.In(b.customBridges(), rules.InName), guestRequest, deny()))
 	}
-	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker", list...))
+	return oneRule("check the traffic of Docker's bridges", b.ip.jumpIPv4("docker", list...))
 }
 
 func (b *builder) customBridges() string {
@@ -143,42 +139,42 @@ func (b *builder) notFromDocker() rules.Expr {
 func (b *builder) fromBridgeChain() string {
 	var routed, bridged []rules.Rule
 	for _, bridge := range b.bridges {
-		routed = append(routed, rule("own addresses of "+bridge.Name, rules.Source.Within(bridge.Pool), in(bridge.Name), notOut(bridge.Name), rules.Goto(b.leavingBridgeChain())))
-		bridged = append(bridged, rule("inside "+bridge.Name, in(bridge.Name), out(bridge.Name), rules.Return()))
+		routed = append(routed, rule("check packets that leave "+bridge.Name, rules.Source.Within(bridge.Pool), in(bridge.Name), notOut(bridge.Name), rules.Goto(b.leavingBridgeChain())))
+		bridged = append(bridged, rule("pass packets that stay inside "+bridge.Name, in(bridge.Name), out(bridge.Name), rules.Return()))
 	}
 	return b.ip.ipv4Chain("from-bridge", append(slices.Concat(routed, bridged),
-		rule("other sources", rules.In(bridgeSet, rules.InName), deny()),
-		rule("inside a bridge of no network", b.toManagedBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Return()),
-		rule("published ports", translatedToPort(), rules.Return()),
-		rule("from a bridge of no network", b.inCluster(rules.Destination), deny()))...)
+		rule("drop packets with a source outside the bridge's pool", rules.In(bridgeSet, rules.InName), deny()),
+		rule("pass packets inside an orphaned bridge", b.toManagedBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Return()),
+		rule("pass connections to published ports", translatedToPort(), rules.Return()),
+		rule("drop packets from an orphaned bridge to the cluster", b.inCluster(rules.Destination), deny()))...)
 }
 
-// leavingBridgeChain declares the chain for packets that leave a Docker bridge. The chain sets approvedMark on replies
+// leavingBridgeChain declares the chain for packets that leave a Docker bridge. The chain sets layout.ApprovedMark on replies
 // and on packets addressed to the cluster. Connections to the outside are left to Docker's rules.
 func (b *builder) leavingBridgeChain() string {
 	return b.ip.ipv4Chain("leaving-bridge",
-		rule("published ports", translatedToPort(), rules.Return()),
-		rule("to the cluster", b.inCluster(rules.Destination), rules.Goto(b.approveChain())),
-		rule("replies", reply(), rules.Goto(b.approveChain())))
+		rule("pass connections to published ports", translatedToPort(), rules.Return()),
+		rule("approve packets to the cluster", b.inCluster(rules.Destination), rules.Goto(b.approveChain())),
+		rule("approve replies", reply(), rules.Goto(b.approveChain())))
 }
 
 func (b *builder) approveChain() string {
 	return b.ip.ipv4Chain("approve",
-		rule("to bridges and uplinks", b.isBridgeOrUplink(rules.OutName), approve(), rules.Return()),
-		rule("to containers", toContainers(), approve()))
+		rule("mark packets to managed bridges and uplinks for iptables", b.isBridgeOrUplink(rules.OutName), approve(), rules.Return()),
+		rule("mark packets to containers for iptables", toContainers(), approve()))
 }
 
-// unmarkApproved returns rules that clear approvedMark on packets from or to a managed bridge. All other packets keep
+// unmarkApproved returns rules that clear layout.ApprovedMark on packets from or to a managed bridge. All other packets keep
 // the bit, because another program may use it for its own purposes.
 func (b *builder) unmarkApproved() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
 	}
-	unmark := rules.SetMarkBit(approvedMark, false)
+	unmark := rules.SetMarkBit(layout.ApprovedMark, false)
 	return ipv4Only(
-		rule("not approved", rules.LacksMarkBit(approvedMark), rules.Return()),
-		rule("approved from a bridge", b.fromManagedBridge(), unmark, rules.Return()),
-		rule("approved to a bridge", b.toManagedBridge(), unmark))
+		rule("skip packets without the mark for iptables", rules.LacksMarkBit(layout.ApprovedMark), rules.Return()),
+		rule("remove the mark from packets from managed bridges", b.fromManagedBridge(), unmark, rules.Return()),
+		rule("remove the mark from packets to managed bridges", b.toManagedBridge(), unmark))
 }
 
 // protectDockerGateways returns rules that block connections from other machines to the gateway addresses of Stellar's
@@ -193,5 +189,5 @@ func (b *builder) protectDockerGateways() []rules.Rule {
 		gateways = append(gateways, pool.Addr())
 	}
 	toGateway := slices.Concat(nearby(rules.Destination, b.pools()...), rules.In(b.ip.addressSet("gateways", gateways), rules.Destination))
-	return ipv4Only(rule("a bridge's gateway is for this machine", toGateway, rules.NotIn(bridgeSet, rules.InName), b.isBridgeOrUplink(rules.InName), request(), deny()))
+	return ipv4Only(rule("drop other machines' requests to a managed bridge's gateway", toGateway, rules.NotIn(bridgeSet, rules.InName), b.isBridgeOrUplink(rules.InName), request(), deny()))
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -13,10 +14,6 @@ const (
 
 	// These sets repeat the keys of the two maps, because old kernels cannot test whether a map has a key.
 	leaseSet, dockerAddrSet = "leases", "translated"
-
-	// fromLeaseLabel is the conntrack label for connections whose source was changed to a Docker container's Stellar
-	// address (Lease.Addr). The label numbers directly above it are reserved for package portforward.
-	fromLeaseLabel = 76
 )
 
 // leases returns the entries of Docker.Leases that belong to a bridge in b.bridges. The other entries are omitted,
@@ -56,9 +53,9 @@ func (b *builder) translateLeases() []rules.Rule {
 	for _, l := range b.leases() {
 		add(l.Addr, l.DockerAddr)
 	}
-	return oneRule("to a lease", nearby(rules.Destination, b.bridgeNetworks()...), rules.In(leaseSet, rules.Destination), b.ip.jumpIPv4("lease-nat",
-		rule("label of leases", rules.SetLabel(leaseLabel)),
-		rule("leases", rules.SendToMapped(toDockerMap, rules.Destination))))
+	return oneRule("translate packets to leases", nearby(rules.Destination, b.bridgeNetworks()...), rules.In(leaseSet, rules.Destination), b.ip.jumpIPv4("lease-nat",
+		rule("label connections to leases", rules.SetLabel(layout.LeaseLabel)),
+		rule("translate the lease to Docker's address", rules.SendToMapped(toDockerMap, rules.Destination))))
 }
 
 // translateDockerSources returns the SNAT rules for managed bridges. When a Docker container connects to the cluster,
@@ -74,21 +71,21 @@ func (b *builder) translateDockerSources() []rules.Rule {
 	for _, l := range b.leases() {
 		add(l.DockerAddr, l.Addr)
 	}
-	ownsLease := slices.Concat(rules.In(dockerAddrSet, rules.Source), rules.LacksMarkBit(reassignedMark))
+	ownsLease := slices.Concat(rules.In(dockerAddrSet, rules.Source), rules.LacksMarkBit(layout.ReassignedMark))
 	list := []rules.Rule{
-		rule("unrelated", rules.Source.Outside(supernet(b.bridgeNetworks()...)), rules.Destination.Outside(supernet(b.bridgeNetworks()...)), outLacksManagedPrefix(), rules.Return()),
-		rule("published ports", translatedToPort(), rules.Return()),
+		rule("skip packets outside the managed networks", rules.Source.Outside(supernet(b.bridgeNetworks()...)), rules.Destination.Outside(supernet(b.bridgeNetworks()...)), outLacksManagedPrefix(), rules.Return()),
+		rule("skip connections to published ports", translatedToPort(), rules.Return()),
 		b.masqueradeWithoutRouteBack(),
-		rule("to Docker's addresses", rules.ConnStatus.Lacks(rules.StatusTranslated), rules.In(bridgeSet, rules.OutName), rules.KeepSource()),
-		rule("out of the cluster", rules.Destination.Outside(b.Range), b.notInCluster(rules.Destination), rules.Return()),
-		rule("from a lease's owner", ownsLease, b.ip.jumpIPv4("lease-source",
-			rule("label of leases", rules.SetLabel(fromLeaseLabel)),
-			rule("leases", rules.SendAsMapped(toLeaseMap, rules.Source)))),
+		rule("keep the source of packets to Docker's addresses", rules.ConnStatus.Lacks(rules.StatusTranslated), rules.In(bridgeSet, rules.OutName), rules.KeepSource()),
+		rule("leave packets out of the cluster to Docker's masquerading", rules.Destination.Outside(b.Range), b.notInCluster(rules.Destination), rules.Return()),
+		rule("translate the source of containers with a lease", ownsLease, b.ip.jumpIPv4("lease-source",
+			rule("label connections from leases", rules.SetLabel(layout.FromLeaseLabel)),
+			rule("translate Docker's address to the lease", rules.SendAsMapped(toLeaseMap, rules.Source)))),
 	}
 	for _, bridge := range b.bridges {
-		list = append(list, rule("other addresses of "+bridge.Name, rules.Source.Within(bridge.Prefixes[0]), rules.KeepSource()))
+		list = append(list, rule("keep other sources in the network of "+bridge.Name, rules.Source.Within(bridge.Prefixes[0]), rules.KeepSource()))
 	}
-	return oneRule("Docker's bridges", b.ip.jumpIPv4("docker-sources", list...))
+	return oneRule("translate the sources on managed bridges", b.ip.jumpIPv4("docker-sources", list...))
 }
 
 // masqueradeWithoutRouteBack returns a rule that masquerades traffic from other networks to containers that have
@@ -107,7 +104,7 @@ func (b *builder) masqueradeWithoutRouteBack() rules.Rule {
 		for _, p := range bridge.Prefixes {
 			otherSource = append(otherSource, rules.Source.Outside(p)...)
 		}
-		list = append(list, rule("from other networks to "+bridge.Name, otherSource, out(bridge.Name), rules.Masquerade()))
+		list = append(list, rule("masquerade packets from other networks to "+bridge.Name, otherSource, out(bridge.Name), rules.Masquerade()))
 	}
-	return rule("without a route back", rules.In(b.ip.addressSet("side", containers), rules.Destination), b.ip.jumpIPv4("no-route-back", list...))
+	return rule("masquerade packets to containers whose default route leads elsewhere", rules.In(b.ip.addressSet("side", containers), rules.Destination), b.ip.jumpIPv4("no-route-back", list...))
 }

@@ -20,7 +20,7 @@ func (b *builder) masquerade() []rules.Rule {
 	if b.isolated {
 		outbound = slices.Concat(rules.In(subnetSet, rules.Source), b.notInCluster(rules.Destination))
 	}
-	return oneRule("the way out", rules.Destination.Outside(b.Range), outbound, notToContainers(), notOut(b.Tunnel), rules.Masquerade())
+	return oneRule("masquerade containers' packets that leave the cluster", rules.Destination.Outside(b.Range), outbound, notToContainers(), notOut(b.Tunnel), rules.Masquerade())
 }
 
 // translateHostQueries returns SNAT rules for DNS queries from the host to a container. Stellar's DNS server sends such
@@ -45,7 +45,7 @@ func (b *builder) translateHostQueries() (list []rules.Rule) {
 		return nil
 	}
 	for _, protocol := range udpAndTCP {
-		list = append(list, rule("the host's queries to containers", toPort(protocol, dnsPort), rules.FromHost(),
+		list = append(list, rule("give the host's DNS queries a source in the container's network", toPort(protocol, dnsPort), rules.FromHost(),
 			rules.ConnStatus.Lacks(rules.StatusTranslated), rules.SendAsMapped(sourceMap, rules.Destination)))
 	}
 	return ipv4Only(list...)

@@ -14,9 +14,6 @@ import (
 // This file has the rules that are common to both. Package portforward explains the design. Forwarded ports serve only
 // IPv4 clients.
 
-// forwardedMark is the bit of the packet mark that makes iptables accept a forwarded port's packets on Docker's bridges.
-const forwardedMark = 1 << 27
-
 // Forwards is this node's port forwarding configuration. It covers the ports on which the node listens, and the ports
 // that other nodes forward to its containers.
 type Forwards struct {
@@ -57,23 +54,27 @@ func (b *builder) checkForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() && !b.Forwards.servesExit() {
 		return nil
 	}
-	list := forBothRoles("forwarded ports", rules.Goto(b.ip.ipv4Chain("forwarded-mark", b.setForwardedMark(true)...)))
+	list := forBothRoles("mark connections to forwarded ports for iptables", rules.Goto(b.ip.ipv4Chain("forwarded-mark", b.setForwardedMark(true)...)))
 	condition := translated()
 	if len(b.Forwards.Spec.Remotes()) > 0 {
 		condition = nil
 		list = append(list,
-			rule("other packets to transit addresses", rules.In(b.transitAddrs(), rules.Destination), deny()),
-			rule("other packets from transit addresses", rules.In(b.transitAddrs(), rules.Source), deny()))
+			rule("drop other packets to transit addresses", rules.In(b.transitAddrs(), rules.Destination), deny()),
+			rule("drop other packets from transit addresses", rules.In(b.transitAddrs(), rules.Source), deny()))
 	}
-	return oneRule("forwarded ports", condition, b.ip.jumpIPv4("forwarded", list...))
+	return oneRule("check forwarded ports and transit addresses", condition, b.ip.jumpIPv4("forwarded", list...))
 }
 
-// setForwardedMark sets or clears forwardedMark on the packets from and to Docker's bridges.
+// setForwardedMark sets or clears layout.ForwardedMark on the packets from and to Docker's bridges.
 func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
+	action := "remove the mark for iptables on "
+	if set {
+		action = "set the mark for iptables on "
+	}
 	for _, ifname := range []rules.Value{rules.InName, rules.OutName} {
-		list = append(list, rule("managed bridges", b.managedBridge(ifname), rules.SetMarkBit(forwardedMark, set)))
+		list = append(list, rule(action+"managed bridges", b.managedBridge(ifname), rules.SetMarkBit(layout.ForwardedMark, set)))
 		for _, name := range b.unmanagedDeliveryBridges() {
-			list = append(list, rule("bridge "+name, ifname.Is(rules.Name(name)...), rules.SetMarkBit(forwardedMark, set)))
+			list = append(list, rule(action+name, ifname.Is(rules.Name(name)...), rules.SetMarkBit(layout.ForwardedMark, set)))
 		}
 	}
 	return list
@@ -82,16 +83,16 @@ func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
 // pinForwardedPorts returns rules that keep a forwarded request from reaching the wrong Docker container. The request
 // may leave only through the intended container's bridge port.
 //
-// The rules first clear forwardedMark, which was needed only to get the packet through iptables.
+// The rules first clear layout.ForwardedMark, which was needed only to get the packet through iptables.
 func (b *builder) pinForwardedPorts() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
 	}
 	list := b.setForwardedMark(false)
 	if len(b.Forwards.pinned()) > 0 {
-		list = append(list, rule("requests", request(), b.jumpToDeliveryPins()))
+		list = append(list, rule("check the bridge of forwarded requests", request(), b.jumpToDeliveryPins()))
 	}
-	return forBothRoles("forwarded ports", b.ip.jumpIPv4("forwarded-unmark", list...))
+	return forBothRoles("remove the mark from connections to forwarded ports", b.ip.jumpIPv4("forwarded-unmark", list...))
 }
 
 // pinOwnForwardedPorts applies the bridge port check of pinForwardedPorts to requests from the host itself. Those
@@ -100,18 +101,18 @@ func (b *builder) pinOwnForwardedPorts() []rules.Rule {
 	if !b.Forwards.listens() || len(b.Forwards.pinned()) == 0 {
 		return nil
 	}
-	return oneRule("forwarded ports", ofListener(), request(), b.jumpToDeliveryPins())
+	return oneRule("check the host's requests to forwarded ports", ofListener(), request(), b.jumpToDeliveryPins())
 }
 
 // jumpToDeliveryPins declares a chain that checks forwarded requests to Docker containers, and returns a jump to it.
-// The chain drops a request unless it is routed to the intended container's bridge. A request that passes gets pinMark,
+// The chain drops a request unless it is routed to the intended container's bridge. A request that passes gets layout.PinMark,
 // so that checkPins later verifies the bridge port too.
 func (b *builder) jumpToDeliveryPins() rules.Expr {
 	var list []rules.Rule
 	for _, d := range b.Forwards.pinned() {
 		list = append(list,
-			rule(d.Addr.String()+" only on "+d.Bridge, toAddr(d.Addr), notOut(d.Bridge), deny()),
-			rule("mark "+d.Addr.String(), toAddr(d.Addr), rules.SetMarkBit(pinMark, true)))
+			rule("drop requests to "+d.Addr.String()+" outside "+d.Bridge, toAddr(d.Addr), notOut(d.Bridge), deny()),
+			rule("mark requests to "+d.Addr.String()+" for the check of the bridge port", toAddr(d.Addr), rules.SetMarkBit(layout.PinMark, true)))
 	}
 	return b.ip.jumpIPv4("forwarded-pin", list...)
 }
@@ -126,11 +127,11 @@ func (b *builder) checkForwardedOut() []rules.Rule {
 	for _, l := range b.Forwards.Spec.Listeners {
 		throughTunnel := slices.Contains(l.Remotes, l.Addr) && !l.Via.IsValid() && b.Tunnel != ""
 		if throughTunnel {
-			list = append(list, rule("by the tunnel or not at all", toAddr(l.Addr), notOut(b.Tunnel), deny()))
+			list = append(list, rule("drop forwarded requests that would bypass the tunnel", toAddr(l.Addr), notOut(b.Tunnel), deny()))
 		}
 	}
-	list = append(list, forBothRoles("segments that fit the path", rules.ClampMSS())...)
-	return oneRule("forwarded ports", b.ip.jumpIPv4(layout.ForwardedOut, list...))
+	list = append(list, forBothRoles("clamp the MSS to the path", rules.ClampMSS())...)
+	return oneRule("check the outgoing packets of forwarded ports", b.ip.jumpIPv4(layout.ForwardedOut, list...))
 }
 
 // translateForwardedSources returns the SNAT rules for connections to forwarded ports. A client keeps its address
@@ -149,10 +150,10 @@ func (b *builder) translateForwardedSources() []rules.Rule {
 		if d.Delivery.Bridge != "" {
 			statement = rules.Masquerade()
 		}
-		list = append(list, forBothRoles(d.Ports.String(), toAddr(d.Addr), rules.Protocol.Is(d.Ports.Protocol), statement)...)
+		list = append(list, forBothRoles("masquerade the clients of "+d.Ports.String(), toAddr(d.Addr), rules.Protocol.Is(d.Ports.Protocol), statement)...)
 	}
-	list = slices.Concat(list, b.hideClusterSources(), forBothRoles("clients keep their addresses", rules.KeepSource()))
-	return oneRule("forwarded ports", b.ip.jumpIPv4(layout.ForwardedSources, list...))
+	list = slices.Concat(list, b.hideClusterSources(), forBothRoles("keep the client's address", rules.KeepSource()))
+	return oneRule("translate the sources of forwarded ports' clients", b.ip.jumpIPv4(layout.ForwardedSources, list...))
 }
 
 // sendToDestination returns a statement that translates a packet's destination to d. It also declares the port map that

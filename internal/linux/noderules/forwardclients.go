@@ -22,8 +22,8 @@ func (b *builder) dropUnlistedRequests() (list []rules.Rule) {
 		if !l.Restricted {
 			continue
 		}
-		drop := append(b.passOtherDestinations(), rule("not in allow-from", request(), notIn("lo"), b.notInCluster(rules.Source), deny()))
-		list = append(list, rule(l.Ports.String(), toPorts(l.Ports), rules.NotIn(b.listenerClients(i), rules.Source), b.ip.jumpIPv4("unlisted-clients", drop...)))
+		drop := append(b.passOtherDestinations(), rule("drop clients that are not in allow-from", request(), notIn("lo"), b.notInCluster(rules.Source), deny()))
+		list = append(list, rule("check unlisted clients of "+l.Ports.String(), toPorts(l.Ports), rules.NotIn(b.listenerClients(i), rules.Source), b.ip.jumpIPv4("unlisted-clients", drop...)))
 	}
 	return ipv4Only(list...)
 }
@@ -36,7 +36,7 @@ func (b *builder) dropUnlistedReplies() (list []rules.Rule) {
 			continue
 		}
 		unlisted := slices.Concat(rules.NotIn(b.listenerClients(i), rules.Destination), b.notInCluster(rules.Destination))
-		list = append(list, rule("not in allow-from of "+l.Ports.String(), fromListenerPorts(l), ofListener(), reply(), unlisted, notOut("lo"), deny()))
+		list = append(list, rule("drop replies to clients that are not in allow-from of "+l.Ports.String(), fromListenerPorts(l), ofListener(), reply(), unlisted, notOut("lo"), deny()))
 	}
 	return ipv4Only(list...)
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
 // This file builds the rules for the listener of a forwarded port. The listener is the node that clients connect to.
@@ -20,14 +20,14 @@ func (b *builder) listenerUplinks() string {
 func passLocalResolvers(ownDNS netip.Addr, verdict rules.Expr) (list []rules.Rule) {
 	for _, at := range publish.LocalResolvers(ownDNS) {
 		for _, protocol := range udpAndTCP {
-			list = append(list, rule("a local resolver", toAddr(at.Addr()), toPort(protocol, at.Port()), verdict))
+			list = append(list, rule("skip queries to a DNS server of the host", toAddr(at.Addr()), toPort(protocol, at.Port()), verdict))
 		}
 	}
 	return ipv4Only(list...)
 }
 
 func (b *builder) passOtherDestinations() []rules.Rule {
-	return append(oneRule("to other hosts", rules.NotToHost(), rules.Return()), passLocalResolvers(b.Forwards.Host.DNS, rules.Return())...)
+	return append(oneRule("skip packets to other hosts", rules.NotToHost(), rules.Return()), passLocalResolvers(b.Forwards.Host.DNS, rules.Return())...)
 }
 
 // translateListener returns the rules that label connections to Spec.Listeners[index] and apply destination NAT to
@@ -35,8 +35,8 @@ func (b *builder) passOtherDestinations() []rules.Rule {
 func (b *builder) translateListener(index int, clients rules.Expr) []rules.Rule {
 	l := b.Forwards.Spec.Listeners[index]
 	return []rules.Rule{
-		rule(l.Ports.String(), clients, toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)),
-		rule(l.Ports.String(), clients, toPorts(l.Ports), b.sendToDestination("listener", index, l.Destination)),
+		rule("label connections to "+l.Ports.String(), clients, toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)),
+		rule("translate connections to "+l.Ports.String(), clients, toPorts(l.Ports), b.sendToDestination("listener", index, l.Destination)),
 	}
 }
 
@@ -48,7 +48,7 @@ func (b *builder) translateListenerPorts() []rules.Rule {
 		return nil
 	}
 	spoofed := slices.Concat(rules.In(b.listenerUplinks(), rules.InName), notIn(b.Tunnel), b.inCluster(rules.Source), b.notInCluster(rules.Destination))
-	list := append(b.passOtherDestinations(), rule("127.0.0.1 is for the host alone", rules.Destination.Within(loopback), rules.Return()))
+	list := append(b.passOtherDestinations(), rule("skip other machines' packets to 127.0.0.1", rules.Destination.Within(loopback), rules.Return()))
 	for i, l := range b.Forwards.Spec.Listeners {
 		if !l.Addr.IsValid() {
 			continue
@@ -57,10 +57,10 @@ func (b *builder) translateListenerPorts() []rules.Rule {
 		if l.Ports.Private {
 			clients = rules.In(b.ip.rangeSet("private", spansOf(publish.PrivateRanges(publish.IPv4)...)), rules.Source)
 		}
-		list = append(list, rule("sources in the cluster, from outside", toPorts(l.Ports), spoofed, deny()))
+		list = append(list, rule("drop cluster sources that arrive on an uplink", toPorts(l.Ports), spoofed, deny()))
 		list = append(list, b.translateListener(i, clients)...)
 	}
-	return oneRule("forwarded ports", b.ip.jumpIPv4("listen", list...))
+	return oneRule("translate connections to forwarded ports", b.ip.jumpIPv4("listen", list...))
 }
 
 // translateOwnListenerPorts returns the DNAT rules that let the host's own programs use this node's forwarded ports. It
@@ -75,7 +75,7 @@ func (b *builder) translateOwnListenerPorts() []rules.Rule {
 			list = append(list, b.translateListener(i, nil)...)
 		}
 	}
-	return oneRule("forwarded ports", b.ip.jumpIPv4("listen-host", list...))
+	return oneRule("translate the host's connections to forwarded ports", b.ip.jumpIPv4("listen-host", list...))
 }
 
 // checkListenerPackets returns rules that drop spoofed requests to this node's forwarded ports. The rules also make
@@ -88,18 +88,18 @@ func (b *builder) checkListenerPackets() []rules.Rule {
 	if !b.Forwards.listens() {
 		return nil
 	}
-	list := oneRule("forged sources in the cluster", request(), b.inCluster(rules.Source), rules.NoReversePath(), deny())
+	list := oneRule("drop forged sources in the cluster", request(), b.inCluster(rules.Source), rules.NoReversePath(), deny())
 	for _, l := range b.Forwards.Spec.Listeners {
 		if shared := b.Forwards.Host.NextHops[l.Via].Prefix; shared.IsValid() {
-			list = append(list, rule("forged sources in "+shared.String(), request(), rules.Source.Within(shared), rules.NoReversePath(), deny()))
+			list = append(list, rule("drop forged sources in "+shared.String(), request(), rules.Source.Within(shared), rules.NoReversePath(), deny()))
 		}
 	}
 	if b.RewriteRefused {
-		list = append(list, rule("past the tc filter", rules.Destination.Within(loopback), reply(), rules.SetMarkBit(tcfilter.ReplyMark, true)))
+		list = append(list, rule("mark replies to 127.0.0.1 for the tc filter", rules.Destination.Within(loopback), reply(), rules.SetMarkBit(layout.LoopbackReplyMark, true)))
 	} else {
-		list = append(list, rule("routable destination", toAddr(localhost), reply(), rules.SetDestination(b.Gateway)))
+		list = append(list, rule("give replies to 127.0.0.1 a routable destination", toAddr(localhost), reply(), rules.SetDestination(b.Gateway)))
 	}
-	return oneRule("forwarded ports", ofListener(), b.ip.jumpIPv4("listener-packets", list...))
+	return oneRule("check connections to this node's forwarded ports", ofListener(), b.ip.jumpIPv4("listener-packets", list...))
 }
 
 // hideClusterSources returns SNAT rules for clients that connect to a forwarded port from inside the cluster. The rules
@@ -111,13 +111,13 @@ func (b *builder) hideClusterSources() []rules.Rule {
 	}
 	toOtherNode := rules.In(b.transitAddrs(), rules.Destination)
 	hide := rules.Goto(b.ip.ipv4Chain("hide-source",
-		rule("to other nodes", toOtherNode, rules.SendAs(b.Forwards.Host.Transit)),
-		rule("to containers", toContainers(), rules.SendAs(b.Gateway)),
-		rule("to Docker's containers", rules.Masquerade())))
+		rule("use the transit address as the source for other nodes", toOtherNode, rules.SendAs(b.Forwards.Host.Transit)),
+		rule("use the gateway as the source for containers", toContainers(), rules.SendAs(b.Gateway)),
+		rule("masquerade packets to Docker's containers", rules.Masquerade())))
 	return []rules.Rule{
-		rule("from the host and its guests", ofListener(), rules.NotIn(b.listenerUplinks(), rules.InName), hide),
-		rule("from the cluster", ofListener(), b.inCluster(rules.Source), hide),
-		rule("from other nodes", ofListener(), rules.In(b.memberAddrs(), rules.Source), toOtherNode, hide),
+		rule("hide clients on this host", ofListener(), rules.NotIn(b.listenerUplinks(), rules.InName), hide),
+		rule("hide clients in the cluster", ofListener(), b.inCluster(rules.Source), hide),
+		rule("hide clients that are other nodes", ofListener(), rules.In(b.memberAddrs(), rules.Source), toOtherNode, hide),
 	}
 }
 
@@ -133,11 +133,11 @@ func (b *builder) routeLoopbackRequests() []rules.Rule {
 	list := passLocalResolvers(b.Forwards.Host.DNS, rules.Return())
 	for _, l := range b.Forwards.Spec.Listeners {
 		if l.Addr.IsValid() {
-			list = append(list, rule(l.Ports.String(), rules.ConnState.Has(rules.StateNew), toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)))
+			list = append(list, rule("label connections to "+l.Ports.String(), rules.ConnState.Has(rules.StateNew), toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)))
 		}
 	}
-	list = append(list, rule("routable source", ofListener(), request(), rules.SetSource(b.Gateway)))
-	return oneRule("forwarded ports", fromAddr(localhost), rules.Destination.Within(loopback), b.ip.jumpIPv4("loopback-requests", list...))
+	list = append(list, rule("give requests from 127.0.0.1 a routable source", ofListener(), request(), rules.SetSource(b.Gateway)))
+	return oneRule("check requests to forwarded ports at 127.0.0.1", fromAddr(localhost), rules.Destination.Within(loopback), b.ip.jumpIPv4("loopback-requests", list...))
 }
 
 // restoreLoopbackReplies returns rules that change the destination of replies back to 127.0.0.1 after routing. It is
@@ -146,7 +146,7 @@ func (b *builder) restoreLoopbackReplies() []rules.Rule {
 	if !b.Forwards.listens() || b.RewriteRefused {
 		return nil
 	}
-	return oneRule("forwarded ports", rules.Source.Within(loopback), ofListener(), reply(), rules.SetDestination(localhost))
+	return oneRule("restore the destination 127.0.0.1 in replies of forwarded ports", rules.Source.Within(loopback), ofListener(), reply(), rules.SetDestination(localhost))
 }
 
 // protectLoopback returns rules that drop packets with a loopback source or destination, unless they arrive on lo.
@@ -159,6 +159,6 @@ func (b *builder) protectLoopback() []rules.Rule {
 		return nil
 	}
 	return ipv4Only(
-		rule("to 127.0.0.1 from outside", rules.Destination.Within(loopback), notIn("lo"), deny()),
-		rule("from 127.0.0.1 from outside", rules.Source.Within(loopback), notIn("lo"), deny()))
+		rule("drop outside packets to 127.0.0.1", rules.Destination.Within(loopback), notIn("lo"), deny()),
+		rule("drop outside packets from 127.0.0.1", rules.Source.Within(loopback), notIn("lo"), deny()))
 }

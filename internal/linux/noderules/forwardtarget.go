@@ -19,7 +19,7 @@ func (b *builder) limitTunnelSources() []rules.Rule {
 	if admitsOutside := spec.GuardTunnel || spec.TunnelListener().IsValid(); !admitsOutside || b.Tunnel == "" {
 		return nil
 	}
-	return ipv4Only(rule("outside sources are for forwarded ports only",
+	return ipv4Only(rule("drop outside sources from the tunnel, except for forwarded ports and exits",
 		in(b.Tunnel), b.notInCluster(rules.Source), rules.Destination.Not(b.Forwards.Host.Transit.AsSlice()...), deny()))
 }
 
@@ -33,9 +33,9 @@ func (b *builder) admitForwardedClients() []rules.Rule {
 		return nil
 	}
 	list := []rules.Rule{
-		rule("replies to this node's own clients", reply(), rules.Return()),
-		rule("ICMP errors", ofTarget(), rules.ConnState.Has(rules.StateRelated), rules.Return()),
-		rule("broadcasts on the bridge", fromContainers(), rules.LacksLabel(publish.TargetLabel), rules.Return()),
+		rule("pass replies to this node's own clients", reply(), rules.Return()),
+		rule("pass ICMP errors", ofTarget(), rules.ConnState.Has(rules.StateRelated), rules.Return()),
+		rule("pass containers' broadcasts on the bridge", fromContainers(), rules.LacksLabel(publish.TargetLabel), rules.Return()),
 	}
 	routes := portforward.ReplyRoutesByListener(b.Forwards.Spec, b.Forwards.Host)
 	for _, t := range b.Forwards.Spec.Targets {
@@ -43,7 +43,7 @@ func (b *builder) admitForwardedClients() []rules.Rule {
 			list = append(list, b.admitClientsOf(t, route)...)
 		}
 	}
-	return oneRule("forwarded ports", toAddr(b.Forwards.Host.Transit), b.ip.jumpIPv4("admit", append(list, rule("everything else", deny()))...))
+	return oneRule("check packets to the transit address", toAddr(b.Forwards.Host.Transit), b.ip.jumpIPv4("admit", append(list, rule("drop all other packets to the transit address", deny()))...))
 }
 
 // admitClientsOf returns rules that admit the permitted clients of the forwarded port t. The rules must agree with
@@ -60,7 +60,7 @@ func (b *builder) admitClientsOf(t portforward.Target, route portforward.ReplyRo
 		fromListener = slices.Concat(fromListener, rules.FromEthernet(), etherSource.Is(route.MAC...))
 	}
 	admit := func(clients string, source ...rules.Expr) {
-		list = append(list, rule(t.Ports.String()+" from "+clients, fromListener, toPorts(t.Ports), slices.Concat(source...),
+		list = append(list, rule("admit "+t.Ports.String()+" from "+clients, fromListener, toPorts(t.Ports), slices.Concat(source...),
 			rules.SetLabel(publish.TargetLabel), rules.SetLabel(route.Label), rules.Return()))
 	}
 	if !t.HostOnly {
@@ -85,10 +85,10 @@ func (b *builder) translateTransitPorts() []rules.Rule {
 	routes := portforward.ReplyRoutesByListener(b.Forwards.Spec, b.Forwards.Host)
 	for i, t := range b.Forwards.Spec.Targets {
 		if _, reachable := routes[t.From[0]]; reachable {
-			list = append(list, rule(t.Ports.String(), toPorts(t.Ports), b.sendToDestination("transit", i, t.Destination)))
+			list = append(list, rule("translate connections to "+t.Ports.String(), toPorts(t.Ports), b.sendToDestination("transit", i, t.Destination)))
 		}
 	}
-	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-nat", list...))
+	return oneRule("translate forwarded connections to their containers", ofTarget(), b.ip.jumpIPv4("transit-nat", list...))
 }
 
 // markForwardedReplies returns rules that set a routing mark on forwarded connections, so that replies return through
@@ -99,9 +99,9 @@ func (b *builder) markForwardedReplies() []rules.Rule {
 	}
 	var list []rules.Rule
 	for _, r := range portforward.ReplyRoutes(b.Forwards.Spec, b.Forwards.Host) {
-		list = append(list, rule(fmt.Sprint("route by table ", r.Table), rules.HasLabel(r.Label), rules.SetMark(r.Mark), rules.Return()))
+		list = append(list, rule(fmt.Sprint("select routing table ", r.Table), rules.HasLabel(r.Label), rules.SetMark(r.Mark), rules.Return()))
 	}
-	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-mark", append(list, rule("of removed ports", deny()))...))
+	return oneRule("mark forwarded connections for the route to their listener", ofTarget(), b.ip.jumpIPv4("transit-mark", append(list, rule("drop connections of removed ports", deny()))...))
 }
 
 // unmarkForwardedReplies drops the replies that were not routed towards their listener, and removes the mark.
@@ -111,9 +111,9 @@ func (b *builder) unmarkForwardedReplies() []rules.Rule {
 	}
 	var list []rules.Rule
 	for _, r := range portforward.ReplyRoutes(b.Forwards.Spec, b.Forwards.Host) {
-		list = append(list, rule("replies by "+r.Link+" or not at all", rules.MarkIs(r.Mark), reply(), notOut(r.Link), deny()))
+		list = append(list, rule("drop replies that do not leave through "+r.Link, rules.MarkIs(r.Mark), reply(), notOut(r.Link), deny()))
 	}
-	return oneRule("forwarded ports", ofTarget(), b.ip.jumpIPv4("transit-unmark", append(list, rule("the mark is used up", rules.SetMark(0)))...))
+	return oneRule("check the route of forwarded connections", ofTarget(), b.ip.jumpIPv4("transit-unmark", append(list, rule("remove the routing mark", rules.SetMark(0)))...))
 }
 
 // dropForwardedErrors returns a rule that stops this host from sending ICMP errors about connections that another node
@@ -123,5 +123,5 @@ func (b *builder) dropForwardedErrors() []rules.Rule {
 	if !b.Forwards.hasTargets() {
 		return nil
 	}
-	return ipv4Only(rule("ICMP errors of forwarded ports", ofTarget(), reply(), rules.Drop()))
+	return ipv4Only(rule("drop the host's ICMP errors about forwarded connections", ofTarget(), reply(), rules.Drop()))
 }

@@ -64,26 +64,26 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 		fromBridge = slices.Concat(fromBridge, b.toManagedBridge())
 	}
 	list := []rules.Rule{
-		rule("from this node's containers", fromContainers(), rules.Return()),
-		rule("from Docker's bridges in networks", fromBridge, rules.Return()),
-		rule("from members", rules.In(set(memberSet, ingress.Members), rules.Source), rules.Return()),
+		rule("pass packets from this node's containers", fromContainers(), rules.Return()),
+		rule("pass packets from managed bridges", fromBridge, rules.Return()),
+		rule("pass packets from the cluster's members", rules.In(set(memberSet, ingress.Members), rules.Source), rules.Return()),
 	}
 	toOthers := slices.Concat(notToContainers(), rules.Destination.Outside(b.Subnet), rules.NotIn(set(remoteSet, ingress.Remote), rules.Destination))
-	list = append(list, b.unlessToManagedBridge("not to containers or clients", toOthers, rules.Return())...)
+	list = append(list, b.unlessToManagedBridge("pass packets that are not for containers or WireGuard clients", toOthers, rules.Return())...)
 	list = append(list,
-		rule("replies", reply(), rules.Return()),
-		rule("published ports", toPublishedPort(), rules.Return()))
+		rule("pass replies", reply(), rules.Return()),
+		rule("pass connections to published ports", toPublishedPort(), rules.Return()))
 	if b.Tunnel != "" {
-		list = append(list, rule("from the tunnel", in(b.Tunnel), rules.Return()))
+		list = append(list, rule("pass packets from the tunnel", in(b.Tunnel), rules.Return()))
 	}
 	list = append(list,
-		rule("ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Return()),
-		rule("allow-from any", rules.In(set(openSet, ingress.Open), rules.Destination), rules.Return()),
-		rule("allow-from", rules.In(allowedSet, rules.Source, rules.Destination), rules.Return()),
-		rule("allow-from of the default network", notToContainers(), rules.NotIn(set(ingressNamedSet, ingress.Named), rules.Destination),
+		rule("pass ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Return()),
+		rule("pass packets to networks with allow-from any", rules.In(set(openSet, ingress.Open), rules.Destination), rules.Return()),
+		rule("pass sources in the network's allow-from", rules.In(allowedSet, rules.Source, rules.Destination), rules.Return()),
+		rule("pass allowed sources to the default network on other nodes", notToContainers(), rules.NotIn(set(ingressNamedSet, ingress.Named), rules.Destination),
 			rules.In(set(defaultSourceSet, ingress.DefaultSources), rules.Source), rules.Return()),
-		rule("not in allow-from", deny()))
-	return oneRule("allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
+		rule("drop sources that are not in allow-from", deny()))
+	return oneRule("check sources against allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
 }
 
 // fromMember is the condition under which a shortcut may skip the --allow-from check. An IPv4 packet must come from

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // This file builds the iptables rules that accept Stellar's traffic on hosts where iptables drops packets by default.
@@ -13,14 +14,11 @@ import (
 //
 // The rules use the format of `iptables -S`. Package netsetup decides where to insert the jumps to their chains.
 
-// LocalChain is the iptables chain for Exception.Local.
-const LocalChain = "STELLAR-LOCAL"
-
 // Exception holds the iptables rules that exempt Stellar's traffic from being dropped by the host's policy or by
 // Docker. Each field lists the rules of one chain.
 type Exception struct {
 	Forward []string // Accepts packets that the host forwards from or to containers.
-	// Local holds the rules of LocalChain, which accept packets to containers. The Forward rules jump to that chain for
+	// Local holds the rules of layout.IptablesLocal, which accept packets to containers. The Forward rules jump to that chain for
 	// packets from containers. Using two chains avoids a rule for every pair of networks.
 	Local  []string
 	DNS    []string // Accepts the queries of containers and WireGuard clients to their node's DNS server.
@@ -78,15 +76,15 @@ func (ipt Iptables) Exception(n Node) Exception {
 		}
 	}
 	for _, bridge := range bridges {
-		acceptMarked(bridge, approvedMark)
+		acceptMarked(bridge, layout.ApprovedMark)
 		if !n.Forwards.Spec.Empty() {
-			acceptMarked(bridge, forwardedMark)
+			acceptMarked(bridge, layout.ForwardedMark)
 		}
 	}
 	for _, bridge := range n.unmanagedDeliveryBridges() {
-		acceptMarked(bridge, forwardedMark)
+		acceptMarked(bridge, layout.ForwardedMark)
 	}
-	first := n.returnUnrelated(supernet(n.clusterPrefixes()...))
+	first := returnUnrelated(supernet(n.clusterPrefixes()...))
 	for _, transit := range n.Forwards.Spec.Remotes() {
 		first = append(first, "-d "+single(transit).String()+" -j ACCEPT", "-s "+single(transit).String()+" -j ACCEPT")
 	}
@@ -122,21 +120,18 @@ func (ipt Iptables) IPv6Exception(n Node, prefix ula.Prefix) Exception {
 		selectors[i].addrs = prefix.Subnet(s.addrs)
 	}
 	e := ipt.acceptContainers(selectors, n.Tunnel, prefix.Subnet(n.Subnet))
-	e.Forward = append(n.returnUnrelated(prefix.Subnet(anyAddress)), e.Forward...)
+	e.Forward = append(returnUnrelated(prefix.Subnet(anyAddress)), e.Forward...)
 	return e
 }
 
 // returnUnrelated returns the rule with which a packet without a cluster address leaves the chain at once. cluster must
-// contain all of the cluster's addresses. The rule spares Stellar's bridge, whose packets are accepted by interface alone.
-func (n Node) returnUnrelated(cluster netip.Prefix) []string {
+// contain all of the cluster's addresses. The rule names no interface, because each such test costs as much as several
+// address comparisons, and because the source filter lets no container use another address.
+func returnUnrelated(cluster netip.Prefix) []string {
 	if cluster.Bits() <= 0 {
 		return nil
 	}
-	match := fmt.Sprintf("! -s %s ! -d %[1]s", cluster)
-	if !n.routed() {
-		match += fmt.Sprintf(" ! -i %s ! -o %[1]s", n.Bridge)
-	}
-	return []string{match + " -j RETURN"}
+	return []string{fmt.Sprintf("! -s %s ! -d %[1]s -j RETURN", cluster)}
 }
 
 // selectors returns selectors that match the containers on routed links and on Stellar's bridge.
@@ -181,7 +176,7 @@ func (ipt Iptables) acceptContainers(selectors []selector, tunnel string, subnet
 			e.Forward = append([]string{src + dst + in + " " + out + " -j ACCEPT"}, viaUplinks...)
 			continue
 		}
-		e.Forward = append(append(e.Forward, viaUplinks...), src+in+" -j "+LocalChain)
+		e.Forward = append(append(e.Forward, viaUplinks...), src+in+" -j "+layout.IptablesLocal)
 		e.Local = append(e.Local, dst+out+" -j ACCEPT")
 	}
 	if tunnel != "" && !ipt.UplinksUnknown {

@@ -7,14 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx/need"
 )
 
 // loadException makes the rules the only exception from the policy DROP in the chain FORWARD.
 func (r router) loadException(t *testing.T, program string, forward, local []string) {
 	t.Helper()
-	lines := []string{"*filter", ":FORWARD DROP [0:0]", ":STELLAR - [0:0]", ":" + LocalChain + " - [0:0]", "-A FORWARD -j STELLAR"}
-	lines = slices.Concat(lines, appendCommands("STELLAR", forward), appendCommands(LocalChain, local), []string{"COMMIT"})
+	lines := []string{"*filter", ":FORWARD DROP [0:0]", ":STELLAR - [0:0]", ":" + layout.IptablesLocal + " - [0:0]", "-A FORWARD -j STELLAR"}
+	lines = slices.Concat(lines, appendCommands("STELLAR", forward), appendCommands(layout.IptablesLocal, local), []string{"COMMIT"})
 	r.Run(t, "sh", "-c", `echo "$1" | "$0"-restore`, program, strings.Join(lines, "\n"))
 }
 
@@ -27,7 +28,7 @@ func appendCommands(chain string, list []string) (commands []string) {
 }
 
 // TestExceptionReturnsAtOnce checks that the exception's first rule returns the packets without a cluster address, and
-// that iptables accepts the same packets without that rule. The router has no nftables rules that could hide a difference.
+// that iptables accepts the same packets without that rule. The router has none of Stellar's nftables rules.
 func TestExceptionReturnsAtOnce(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "iptables-nft", "ip6tables-nft")
@@ -50,7 +51,9 @@ func TestExceptionReturnsAtOnce(t *testing.T) {
 			r.Run(t, "nft", `flush chain inet observer record; delete chain inet observer record
 				add chain inet observer record { type filter hook forward priority 10; policy drop; }
 				add rule inet observer record add @seen { tcp sport . meta mark }`)
-			packets := allPackets(mixedLinks, n.ClusterIPv6, 80)
+			// The source filter drops these packets on the bridge, before they reach iptables.
+			isForged := func(p packet) bool { return p.in == n.Bridge && !n.Range.Contains(addr(p.from)) }
+			packets := slices.DeleteFunc(allPackets(mixedLinks, n.ClusterIPv6, 80), isForged)
 			accepted := func(forward []string) map[packet]string {
 				r.loadException(t, program, forward, e.Local)
 				r.send(t, packets)

@@ -29,15 +29,15 @@ func (b *builder) toUplink() rules.Expr {
 func dropPlainIPv6(uplink rules.Expr) []rules.Rule {
 	v6, prefix := rules.Only(rules.IPv6), anyAddress // Package rules maps 0.0.0.0/0 to the cluster's IPv6 prefix.
 	return []rules.Rule{
-		rule("from the cluster's prefix", v6, rules.Source.Within(prefix), uplink, deny()),
-		rule("to the cluster's prefix", v6, rules.Destination.Within(prefix), uplink, deny()),
+		rule("drop packets from the cluster's prefix on uplinks", v6, rules.Source.Within(prefix), uplink, deny()),
+		rule("drop packets to the cluster's prefix on uplinks", v6, rules.Destination.Within(prefix), uplink, deny()),
 	}
 }
 
 // dropIPv6Fragments returns a rule that drops containers' packets if they still have a fragment header after
 // reassembly. Such packets are crafted to hide their ports from the firewall.
 func dropIPv6Fragments() []rules.Rule {
-	return oneRule("fragments that were not reassembled", fromContainers(), rules.HasFragmentHeader(), deny())
+	return oneRule("drop containers' fragments that were not reassembled", fromContainers(), rules.HasFragmentHeader(), deny())
 }
 
 func (b *builder) refuseUnroutableIPv6() []rules.Rule {
@@ -61,8 +61,8 @@ func (b *builder) refuseIPv6WithoutMasquerade() []rules.Rule {
 func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
 	opening := slices.Concat(rules.Only(rules.IPv6), rules.ConnState.Has(rules.StateNew), fromContainers(), match)
 	return []rules.Rule{
-		rule("TCP "+reason, rules.IsTCP(), opening, rules.Count(), rules.Reset()),
-		rule("UDP "+reason, rules.Protocol.Is(unix.IPPROTO_UDP), opening, rules.Count(), rules.Refuse()),
+		rule("reset TCP "+reason, rules.IsTCP(), opening, rules.Count(), rules.Reset()),
+		rule("reject UDP "+reason, rules.Protocol.Is(unix.IPPROTO_UDP), opening, rules.Count(), rules.Refuse()),
 	}
 }
 
@@ -70,7 +70,7 @@ func refuseIPv6(reason string, match rules.Expr) []rules.Rule {
 // this table is replaced by one that the "rules" package derives from the IPv4 table.
 func (b *builder) tableWithoutIPv6() rules.Table {
 	t := newTable(rules.IPv6, b.elements)
-	t.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule("containers have no IPv6", fromContainers(), rules.Drop()))
+	t.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule("drop containers' IPv6 while IPv6 is off", fromContainers(), rules.Drop()))
 	// Other nodes' containers have IPv6 even if this node has failed or declined to switch it on.
 	if ports := ipv6Among(b.AgentPorts); b.ClusterIPv6 && len(ports) > 0 {
 		t.chain(chainAgent, dropAgentPorts(ports)...)
@@ -80,7 +80,7 @@ func (b *builder) tableWithoutIPv6() rules.Table {
 	// the node falls back to this table, but forwarding is disabled only a moment later.
 	if b.Opened.hasIPv6() {
 		opened := b.Opened.matchIPv6(t.interfaceSet(rules.IPv6Set(openedSet), b.Opened.IPv6))
-		t.chain(layout.OpenedUplinks, append(b.Opened.passBridged(), rule("forward only to containers", opened, rules.Drop()))...)
+		t.chain(layout.OpenedUplinks, append(b.Opened.passBridged(), rule("drop traffic that the host did not forward before Stellar", opened, rules.Drop()))...)
 		t.filter(layout.Forward, rules.Forward, beforeIptables, []rules.Rule{jumpToOpenedUplinks(rules.IPv6)})
 	}
 	return t.finish()
@@ -90,6 +90,6 @@ func (b *builder) tableWithoutIPv6() rules.Table {
 // this table protects the containers until their IPv6 addresses are removed.
 func BlockedTable() rules.Table {
 	t := newTable(rules.IPv6, nil)
-	t.filter(layout.Forward, rules.Forward, withIptables, oneRule("to containers", toContainers(), deny()))
+	t.filter(layout.Forward, rules.Forward, withIptables, oneRule("drop IPv6 to containers", toContainers(), deny()))
 	return t.finish()
 }

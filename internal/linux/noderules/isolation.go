@@ -21,22 +21,22 @@ func (b *builder) isolateNetworks() []rules.Rule {
 		return nil
 	}
 	b.declareNetworks()
-	list := oneRule("far from other networks", inside(b.defaultOnlyPrefix()), rules.Return())
+	list := oneRule("pass packets inside the default network", inside(b.defaultOnlyPrefix()), rules.Return())
 	for _, m := range b.networkMatches() {
-		list = append(list, rule(m.comment, m.comparison, m.search, rules.Return()))
+		list = append(list, rule("pass packets "+m.comment, m.comparison, m.search, rules.Return()))
 	}
-	list = append(list, rule("not of other networks", notNamedNetwork(rules.Source), notNamedNetwork(rules.Destination), rules.Return()))
+	list = append(list, rule("pass packets that involve no named network", notNamedNetwork(rules.Source), notNamedNetwork(rules.Destination), rules.Return()))
 	if b.Tunnel != "" {
 		list = append(list, b.passRelayed())
 	}
 	betweenContainers := slices.Concat(b.inCluster(rules.Source), b.inCluster(rules.Destination), b.notNode(rules.Source), b.notNode(rules.Destination))
 	list = append(list,
-		rule("translated to a published port", toPublishedPort(), rules.Return()),
-		rule("multicast inside Docker's bridges", rules.Only(rules.IPv4), b.fromManagedBridge(), b.toManagedBridge(), b.notInCluster(rules.Destination), rules.Return()),
-		rule("between networks", betweenContainers, rules.Goto(b.grantChain())),
-		rule("answers of internal networks", fromInternal(), reply(), rules.Return()),
-		rule("no way out of internal networks", fromInternal(), deny()))
-	return oneRule("isolation", rules.Jump(b.ip.chain(layout.Isolation, list...)))
+		rule("pass connections to published ports", toPublishedPort(), rules.Return()),
+		rule("pass multicast inside managed bridges", rules.Only(rules.IPv4), b.fromManagedBridge(), b.toManagedBridge(), b.notInCluster(rules.Destination), rules.Return()),
+		rule("check the grants for packets between networks", betweenContainers, rules.Goto(b.grantChain())),
+		rule("pass replies from internal networks", fromInternal(), reply(), rules.Return()),
+		rule("drop requests that leave an internal network", fromInternal(), deny()))
+	return oneRule("isolate the networks from each other", rules.Jump(b.ip.chain(layout.Isolation, list...)))
 }
 
 func notNamedNetwork(addr rules.Value) rules.Expr { return rules.NotIn(namedSet, addr) }
@@ -68,13 +68,13 @@ func (b *builder) networkMatches() (matches []networkMatch) {
 	}
 	for _, bits := range slices.SortedFunc(maps.Keys(byLength), func(x, y int) int { return cmp.Or(local[y]-local[x], x-y) }) {
 		matches = append(matches, networkMatch{
-			comment:    fmt.Sprintf("inside a /%d", bits),
+			comment:    fmt.Sprintf("inside a network of size /%d", bits),
 			comparison: inside(supernet(byLength[bits]...)),
 			search:     rules.In(prefixSet, rules.Source.First(bits), rules.Destination.Last(bits)),
 		})
 	}
 	if slices.ContainsFunc(b.Networks.Named, func(w Network) bool { return len(w.Prefixes) > 1 }) {
-		matches = append(matches, networkMatch{comment: "inside a network", search: rules.In(withinSet, rules.Source, rules.Destination)})
+		matches = append(matches, networkMatch{comment: "inside a network with several prefixes", search: rules.In(withinSet, rules.Source, rules.Destination)})
 	}
 	return matches
 }
@@ -87,19 +87,19 @@ func (b *builder) networkMatches() (matches []networkMatch) {
 func (b *builder) grantChain() string {
 	b.declareGrants()
 	const fin, syn, rst, ack = 1, 2, 4, 16
-	list := oneRule("TCP that does not begin", rules.IsTCP(), rules.ConnState.Has(rules.StateNew), rules.TCPFlags.And([]byte{fin | syn | rst | ack}, nil).Not(syn), deny())
+	list := oneRule("drop new TCP connections that do not begin with a SYN", rules.IsTCP(), rules.ConnState.Has(rules.StateNew), rules.TCPFlags.And([]byte{fin | syn | rst | ack}, nil).Not(syn), deny())
 	passGranted := func(comment string, direction rules.Expr, client, server, port rules.Value) {
 		list = append(list,
 			rule(comment, direction, rules.In(grantSet, client, server, rules.RangeProtocol, port), rules.Return()),
 			rule(comment+", client in default", direction, notNamedNetwork(client), rules.In(fromDefaultSet, server, rules.RangeProtocol, port), rules.Return()),
 			rule(comment+", server in default", direction, notNamedNetwork(server), rules.In(toDefaultSet, client, rules.RangeProtocol, port), rules.Return()))
 	}
-	passGranted("granted requests", request(), rules.Source, rules.Destination, rules.DestPort)
-	passGranted("granted replies", reply(), rules.Destination, rules.Source, rules.SourcePort)
+	passGranted("pass granted requests", request(), rules.Source, rules.Destination, rules.DestPort)
+	passGranted("pass granted replies", reply(), rules.Destination, rules.Source, rules.SourcePort)
 	icmpError := slices.Concat(rules.IsICMP(), rules.ConnState.Has(rules.StateRelated))
 	return b.ip.chain("between", append(list,
-		rule("ICMP errors", icmpError, rules.In(joinedSet, rules.Source, rules.Destination), rules.Return()),
-		rule("ICMP errors from default", icmpError, notNamedNetwork(rules.Source), rules.In(joinedDefaultSet, rules.Destination), rules.Return()),
-		rule("ICMP errors to default", icmpError, notNamedNetwork(rules.Destination), rules.In(joinedDefaultSet, rules.Source), rules.Return()),
-		rule("not granted", deny()))...)
+		rule("pass ICMP errors between networks with a grant", icmpError, rules.In(joinedSet, rules.Source, rules.Destination), rules.Return()),
+		rule("pass ICMP errors from the default network", icmpError, notNamedNetwork(rules.Source), rules.In(joinedDefaultSet, rules.Destination), rules.Return()),
+		rule("pass ICMP errors to the default network", icmpError, notNamedNetwork(rules.Destination), rules.In(joinedDefaultSet, rules.Source), rules.Return()),
+		rule("drop packets without a grant", deny()))...)
 }

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -15,25 +16,15 @@ import (
 // A pin ties an address to the bridge port of its owner. The new container cannot satisfy the old pin, because each
 // container start creates a bridge port with a new name. The kernel checks the pins, so they work even while the agent
 // is stopped.
+//
+// The work is split between two tables, which layout.PinMark connects. Only IP rules can use conntrack to select the packets,
+// and only bridge rules can see the bridge port. The kernel clears the mark when the packet enters a container.
+//
+// Forwarded packets are marked at the end of the forward hook. Any earlier, iptables would misread the mark, because it
+// uses the same bit as layout.ForwardedMark. The IP postrouting hook would be too late, because with br_netfilter it can run
+// after the bridge's postrouting hook.
 
-const (
-	// pinMark is the packet mark bit that tells checkPins to verify a packet's bridge port.
-	//
-	// A mark is needed because the work is split between two tables. Only IP rules can use conntrack to select the
-	// packets, and only bridge rules can see the bridge port. The kernel clears the mark when the packet enters a
-	// container.
-	//
-	// Forwarded packets are marked at the end of the forward hook. Any earlier, iptables would misread the mark,
-	// because it uses the same bit as forwardedMark. The IP postrouting hook would be too late, because with
-	// br_netfilter it can run after the bridge's postrouting hook.
-	pinMark = forwardedMark
-	// reassignedMark is the packet mark bit for a sender that has inherited a stopped container's Docker address. Until
-	// the agent updates the NAT map, that address still maps to the stopped container's Stellar address. The mark
-	// prevents this translation.
-	reassignedMark = 1 << 29
-
-	leasePinSet, forwardPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
-)
+const leasePinSet, forwardPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
 
 // A DiscoveryPin records which container owned an address when a client read that address from a discovery socket. If
 // the address is reassigned, the pin blocks the client's connections to the new owner.
@@ -69,21 +60,21 @@ func reassigned(pinSet string, port rules.Value, key ...rules.Value) rules.Expr 
 	return slices.Concat(rules.In(pinnedSet(pinSet), key...), rules.NotIn(pinSet, append(slices.Clip(key), port)...))
 }
 
-// pinLeases returns rules that set pinMark on packets sent to a Docker container's Stellar address. checkPins then
+// pinLeases returns rules that set layout.PinMark on packets sent to a Docker container's Stellar address. checkPins then
 // verifies that they reach the right container. Packets sent directly to a Docker-assigned address are not marked.
 func (b *builder) pinLeases() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
 	}
-	toBridge, pin := nearby(rules.Destination, b.pools()...), rules.SetMarkBit(pinMark, true)
+	toBridge, pin := nearby(rules.Destination, b.pools()...), rules.SetMarkBit(layout.PinMark, true)
 	return ipv4Only(
-		rule("pin requests to leases", toBridge, request(), rules.HasLabel(leaseLabel), pin),
-		rule("pin replies to leases", toBridge, reply(), rules.HasLabel(fromLeaseLabel), pin))
+		rule("mark requests to leases for the check of the bridge port", toBridge, request(), rules.HasLabel(layout.LeaseLabel), pin),
+		rule("mark replies to leases for the check of the bridge port", toBridge, reply(), rules.HasLabel(layout.FromLeaseLabel), pin))
 }
 
 // checkPins returns bridge rules that drop a packet if Docker has given its destination address to another container.
 // They detect this by comparing the outgoing bridge port with the port recorded for that address. Only packets with
-// pinMark are checked.
+// layout.PinMark are checked.
 func (b *builder) checkPins() []rules.Rule {
 	var list []rules.Rule
 	if len(b.bridges) > 0 {
@@ -91,33 +82,33 @@ func (b *builder) checkPins() []rules.Rule {
 		for _, l := range b.leases() {
 			add(l.Port, l.DockerAddr.AsSlice())
 		}
-		list = append(list, rule("to a lease's reassigned address", rules.CarriesIP(), reassigned(leasePinSet, rules.OutName, rules.Destination), deny()))
+		list = append(list, rule("drop packets to a lease if another container has its Docker address", rules.CarriesIP(), reassigned(leasePinSet, rules.OutName, rules.Destination), deny()))
 	}
 	if deliveries := b.Forwards.pinned(); len(deliveries) > 0 {
 		add := b.bridge.pinSet(forwardPinSet, rules.IPv4Addr)
 		for _, d := range deliveries {
 			add(d.BridgePort, d.Addr.AsSlice())
 		}
-		list = append(list, rule("to a forwarded port's reassigned address", rules.CarriesIP(), reassigned(forwardPinSet, rules.OutName, rules.Destination), deny()))
+		list = append(list, rule("drop forwarded requests if another container has the target's address", rules.CarriesIP(), reassigned(forwardPinSet, rules.OutName, rules.Destination), deny()))
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	return ipv4Only(slices.Insert(list, 0, rule("not marked", rules.LacksMarkBit(pinMark), rules.Return()))...)
+	return ipv4Only(slices.Insert(list, 0, rule("skip unmarked packets", rules.LacksMarkBit(layout.PinMark), rules.Return()))...)
 }
 
-// markReassignedSenders returns rules that set reassignedMark if the sender has inherited its address from a stopped
-// container. The mark keeps the sender from impersonating that container. Packets that leave the cluster are not
-// marked, because a mark could change their routing.
+// markReassignedSenders returns rules that set layout.ReassignedMark if the sender has inherited its address from a stopped
+// container. Until the agent updates the NAT map, that address still maps to the stopped container's lease, and the mark
+// prevents this translation. Packets that leave the cluster are not marked, because a mark could change their routing.
 func (b *builder) markReassignedSenders() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
 	}
 	var mark []rules.Rule
 	for _, p := range b.clusterPrefixes() {
-		mark = append(mark, rule("to "+p.String(), rules.CarriesIP(), rules.Destination.Within(p), rules.SetMarkBit(reassignedMark, true)))
+		mark = append(mark, rule("withhold the lease from packets to "+p.String(), rules.CarriesIP(), rules.Destination.Within(p), rules.SetMarkBit(layout.ReassignedMark, true)))
 	}
-	return oneRule("from a reassigned address", rules.CarriesIP(), nearby(rules.Source, b.pools()...),
+	return oneRule("check senders that have inherited a stopped container's address", rules.CarriesIP(), nearby(rules.Source, b.pools()...),
 		reassigned(leasePinSet, rules.InName, rules.Source), b.bridge.jumpIPv4("reassigned-sender", mark...))
 }
 
@@ -134,8 +125,8 @@ func (b *builder) checkDiscoveryPins() []rules.Rule {
 		add(p.Port, rules.Name(p.Client), p.Addr.AsSlice())
 	}
 	const ack = 0x10
-	return oneRule("to a reassigned address", rules.CarriesIP(), reassigned(discoveryPinSet, rules.OutName, rules.InName, rules.Destination),
+	return oneRule("check a proxy's packets to an address that another container has taken", rules.CarriesIP(), reassigned(discoveryPinSet, rules.OutName, rules.InName, rules.Destination),
 		b.bridge.jumpIPv4("reassigned-server", append(b.admitRestarted(),
-			rule("new TCP connections", rules.IsTCP(), rules.TCPFlags.And([]byte{ack}, nil).Is(0), deny()),
-			rule("UDP", rules.Protocol.Is(unix.IPPROTO_UDP), deny()))...))
+			rule("drop new TCP connections", rules.IsTCP(), rules.TCPFlags.And([]byte{ack}, nil).Is(0), deny()),
+			rule("drop UDP", rules.Protocol.Is(unix.IPPROTO_UDP), deny()))...))
 }

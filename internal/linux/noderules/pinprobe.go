@@ -73,8 +73,8 @@ func (b *builder) admitRestarted() []rules.Rule {
 	}
 	path := []rules.Value{rules.InName, rules.Destination, rules.OutName}
 	return []rules.Rule{
-		rule("first probe", rules.CarriesIP(), probeIn(firstCandidatePort), rules.Refresh(candidateSet, path...), rules.Drop()),
-		rule("second probe", rules.CarriesIP(), probeIn(firstConfirmPort), rules.In(candidateSet, path...), rules.Refresh(confirmedSet, path...), rules.Drop()),
-		rule("to the restarted owner", rules.CarriesIP(), rules.In(confirmedSet, path...), rules.Return()),
+		rule("record the bridge port of the DNS server's first probe", rules.CarriesIP(), probeIn(firstCandidatePort), rules.Refresh(candidateSet, path...), rules.Drop()),
+		rule("confirm the bridge port of the DNS server's second probe", rules.CarriesIP(), probeIn(firstConfirmPort), rules.In(candidateSet, path...), rules.Refresh(confirmedSet, path...), rules.Drop()),
+		rule("pass packets to the address's restarted owner", rules.CarriesIP(), rules.In(confirmedSet, path...), rules.Return()),
 	}
 }

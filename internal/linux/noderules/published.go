@@ -46,27 +46,27 @@ func PublishedTables(p Published) []rules.Table {
 		{Name: AddressPortMap, Key: []rules.Type{rules.Protocols, rules.IPv4Addr, rules.Port}, Value: container, PerFamily: true},
 		{Name: HairpinSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}, PerFamily: true},
 	}
-	toOtherHosts, toContainer := oneRule("to other hosts", rules.NotToHost(), rules.Accept()), rules.OutGroup.Is(p.Group...)
+	toOtherHosts, toContainer := oneRule("skip packets to other hosts", rules.NotToHost(), rules.Accept()), rules.OutGroup.Is(p.Group...)
 	t.nat(layout.Prerouting, rules.Prerouting, usualDNAT,
-		oneRule("127.0.0.1 is for the host alone", literal(rules.Destination, loopback), rules.Accept()),
+		oneRule("skip other machines' packets to 127.0.0.1", literal(rules.Destination, loopback), rules.Accept()),
 		toOtherHosts,
 		p.translatePublicPorts(),
 		translatePrivatePorts())
 	t.nat(layout.Output, rules.Output, usualDNAT,
 		toOtherHosts,
-		oneRule("::1 is not translated", toAddr(netip.IPv6Loopback()), rules.Accept()),
+		oneRule("skip packets to ::1", toAddr(netip.IPv6Loopback()), rules.Accept()),
 		p.translatePublicPorts(),
-		oneRule("private ports", rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
+		oneRule("translate ports for private clients", rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
 	t.nat(layout.Postrouting, rules.Postrouting, usualSNAT,
-		oneRule("from 127.0.0.1 to containers", toContainer, literal(rules.Source, loopback), rules.SendAs(p.Gateway)),
-		oneRule("from a container to itself", rules.In(HairpinSet, rules.Source, rules.Destination), rules.SendAs(p.Gateway)),
+		oneRule("use the gateway as the source in place of 127.0.0.1", toContainer, literal(rules.Source, loopback), rules.SendAs(p.Gateway)),
+		oneRule("use the gateway as the source for a container's own port", rules.In(HairpinSet, rules.Source, rules.Destination), rules.SendAs(p.Gateway)),
 		p.hideNeighbours())
 	if p.BridgeMAC == nil {
 		return []rules.Table{t.finish()}
 	}
 	// Drop ICMP redirects to containers. The kernel generates them because bridgeTable makes the host route packets
 	// between containers on the same link.
-	t.filter("redirects", rules.Output, withIptables, oneRule("a redirect to containers", toContainer, rules.IsRedirect(), rules.Drop()))
+	t.filter("redirects", rules.Output, withIptables, oneRule("drop ICMP redirects to containers", toContainer, rules.IsRedirect(), rules.Drop()))
 	return []rules.Table{t.finish(), p.bridgeTable()}
 }
 
@@ -78,15 +78,15 @@ func literal(v rules.Value, p netip.Prefix) rules.Expr {
 
 func (p Published) translatePublicPorts() []rules.Rule {
 	return slices.Concat(
-		oneRule("link-local clients", rules.Source.Within(ipv6LinkLocal), rules.Accept()),
-		oneRule("ports of one address", rules.SendTo(AddressPortMap, rules.Protocol, rules.Destination, rules.DestPort)),
+		oneRule("skip link-local clients", rules.Source.Within(ipv6LinkLocal), rules.Accept()),
+		oneRule("translate ports that are published at one address", rules.SendTo(AddressPortMap, rules.Protocol, rules.Destination, rules.DestPort)),
 		passLocalResolvers(p.DNS, rules.Accept()),
-		oneRule("ports of all addresses", rules.SendTo(PublicPortMap, rules.Protocol, rules.DestPort)))
+		oneRule("translate ports that are published at all addresses", rules.SendTo(PublicPortMap, rules.Protocol, rules.DestPort)))
 }
 
 func translatePrivatePorts() (list []rules.Rule) {
 	for _, p := range publish.PrivateRanges(publish.Both) {
-		list = append(list, rule("private ports, from "+p.String(), literal(rules.Source, p), rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
+		list = append(list, rule("translate ports for private clients in "+p.String(), literal(rules.Source, p), rules.SendTo(PrivatePortMap, rules.Protocol, rules.DestPort)))
 	}
 	return list
 }
@@ -99,12 +99,12 @@ func translatePrivatePorts() (list []rules.Rule) {
 func (p Published) bridgeTable() rules.Table {
 	const afterSourceFilter = -300
 	ipv4, fromContainer := rules.CarriesIP(), rules.InGroup.Is(p.Group...)
-	list := oneRule("127.0.0.1 is for the host alone", ipv4, rules.Destination.Within(loopback), rules.Drop())
+	list := oneRule("drop frames to 127.0.0.1", ipv4, rules.Destination.Within(loopback), rules.Drop())
 	if !p.RewriteRefused {
 		list = append(list,
-			rule("routed anyway", ipv4, rules.Destination.Outside(cmp.Or(p.BridgeSubnet, anyAddress)), rules.Accept()),
-			rule("from publishers", fromContainer, ipv4, rules.In(PublisherSet, rules.Source), rules.TakeIn(p.BridgeMAC)),
-			rule("to publishers", fromContainer, ipv4, rules.In(PublisherSet, rules.Destination), rules.TakeIn(p.BridgeMAC)))
+			rule("skip frames that the host routes anyway", ipv4, rules.Destination.Outside(cmp.Or(p.BridgeSubnet, anyAddress)), rules.Accept()),
+			rule("route frames from containers with published ports through the host", fromContainer, ipv4, rules.In(PublisherSet, rules.Source), rules.TakeIn(p.BridgeMAC)),
+			rule("route frames to containers with published ports through the host", fromContainer, ipv4, rules.In(PublisherSet, rules.Destination), rules.TakeIn(p.BridgeMAC)))
 	}
 	return rules.Table{
 		Family: rules.Bridge, IPv4Only: true,
@@ -125,5 +125,5 @@ func (p Published) hideNeighbours() []rules.Rule {
 	if p.BridgeSubnet.IsValid() {
 		fromBridge = inside(p.BridgeSubnet)
 	}
-	return ipv4Only(rule("from the bridge to its publishers", fromBridge, translated(), rules.OutGroup.Is(p.Group...), rules.SendAs(p.Gateway)))
+	return ipv4Only(rule("use the gateway as the source for a neighbour's published port", fromBridge, translated(), rules.OutGroup.Is(p.Group...), rules.SendAs(p.Gateway)))
 }

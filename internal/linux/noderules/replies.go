@@ -23,7 +23,7 @@ func familyOf(route uplinks.SourceRoute) rules.Expr {
 func (b *builder) labelSourceRouted() (list []rules.Rule) {
 	for _, route := range b.SourceRoutes {
 		for _, a := range route.Arrivals {
-			list = append(list, rule("called at "+a.Addr.String(), familyOf(route), toAddr(a.Addr), rules.ConnState.Has(rules.StateNew), in(a.Link.Name), rules.SetLabel(route.Label)))
+			list = append(list, rule("label connections to "+a.Addr.String(), familyOf(route), toAddr(a.Addr), rules.ConnState.Has(rules.StateNew), in(a.Link.Name), rules.SetLabel(route.Label)))
 		}
 	}
 	return list
@@ -44,15 +44,15 @@ func (b *builder) markSourceRouted() []rules.Rule {
 	for _, route := range b.SourceRoutes {
 		unmarked := slices.Concat(familyOf(route), rules.HasLabel(route.Label), rules.MarkIs(0))
 		list = append(list,
-			rule(fmt.Sprint("requests with label ", route.Label), unmarked, rules.In(set, rules.Destination), rules.SetMark(route.Mark)),
-			rule(fmt.Sprint("replies with label ", route.Label), unmarked, rules.In(set, rules.Source), rules.SetMark(route.Mark)))
+			rule(fmt.Sprint("set the routing mark on requests with label ", route.Label), unmarked, rules.In(set, rules.Destination), rules.SetMark(route.Mark)),
+			rule(fmt.Sprint("set the routing mark on replies with label ", route.Label), unmarked, rules.In(set, rules.Source), rules.SetMark(route.Mark)))
 	}
-	return oneRule("source routes", translated(), rules.Jump(b.ip.chain(layout.ReplyMarks, list...)))
+	return oneRule("route replies through the interface of their requests", translated(), rules.Jump(b.ip.chain(layout.ReplyMarks, list...)))
 }
 
 func (b *builder) unmarkSourceRouted() (list []rules.Rule) {
 	for _, route := range b.SourceRoutes {
-		list = append(list, rule(fmt.Sprint("routed with label ", route.Label), familyOf(route), rules.MarkIs(route.Mark), rules.HasLabel(route.Label), rules.SetMark(0)))
+		list = append(list, rule(fmt.Sprint("remove the routing mark of label ", route.Label), familyOf(route), rules.MarkIs(route.Mark), rules.HasLabel(route.Label), rules.SetMark(0)))
 	}
 	return list
 }

@@ -40,7 +40,7 @@ func (b *builder) acceptUnrelated() []rules.Rule {
 	for _, p := range related {
 		otherAddresses = slices.Concat(otherAddresses, rules.Source.Outside(p), rules.Destination.Outside(p))
 	}
-	return oneRule(shortcutPrefix+"unrelated to Stellar", otherAddresses, notFromContainers(), notToContainers(),
+	return oneRule(shortcutPrefix+"accept packets that do not involve Stellar", otherAddresses, notFromContainers(), notToContainers(),
 		rules.ForIPv4(slices.Concat(inLacksManagedPrefix(), outLacksManagedPrefix())), rules.Accept())
 }
 
@@ -58,15 +58,15 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 	}
 	for _, m := range b.localNetworkMatches() {
 		list = append(list,
-			rule(shortcutPrefix+"sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
-			rule(shortcutPrefix+"received "+m.comment, m.comparison, received, m.search, rules.Accept()))
+			rule(shortcutPrefix+"accept packets sent "+m.comment, m.comparison, sent, m.search, rules.Accept()),
+			rule(shortcutPrefix+"accept packets received "+m.comment, m.comparison, received, m.search, rules.Accept()))
 	}
 	list = append(list, b.acceptOnBridges()...)
 	// Unlike named networks, the default network contains addresses of other nodes' agents. So outgoing packets must
 	// still pass the chain that protects those agents.
 	return append(list,
-		rule(shortcutPrefix+"sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
-		rule(shortcutPrefix+"received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
+		rule(shortcutPrefix+"check only the agents' ports for packets sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
+		rule(shortcutPrefix+"accept packets received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
 }
 
 // localNetworkMatches returns conditions that match traffic within one named network. Only networks with a subnet on
@@ -114,12 +114,12 @@ func (b *builder) acceptOnBridges() (list []rules.Rule) {
 // network, and returns its name.
 //
 // That network extends beyond the bridge, for example to other nodes, so the host routes some of these packets. The
-// chain sets approvedMark on them, because they skip checkDockerBridges, which normally sets it.
+// chain sets layout.ApprovedMark on them, because they skip checkDockerBridges, which normally sets it.
 func (b *builder) insideBridgeChain(bridge DockerBridge) string {
 	fromBridge := slices.Concat(rules.Source.Within(bridge.Pool), in(bridge.Name))
 	toBridge := slices.Concat(rules.Destination.Within(bridge.Pool), out(bridge.Name))
 	return b.ip.ipv4Chain("inside-"+bridge.Name,
-		rule("sent", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.isBridgeOrUplink(rules.OutName), approve(), rules.Accept()),
-		rule("received", rules.Source.Outside(bridge.Pool), toBridge, inLacksManagedPrefix(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
-		rule("bridged", fromBridge, toBridge, rules.Accept()))
+		rule("accept and mark packets from the bridge to the rest of its network", rules.Destination.Outside(bridge.Pool), fromBridge, notOut(bridge.Name), b.isBridgeOrUplink(rules.OutName), approve(), rules.Accept()),
+		rule("accept and mark packets from the rest of the network to the bridge", rules.Source.Outside(bridge.Pool), toBridge, inLacksManagedPrefix(), b.isBridgeOrUplink(rules.InName), b.fromMember(), approve(), rules.Accept()),
+		rule("accept packets that stay on the bridge", fromBridge, toBridge, rules.Accept()))
 }

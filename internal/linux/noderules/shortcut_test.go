@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // mixedLinks has every kind of interface, and every kind of address in the three networks of mixedHost.
@@ -116,7 +118,7 @@ func compareVerdicts(t *testing.T, n Node, packets []packet) {
 	if forbidden := (packet{"veth-first", "10.223.0.2", "10.223.64.1", 80, n.ClusterIPv6}); without[forbidden] != "" {
 		t.Errorf("%+v has passed between two networks", forbidden)
 	}
-	approved := fmt.Sprintf("0x%08x", approvedMark)
+	approved := fmt.Sprintf("0x%08x", layout.ApprovedMark)
 	for _, p := range packets {
 		// acceptOnBridge does not look for destination NAT. It may therefore approve a packet for a published port,
 		// but only if the full checks approve a direct packet between the same two containers.

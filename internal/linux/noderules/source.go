@@ -76,12 +76,8 @@ func (b *builder) declareEndpoints(t *table, set string) string {
 // such frames too, because a bridge port never matches a routed endpoint.
 func (b *builder) filterRoutedSources() []rules.Rule {
 	set := b.declareEndpoints(b.ip, b.endpointSetFor(true))
-	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("everything else", deny()))...)
-	comment := "past the bridge"
-	if b.routed() {
-		comment = "from containers"
-	}
-	return []rules.Rule{rule(comment, fromContainers(), notIn(b.Bridge), rules.Goto(chain)), dropLeavingLinks()}
+	chain := b.ip.chain(layout.SourceFilter, append(acceptOwnSource(rules.IPv4, set), rule("drop all other packets from containers", deny()))...)
+	return []rules.Rule{rule("check the source of routed containers' packets", fromContainers(), notIn(b.Bridge), rules.Goto(chain)), dropLeavingLinks()}
 }
 
 // filterBridgeSources returns rules that drop spoofed frames from the containers on Stellar's bridge.
@@ -95,13 +91,13 @@ func (b *builder) filterBridgeSources() []rules.Rule {
 	set := b.declareEndpoints(b.bridge, endpointSet)
 	ethernetAndIPv4 := arpFormat.Is(0, 1, 8, 0, 6, 4)
 	chain := b.bridge.chain(layout.SourceFilter, append(acceptOwnSource(rules.Bridge, set),
-		rule("ARP that speaks for itself", rules.Only(rules.IPv4), etherType.Is(bigEndian(unix.ETH_P_ARP)...), ethernetAndIPv4,
+		rule("accept ARP with the container's own addresses", rules.Only(rules.IPv4), etherType.Is(bigEndian(unix.ETH_P_ARP)...), ethernetAndIPv4,
 			rules.In(set, rules.InName, etherSource, arpSenderAddr), rules.In(set, rules.InName, arpSenderMAC, arpSenderAddr), rules.Accept()),
-		rule("everything else", deny()))...)
+		rule("drop all other packets from containers", deny()))...)
 	if !b.BridgeInUse {
 		return nil
 	}
-	return []rules.Rule{rule("from containers", fromContainers(), rules.Goto(chain)), dropLeavingLinks()}
+	return []rules.Rule{rule("check the source of containers' frames", fromContainers(), rules.Goto(chain)), dropLeavingLinks()}
 }
 
 // dropLinkLocalFrames drops frames that are addressed to the bridge itself, such as STP. They skip the prerouting hook.
@@ -109,7 +105,7 @@ func (b *builder) dropLinkLocalFrames() []rules.Rule {
 	if b.routed() || !b.BridgeInUse {
 		return nil
 	}
-	return oneRule("link-local groups", fromContainers(), etherGroup.Is(0x01, 0x80, 0xc2, 0, 0), deny())
+	return oneRule("drop containers' frames to link-local groups", fromContainers(), etherGroup.Is(0x01, 0x80, 0xc2, 0, 0), deny())
 }
 
 // acceptOwnSource returns rules that accept an IP packet if its source MAC and IP addresses belong to the sending
@@ -135,18 +131,18 @@ func acceptOwnSource(family rules.Family, set string) []rules.Rule {
 	otherType := slices.Concat(etherType.Not(bigEndian(unix.ETH_P_IP)...), etherType.Not(bigEndian(unix.ETH_P_ARP)...),
 		rules.WithIPv6(etherType.Not(bigEndian(unix.ETH_P_IPV6)...)))
 	return []rules.Rule{
-		rule("neither IPv4 nor ARP", ethernet, otherType, deny()),
-		rule("IPv4 that speaks for itself", v4, protocolField.Not(unix.IPPROTO_UDP), ownSource, rules.Accept()),
-		rule("UDP, but no DHCP server", v4, udp, rules.SourcePort.Not(bigEndian(dhcpServerPort)...), ownSource, rules.Accept()),
-		rule("UDP, but to no DHCP client", v4, udp, rules.DestPort.Not(bigEndian(dhcpClientPort)...), ownSource, rules.Accept()),
-		rule("later fragments of UDP", v4, protocolField.Is(unix.IPPROTO_UDP), fragmentField.And([]byte{0x1f, 0xff}, nil).Not(0, 0), ownSource, rules.Accept()),
-		rule("not through the host", v6, rules.NotForHost(), deny()),
-		rule("multicast", v6, rules.Destination.Within(ipv6Multicast), deny()),
-		rule("to link-local addresses", v6, rules.Destination.Within(ipv6LinkLocal), deny()),
+		rule("drop frames of other protocols", ethernet, otherType, deny()),
+		rule("accept IPv4 other than UDP with the container's own source", v4, protocolField.Not(unix.IPPROTO_UDP), ownSource, rules.Accept()),
+		rule("accept UDP with the container's own source, unless from a DHCP server", v4, udp, rules.SourcePort.Not(bigEndian(dhcpServerPort)...), ownSource, rules.Accept()),
+		rule("accept UDP with the container's own source, unless to a DHCP client", v4, udp, rules.DestPort.Not(bigEndian(dhcpClientPort)...), ownSource, rules.Accept()),
+		rule("accept later UDP fragments with the container's own source", v4, protocolField.Is(unix.IPPROTO_UDP), fragmentField.And([]byte{0x1f, 0xff}, nil).Not(0, 0), ownSource, rules.Accept()),
+		rule("drop IPv6 frames that are not addressed to the host", v6, rules.NotForHost(), deny()),
+		rule("drop IPv6 multicast", v6, rules.Destination.Within(ipv6Multicast), deny()),
+		rule("drop IPv6 to link-local addresses", v6, rules.Destination.Within(ipv6LinkLocal), deny()),
 		// The Source.Within match is not needed for filtering. It is a workaround for nft(8), which reloads a saved
 		// copy of this rule unchanged only if the rule also matches an address.
-		rule("ICMPv6 other than errors and echo", v6, rules.IsICMP(), rules.Source.Within(anyAddress), rules.ICMPType.AtLeast(icmpv6FirstControl), deny()),
-		rule("the endpoint's own source", v6, ownSource, rules.Accept()),
+		rule("drop ICMPv6 other than errors and echo", v6, rules.IsICMP(), rules.Source.Within(anyAddress), rules.ICMPType.AtLeast(icmpv6FirstControl), deny()),
+		rule("accept IPv6 with the container's own source", v6, ownSource, rules.Accept()),
 	}
 }
 
@@ -154,10 +150,10 @@ func acceptOwnSource(family rules.Family, set string) []rules.Rule {
 func (b *builder) arpTable() rules.Table {
 	return rules.Table{Family: rules.ARP, IPv4Only: true, Chains: []rules.Chain{{
 		Name: layout.Input, Type: rules.Filter, Hook: rules.ARPInput,
-		Rules: []rules.Rule{rule("past the bridge", fromContainers(), notIn(b.Bridge), deny()), dropLeavingLinks()},
+		Rules: []rules.Rule{rule("drop ARP from routed containers", fromContainers(), notIn(b.Bridge), deny()), dropLeavingLinks()},
 	}}}
 }
 
 func dropLeavingLinks() rules.Rule {
-	return rule("links that are being deleted", rules.InGroup.Has(LeavingGroup), rules.Drop())
+	return rule("drop packets from links that are being deleted", rules.InGroup.Has(LeavingGroup), rules.Drop())
 }

@@ -33,7 +33,7 @@ func (b *builder) restrictOpenedUplinks() (jumps []rules.Rule) {
 	var drops []rules.Rule
 	restrict := func(family rules.Family, from rules.Expr) {
 		jumps = append(jumps, jumpToOpenedUplinks(family))
-		drops = append(drops, rule("forward only to containers", rules.Only(family), from, rules.Drop()))
+		drops = append(drops, rule("drop traffic that the host did not forward before Stellar", rules.Only(family), from, rules.Drop()))
 	}
 	if len(b.Opened.IPv4) > 0 {
 		restrict(rules.IPv4, rules.In(openedSet, rules.InName))
@@ -50,7 +50,7 @@ func (b *builder) restrictOpenedUplinks() (jumps []rules.Rule) {
 }
 
 func jumpToOpenedUplinks(family rules.Family) rules.Rule {
-	return rule("neither from nor to containers", rules.Only(family), notFromContainers(), notToContainers(), rules.Jump(layout.OpenedUplinks))
+	return rule("check packets that are neither from nor to containers", rules.Only(family), notFromContainers(), notToContainers(), rules.Jump(layout.OpenedUplinks))
 }
 
 func (o Opened) matchIPv6(set string) rules.Expr {
@@ -60,22 +60,22 @@ func (o Opened) matchIPv6(set string) rules.Expr {
 	return rules.In(set, rules.InName)
 }
 
-// passBridged returns rules that exempt bridged frames from the drop rule "forward only to containers". Such frames
+// passBridged returns rules that exempt bridged frames from the drop rules of restrictOpenedUplinks. Such frames
 // stay on one bridge and are not routed, but br_netfilter still sends them through the IP forward hook.
 func (o Opened) passBridged() (list []rules.Rule) {
 	for _, name := range o.Bridges {
-		list = append(list, rule("across a bridge", in(name), out(name), rules.Return()))
+		list = append(list, rule("pass frames that stay on a bridge", in(name), out(name), rules.Return()))
 	}
 	return list
 }
 
 // passForwardedPorts returns a rule that lets connections to this node's forwarded ports skip the rest of the chain. A
-// connection may be on its way to another node, so a rule such as "forward only to containers" would otherwise drop it.
+// connection may be on its way to another node, so the chain's last rule would otherwise drop it.
 func (b *builder) passForwardedPorts() []rules.Rule {
 	if len(b.Opened.IPv4) == 0 || len(b.Forwards.Spec.Remotes()) == 0 {
 		return nil
 	}
-	return ipv4Only(rule("forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Return()))
+	return ipv4Only(rule("pass connections to forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Return()))
 }
 
 // passTunnelTraffic returns rules that allow forwarding for WireGuard clients and for traffic relayed between peers. A
@@ -87,18 +87,18 @@ func (b *builder) passTunnelTraffic() []rules.Rule {
 	toClients := slices.Concat(rules.Destination.Within(b.Subnet), out(b.Tunnel))
 	list := []rules.Rule{
 		b.passRelayed(),
-		rule("from clients", rules.Source.Within(b.Subnet), in(b.Tunnel), rules.Return()),
-		rule("to clients", toClients, rules.Source.Within(b.Range), rules.Return()),
+		rule("pass packets from WireGuard clients", rules.Source.Within(b.Subnet), in(b.Tunnel), rules.Return()),
+		rule("pass packets to WireGuard clients", toClients, rules.Source.Within(b.Range), rules.Return()),
 	}
 	if outside := b.outsideRange(); len(outside) > 0 {
 		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
-		list = append(list, rule("from networks outside the range to clients", toClients, rules.In(set, rules.Source), rules.Return()))
+		list = append(list, rule("pass packets from networks outside the range to WireGuard clients", toClients, rules.In(set, rules.Source), rules.Return()))
 	}
 	return list
 }
 
 func (b *builder) passRelayed() rules.Rule {
-	return rule("from peer to peer", in(b.Tunnel), out(b.Tunnel), rules.Return())
+	return rule("pass packets that are relayed between peers", in(b.Tunnel), out(b.Tunnel), rules.Return())
 }
 
 // confineClients keeps WireGuard clients from destinations outside the cluster, such as the host's LAN.
@@ -109,8 +109,8 @@ func (b *builder) confineClients() []rules.Rule {
 	list := b.passForwardedPorts()
 	if outside := b.outsideRange(); len(outside) > 0 {
 		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
-		list = append(list, rule("to networks outside the range", rules.In(set, rules.Destination), rules.Return()))
+		list = append(list, rule("pass packets to networks outside the range", rules.In(set, rules.Destination), rules.Return()))
 	}
-	chain := b.ip.chain(layout.Clients, append(list, rule("clients reach the cluster alone", deny()))...)
-	return oneRule("from clients", rules.Source.Within(b.Subnet), rules.Destination.Outside(b.Range), in(b.Tunnel), rules.Jump(chain))
+	chain := b.ip.chain(layout.Clients, append(list, rule("drop WireGuard clients' packets to destinations outside the cluster", deny()))...)
+	return oneRule("check WireGuard clients' packets that leave the cluster's range", rules.Source.Within(b.Subnet), rules.Destination.Outside(b.Range), in(b.Tunnel), rules.Jump(chain))
 }

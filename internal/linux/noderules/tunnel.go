@@ -22,7 +22,7 @@ func (b *builder) requireTunnelFrom() []rules.Rule {
 		return nil
 	}
 	fromPeer := rules.In(b.ip.rangeSet(tunnelFromSet, spansOf(b.TunnelFrom...)), rules.Source)
-	return ipv4Only(rule("from this peer by the tunnel only", nearby(rules.Source, b.TunnelFrom...), notIn(b.Tunnel), notIn("lo"), fromPeer, deny()))
+	return ipv4Only(rule("drop unencrypted packets from peers that must use the tunnel", nearby(rules.Source, b.TunnelFrom...), notIn(b.Tunnel), notIn("lo"), fromPeer, deny()))
 }
 
 // requireTunnelTo returns rules that keep packets from leaving unencrypted when the tunnel or its routes are gone.
@@ -39,7 +39,7 @@ func (b *builder) requireTunnelTo(condition rules.Expr) (list []rules.Rule) {
 	}
 	for _, bits := range slices.Sorted(maps.Keys(byLength)) {
 		toPeer := rules.In(tunnelToSet, rules.Destination.First(bits), rules.Destination.Last(bits))
-		list = append(list, rule("by the tunnel or not at all", nearby(rules.Destination, byLength[bits]...), notOut(b.Tunnel), condition, toPeer, deny()))
+		list = append(list, rule("drop packets that would bypass the tunnel", nearby(rules.Destination, byLength[bits]...), notOut(b.Tunnel), condition, toPeer, deny()))
 	}
 	return ipv4Only(list...)
 }
@@ -50,7 +50,7 @@ func (b *builder) answerProbes() []rules.Rule {
 	if b.Tunnel == "" || b.ProbePort == 0 {
 		return nil
 	}
-	return oneRule("other nodes' probes", in(b.Tunnel), toPort(unix.IPPROTO_TCP, b.ProbePort), rules.In(b.nodeAddrs(), rules.Source), rules.Reset())
+	return oneRule("answer other nodes' liveness probes", in(b.Tunnel), toPort(unix.IPPROTO_TCP, b.ProbePort), rules.In(b.nodeAddrs(), rules.Source), rules.Reset())
 }
 
 // dropRedirects returns rules that drop the host's ICMP redirects. The kernel sends a redirect when it routes a packet
@@ -59,9 +59,9 @@ func (b *builder) answerProbes() []rules.Rule {
 // Setting the sysctl send_redirects to 0 on the tunnel would not be enough, because the kernel still sends redirects
 // while net.ipv4.conf.all.send_redirects is 1.
 func (b *builder) dropRedirects() []rules.Rule {
-	list := oneRule("a redirect to containers", rules.Only(rules.IPv6), toContainers(), rules.IsRedirect(), rules.Drop())
+	list := oneRule("drop ICMP redirects to containers", rules.Only(rules.IPv6), toContainers(), rules.IsRedirect(), rules.Drop())
 	if b.Tunnel != "" {
-		list = append(list, rule("a redirect into the tunnel", out(b.Tunnel), rules.IsRedirect(), rules.Drop()))
+		list = append(list, rule("drop ICMP redirects into the tunnel", out(b.Tunnel), rules.IsRedirect(), rules.Drop()))
 	}
 	return list
 }

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // ExitClientLabel is the conntrack label of the connections that an exit node forwards to the internet.
-const ExitClientLabel = 72
+const ExitClientLabel = layout.ExitClientLabel
 
 // Exit describes this node's part in the networks' exits, which share the transit addresses and the tunnel's outside
 // sources with the forwarded ports. Package exitroute plans the routes into the tunnel.

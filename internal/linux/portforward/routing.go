@@ -10,18 +10,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 const (
 	// MaxListeners is the maximum number of listeners, that is, nodes that forward ports to this node. Each listener
 	// needs its own conntrack label, packet mark and routing table, and Stellar reserves this many of each.
-	MaxListeners = 16
+	MaxListeners = layout.ListenerSlots
 
-	firstLabel = publish.TargetLabel - MaxListeners
-	firstMark  = 0x92 << 24 // below the marks of package uplinks
+	firstLabel = layout.FirstListenerLabel
+	firstMark  = layout.FirstListenerMark
 	firstTable = 1_470_000
 )
 

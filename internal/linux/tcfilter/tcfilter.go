@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 const (
@@ -51,7 +53,7 @@ func DropLoopback() []unix.SockFilter {
 // When a connection from 127.0.0.1 is forwarded to a container, NAT changes the replies' destination back to 127.0.0.1.
 // If br_netfilter is active, that happens before the replies reach the bridge's tc filter. Without the mark, the filter
 // would drop these valid replies.
-const ReplyMark = 1 << 27
+const ReplyMark = layout.LoopbackReplyMark
 
 // DropUnmarkedLoopback is like DropLoopback, but passes packets that have ReplyMark. It also works on links without an
 // Ethernet header, and in a filter for all protocols.

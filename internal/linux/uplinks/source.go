@@ -5,17 +5,18 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 const (
 	// MaxSourceRoutes is the maximum number of source routes on a host. Each route needs its own conntrack label and
 	// packet mark, and Stellar reserves this many of each.
-	MaxSourceRoutes = 32
+	MaxSourceRoutes = layout.SourceRoutes
 
-	firstLabel = 128 - MaxSourceRoutes // Use the highest labels, because other programs start at 0.
+	firstLabel = layout.FirstSourceRouteLabel
 	// firstMark is the first of Stellar's packet marks. They use only the top byte, which few other programs' masks
 	// cover.
-	firstMark = 0x93 << markShift
+	firstMark = layout.FirstSourceRouteMark
 	markShift = 24
 )
 

@@ -1,6 +1,6 @@
-// Package layout names the nftables tables and chains that package noderules writes. The agent and the CLI use it to
-// recognise Stellar's rules among other programs' rules. It is separate from noderules, and imports nothing of
-// Stellar, because noderules depends on packages that read the host's firewall. This is its only file.
+// Package layout names Stellar's tables and chains, and lists its packet marks and conntrack labels (marks.go). The
+// agent and the CLI use the names to recognise Stellar's rules among other programs' rules. The package is separate from
+// noderules, because noderules depends on packages that read the host's firewall. Read layout.go first.
 package layout
 
 import (
@@ -26,6 +26,8 @@ const (
 
 // These are the names of tables and chains that Stellar creates in a container's network namespace.
 const (
+	// DNSRelayTable is the name of the table that sends the queries of Docker's containers to Stellar's DNS server.
+	DNSRelayTable   = "stellar-dns"
 	linkTablePrefix = "stellar-link-"
 	// LinkRequests is the chain of a LinkTable that translates incoming requests.
 	LinkRequests = "requests"
@@ -94,9 +96,21 @@ const (
 	ForwardedSources = "forwarded-sources"
 )
 
+// These are the chains that Stellar adds to the tables of iptables.
+const (
+	// IptablesForward accepts the packets that the host forwards from and to containers.
+	IptablesForward = "STELLAR"
+	// IptablesLocal accepts packets to containers. IptablesForward jumps there for the packets from containers.
+	IptablesLocal = "STELLAR-LOCAL"
+	// IptablesDNS accepts the queries of containers and WireGuard clients to their node's DNS server.
+	IptablesDNS = "STELLAR-DNS"
+	// IptablesDocker exempts packets from Docker's rules, in the tables filter and raw.
+	IptablesDocker = "STELLAR-DOCKER"
+)
+
 // IsOwn reports whether Stellar writes or has written a table of this name, on a host or in a container.
 func IsOwn(table string) bool {
-	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable), table) || strings.HasPrefix(table, linkTablePrefix)
+	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable, DNSRelayTable), table) || strings.HasPrefix(table, linkTablePrefix)
 }
 
 // Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they
