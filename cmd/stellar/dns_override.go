@@ -41,7 +41,7 @@ func (n recordNotice) print(stderr io.Writer) {
 	switch {
 	case n.record.Target == "" || isRecord:
 	case !strings.Contains(target, "."):
-		fmt.Fprintf(stderr, "warning: no single network has a running container %s, so each client looks for that name only in its own networks. "+
+		fmt.Fprintf(stderr, "warning: a container %s runs in no network or in several, so each client looks for that name only in its own networks. "+
 			"To select a network, repeat the command with the target %[1]s.NETWORK\n", target)
 	case !zone.InZone(n.record.Target):
 		fmt.Fprintf(stderr, "The cluster has no network %s, so the target %s is looked up as a public name.\n", network, target)

@@ -28,7 +28,7 @@ func announceExit(stderr io.Writer, node string) {
 		return
 	}
 	fmt.Fprintln(stderr, "An exit ends the network's open connections to the internet, and blocks its IPv6 traffic to the internet.")
-	fmt.Fprintln(stderr, "On the network's nodes, any Docker network that is created while the agent is stopped has no internet until the agent starts.")
+	fmt.Fprintln(stderr, "On the machines that use the exit, any Docker network, even outside Stellar, that is created while the agent is stopped has no internet until the agent starts.")
 }
 
 // warnOfExit prints the problems that the nodes have reported about a network's exit.
@@ -42,7 +42,7 @@ func warnOfExit(stderr io.Writer, d api.NetworkDetail) {
 		}
 	}
 	if late := d.Late(); len(late) > 0 {
-		fmt.Fprintf(stderr, "warning: until then, the network's traffic on %s leaves as before\n", printable(strings.Join(late, ", ")))
+		fmt.Fprintf(stderr, "warning: until the exit is applied on %s, the network's traffic there takes its previous route\n", printable(strings.Join(late, ", ")))
 	}
 }
 

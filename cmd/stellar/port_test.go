@@ -26,7 +26,7 @@ func TestPortNoticeListsHostNames(t *testing.T) {
 		api.ProxyRoute{Host: "a\x1b[2K", Conditional: true, Protocol: "tcp", Router: "b\n", Middlewares: []string{"sso", "c\t"}, Container: "d\r", Node: "home"},
 	))
 	want := `Port 443/tcp of server opens edge:443 to everyone on the internet.
-Traefik in edge on home serves these host names there, also without a public DNS record:
+Traefik in edge on home serves these host names there, whether or not they have a public DNS record:
   HOST                       MIDDLEWARES   ROUTER      CONTAINER
   nas.example                none          nas         nas on home
   a\x1b[2K (some requests)   sso,c\t       b\n (tcp)   d\r on home

@@ -149,7 +149,7 @@ func (r exitRequest) conflictingPorts(m forwards.Machine) []gatewayConflict {
 	return []gatewayConflict{{
 		cause:       fmt.Sprintf("node %s gets the clients of forwarded ports from node %s", m.Name, listener),
 		alternative: fmt.Sprintf("use --exit %s, or first move those ports to node %s; `stellar port ls` lists them", listener, r.Node),
-		consequence: fmt.Sprintf("Those ports stop working when the last exit has moved; node %s must then forward them. `stellar port ls` lists them.", r.Node),
+		consequence: fmt.Sprintf("Once all networks of node %s use the exit %s, those ports stop working until you move them there. `stellar port ls` lists them.", m.Name, r.Node),
 	}}
 }
 
