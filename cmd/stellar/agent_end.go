@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -39,6 +40,9 @@ func (c *agentCmd) runRecordingEnd(ctx context.Context, args []string, stdout, s
 	err := c.run(ctx, args, stdout, stderr)
 	if err == nil || ctx.Err() != nil {
 		return err
+	}
+	if restoreErr := c.restoreExits(); restoreErr != nil {
+		err = errors.Join(err, restoreErr)
 	}
 	end := agentEnd{Error: err.Error(), Supervised: c.app.getenv("INVOCATION_ID") != ""}
 	text, e := json.Marshal(end)

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"runtime/debug"
+	"syscall"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -46,6 +49,20 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 			return err
 		}
 	}
+}
+
+// restoreExits locks the networks with an exit after the agent has failed. If the configuration is the cause, the data
+// directory is that of the flag, or the default.
+func (c *agentCmd) restoreExits() error {
+	dataDir := cmp.Or(*c.set["data-dir"], config.DefaultConfig().DataDir)
+	if cfg, err := c.resolve(c.app); err == nil {
+		dataDir = cfg.DataDir
+	}
+	err := node.RestoreExits(dataDir)
+	if unusableDir := errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR); err == nil || unusableDir {
+		return nil // The agent's own error names an unusable directory.
+	}
+	return fmt.Errorf("restore the locks of the networks with an exit: %w", err)
 }
 
 // cleanupNode ends the DNS server and cleans the host. It goes on past failures and may be repeated.

@@ -21,6 +21,12 @@ func (n *Node) newExitKeeper() *exits.Keeper {
 	})
 }
 
+// RestoreExits keeps the networks with an exit off this machine's address although the agent cannot start. Docker starts
+// its containers at boot even then.
+func RestoreExits(dataDir string) error {
+	return exits.RestoreLocks(filepath.Join(dataDir, exits.File), -1)
+}
+
 // discardSavedExit removes the exit's locks from a node without a cluster. Such locks come from a saved nftables ruleset.
 func (n *Node) discardSavedExit() {
 	if n.HasCluster() || n.exits.State().Spec.Active {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
@@ -63,8 +64,14 @@ func bridgesOf(h uplinks.Host) (bridges []exitroute.Bridge) {
 }
 
 // onLinkPrefixes also reads the routes, because DHCPv6 assigns a /128, and only a route shows the link's prefix.
+//
+// A public IPv4 prefix on an uplink is not a LAN: it holds the provider's other customers.
 func onLinkPrefixes(h uplinks.Host) (prefixes []netip.Prefix) {
 	for _, a := range h.Addrs {
+		if addr := a.Prefix.Addr(); addr.Is4() && !publish.IsPrivate(addr) && hasDefaultRoute(h, a.Index) {
+			prefixes = append(prefixes, netip.PrefixFrom(addr, addr.BitLen()))
+			continue
+		}
 		prefixes = append(prefixes, a.Prefix.Masked())
 		for _, r := range h.Routes {
 			onLink := r.Type == unix.RTN_UNICAST && !r.Routed
@@ -76,14 +83,17 @@ func onLinkPrefixes(h uplinks.Host) (prefixes []netip.Prefix) {
 	return slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() < minLinkBits || p.Addr().IsLoopback() })
 }
 
+func hasDefaultRoute(h uplinks.Host, index int) bool {
+	return slices.ContainsFunc(h.Routes, func(r nlx.Route) bool { return r.Default() && r.Index == index })
+}
+
 // strictUplinks returns the value of exitroute.Host.StrictUplinks.
 func (l *Lock) strictUplinks(h uplinks.Host) (names []string) {
 	if !h.RoutesByMark() {
 		return nil
 	}
 	for _, link := range h.Links {
-		hasDefault := slices.ContainsFunc(h.Routes, func(r nlx.Route) bool { return r.Default() && r.Index == link.Index })
-		if hasDefault && l.effectiveSysctl(link.Name, "rp_filter") == "1" && l.effectiveSysctl(link.Name, "src_valid_mark") == "0" {
+		if hasDefaultRoute(h, link.Index) && l.effectiveSysctl(link.Name, "rp_filter") == "1" && l.effectiveSysctl(link.Name, "src_valid_mark") == "0" {
 			names = append(names, link.Name)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 type Host struct {
 	Links   []nlx.Link
 	Bridges []Bridge
-	// OnLink lists the IPv4 and IPv6 prefixes in which the host has an address.
+	// OnLink lists the IPv4 and IPv6 prefixes in which the host has an address. Of an uplink's public IPv4 prefix, it
+	// has only the host's address.
 	OnLink []netip.Prefix
 	// StrictUplinks lists the uplinks whose reverse path filter drops the internet's requests to published ports of a
 	// network with an exit. Stellar prevents that with src_valid_mark, except on a host that routes by packet mark.

@@ -4,9 +4,11 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/exitroute"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
 // generatedName matches the name that Docker and nerdctl derive from a network's ID.
@@ -18,14 +20,18 @@ type bridgeOwners map[string]string
 // updated returns the owners after an observation of the host's bridges. listed is dockerd's answer to a request that
 // began after that observation, or nil if dockerd has not answered. Without an answer, Docker's bridges keep their
 // owners, because Docker starts containers at boot before its API answers.
-func (last bridgeOwners) updated(bridges []exitroute.Bridge, listed map[string]string) bridgeOwners {
+//
+// A bridge whose name the user has chosen returns with that name after `docker compose down` and `up`. So the name keeps
+// its owner while that Docker network is among the members, which are as for planFor.
+func (last bridgeOwners) updated(bridges []exitroute.Bridge, listed, members map[string]string) bridgeOwners {
 	next := bridgeOwners{}
-	if listed != nil {
-		maps.Copy(next, listed)
-	} else {
-		maps.Copy(next, last)
-		maps.DeleteFunc(next, func(_, network string) bool { return network == "" })
+	for name, network := range last {
+		mayReturn := members[network] != "" && !generatedName.MatchString(name)
+		if network != "" && (listed == nil || mayReturn) {
+			next[name] = network
+		}
 	}
+	maps.Copy(next, listed)
 	for _, b := range bridges {
 		if _, identified := next[b.Name]; identified {
 			continue
@@ -41,7 +47,7 @@ func (last bridgeOwners) updated(bridges []exitroute.Bridge, listed map[string]s
 // isForeign reports whether a bridge that dockerd has not listed belongs to another program. Docker lists a network
 // only after it has created the bridge, but before it attaches a container. So an empty bridge proves nothing.
 func isForeign(b exitroute.Bridge, dockerAnswered bool) bool {
-	if !generatedName.MatchString(b.Name) {
+	if !strings.HasPrefix(b.Name, noderules.DockerBridgePrefix) {
 		return true
 	}
 	if len(b.Ports) == 0 {

@@ -94,6 +94,12 @@ func TestLocksReturnAtBoot(t *testing.T) {
 	}
 
 	m.ns = testx.NewNetNS(t)
+	if err := RestoreLocks(m.file, m.ns.FD); err != nil {
+		t.Error(err)
+	}
+	m.expectLocks("after a reboot with an agent that cannot start", before)
+
+	m.ns = testx.NewNetNS(t)
 	m.docker.bridges.Store(nil)
 	k = m.start()
 	m.expectLocks("after a reboot, without the cluster and without dockerd", before)
@@ -125,6 +131,26 @@ func TestLocksOutliveTheirFile(t *testing.T) {
 	follow(k, c.outdated(0))
 	k.round(t.Context())
 	m.expectLocks("with a damaged file and an empty replica", before)
+}
+
+func TestProviderNeighboursAreNotLocal(t *testing.T) {
+	c, m := newCluster(t), newMachine(t)
+	m.ns.Run(t, "sh", "-ec", "ip link add wan up type veth peer name lan; ip link set lan up; "+
+		"ip address add 203.0.113.9/24 dev wan; ip route add default via 203.0.113.1; ip address add 198.51.100.1/24 dev lan")
+	c.setExit("mail", "server")
+	k := m.start()
+	follow(k, c)
+	wait.Until(t, "a round settles", func() error {
+		if !k.round(t.Context()) {
+			return fmt.Errorf("the state is %+v", k.State())
+		}
+		return nil
+	})
+	for address, want := range map[string]bool{"203.0.113.9": true, "203.0.113.10": false, "198.51.100.2": true} {
+		if got := k.IsLocal(netip.MustParseAddr(address)); got != want {
+			t.Errorf("IsLocal(%s) = %t, want %t", address, got, want)
+		}
+	}
 }
 
 func TestNodeWithoutExitHasNoLocks(t *testing.T) {

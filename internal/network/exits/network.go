@@ -20,6 +20,8 @@ type Network struct {
 	Subnets []netip.Prefix `json:"subnets,omitempty"` // the node's subnets in the network
 	// Problem says why the network has no internet access on the node. It is zero if the node can use the exit.
 	Problem cause.Finding `json:"problem,omitzero"`
+	// Generation is the last generation of the cluster whose state has listed the exit.
+	Generation uint64 `json:"generation,omitempty"`
 }
 
 func (n Network) blocked() bool { return n.Problem != cause.Finding{} }
@@ -38,9 +40,10 @@ type Gateway struct {
 // usable exit wins, and the networks with another exit node are blocked.
 func Of(s *ipam.State, id ipam.NodeID) (networks []Network) {
 	node, _ := s.Node(id)
+	generation, _ := s.Generation()
 	var first Network
 	for _, exit := range s.Exits() {
-		n := Network{Name: exit.Network, Exit: exit.Node, Subnets: heldSubnets(s, id, exit.Network)}
+		n := Network{Name: exit.Network, Exit: exit.Node, Subnets: heldSubnets(s, id, exit.Network), Generation: generation}
 		if len(n.Subnets) == 0 || exit.Node == node.Name {
 			continue
 		}

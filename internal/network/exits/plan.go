@@ -35,7 +35,7 @@ func (p Plan) Role() portforward.Exit {
 // planFor computes a node's plan. members maps the names of the node's Docker networks to their Stellar networks, and
 // last is the node's previous plan.
 func planFor(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan) (p Plan) {
-	if len(s.Exits()) == 0 {
+	if len(s.Exits())+len(last.Networks) == 0 {
 		return Plan{}
 	}
 	self, _ := s.Node(id)
@@ -44,6 +44,7 @@ func planFor(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan
 		p.Gateway, p.Transit = gatewayNamed(s, name), transitOf(s, id)
 	}
 	p.Networks = append(p.Networks, withoutSubnet(s, id, members, last)...)
+	p.Networks = append(p.Networks, lostInRecovery(s, p.Networks, last)...)
 	for node := range s.Nodes() {
 		if transit := transitOf(s, node.ID); transit.IsValid() && self.Name != "" && GatewayOf(s, node.ID) == self.Name {
 			p.Clients = append(p.Clients, transit)
@@ -65,19 +66,34 @@ func planFor(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan
 // removal, or while it reclaims them after a recovery.
 func withoutSubnet(s *ipam.State, id ipam.NodeID, members map[string]string, last Plan) (networks []Network) {
 	self, _ := s.Node(id)
-	_, reclaiming := s.Generation()
+	generation, reclaiming := s.Generation()
 	keepsSubnets := reclaiming || !transitOf(s, id).IsValid()
 	for _, exit := range s.Exits() {
 		if exit.Node == self.Name || len(heldSubnets(s, id, exit.Network)) > 0 {
 			continue
 		}
-		n := Network{Name: exit.Network, Exit: exit.Node}
+		n := Network{Name: exit.Network, Exit: exit.Node, Generation: generation}
 		if i := slices.IndexFunc(last.Networks, func(old Network) bool { return old.Name == n.Name }); i >= 0 && keepsSubnets {
 			n.Subnets = last.Networks[i].Subnets
 		}
 		if len(n.Subnets) > 0 || slices.Contains(slices.Collect(maps.Values(members)), n.Name) {
 			n.Problem = problem(n, "to use this machine's own address: `stellar network set "+n.Name+" --exit none`",
 				"it has the exit %s, and this node holds no subnet in the network", n.Exit)
+			networks = append(networks, n)
+		}
+	}
+	return networks
+}
+
+// lostInRecovery returns the networks of the last plan whose exits are newer than the backup from which the cluster was
+// restored. They stay blocked while the nodes report what the backup lacks. An exit that the new generation has listed
+// is not lost, so `--exit none` takes effect.
+func lostInRecovery(s *ipam.State, listed []Network, last Plan) (networks []Network) {
+	generation, reclaiming := s.Generation()
+	for _, n := range last.Networks {
+		isListed := slices.ContainsFunc(listed, func(other Network) bool { return other.Name == n.Name })
+		if reclaiming && !isListed && n.Generation < generation {
+			n.Problem = problem(n, "`stellar network set "+n.Name+" --exit NODE`", "the cluster was restored from a backup that lacks its exit %s", n.Exit)
 			networks = append(networks, n)
 		}
 	}

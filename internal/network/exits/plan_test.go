@@ -137,11 +137,30 @@ func TestNodeWithoutSubnetStaysLocked(t *testing.T) {
 	}
 }
 
+func TestRestoredBackupKeepsTheLocks(t *testing.T) {
+	c := newCluster(t)
+	restored := c.outdated(c.entries())
+	c.setExit("mail", "server")
+	plan := c.expect(Plan{}, exitroute.Routed, exitroute.Direct)
+	generation, _ := restored.view.Generation()
+	restored.do(ipam.RaiseGeneration{Generation: generation + 1})
+	for range 2 {
+		plan = restored.expect(plan, exitroute.Blocked, exitroute.Direct)
+	}
+	restored.setExit("mail", "server")
+	plan = restored.expect(plan, exitroute.Routed, exitroute.Direct)
+	restored.setExit("mail", "")
+	restored.expect(plan, exitroute.Direct, exitroute.Direct)
+}
+
 func TestBridgeOwners(t *testing.T) {
 	t.Parallel()
 	empty := exitroute.Bridge{Name: mailBridge}
 	withDockerPort := exitroute.Bridge{Name: mailBridge, Ports: []string{"veth0123456"}}
 	withCNIPort := exitroute.Bridge{Name: mailBridge, Ports: []string{"veth01234567"}}
+	members := map[string]string{"mail_default": "mail"}
+	named, custom := exitroute.Bridge{Name: "br-mailcow", Ports: withDockerPort.Ports}, bridgeOwners{"br-mailcow": "mail_default"}
+	lan := exitroute.Bridge{Name: "br-lan", Ports: []string{"eth0"}}
 	mail, foreign, noBridges := bridgeOwners{mailBridge: "mail_default"}, bridgeOwners{mailBridge: ""}, bridgeOwners{}
 	for _, tt := range []struct {
 		name               string
@@ -155,9 +174,12 @@ func TestBridgeOwners(t *testing.T) {
 		{name: "another dockerd", bridge: withDockerPort, listed: noBridges, want: foreign},
 		{name: "nerdctl", bridge: withCNIPort, want: foreign},
 		{name: "nerdctl's containers have stopped", bridge: empty, last: foreign, want: foreign},
-		{name: "the host's bridge, after Docker has removed a network", bridge: exitroute.Bridge{Name: "br-lan"}, last: mail, listed: noBridges, want: bridgeOwners{"br-lan": ""}},
+		{name: "the host's bridge, after Docker has removed a network", bridge: lan, last: mail, listed: noBridges, want: bridgeOwners{"br-lan": ""}},
+		{name: "a chosen name, while dockerd does not answer", bridge: named},
+		{name: "a chosen name, after compose down", bridge: empty, last: custom, listed: noBridges, want: custom},
+		{name: "a chosen name of a former member", bridge: empty, last: bridgeOwners{"br-mailcow": "other"}, listed: noBridges},
 	} {
-		if got := tt.last.updated([]exitroute.Bridge{tt.bridge}, tt.listed); !maps.Equal(got, tt.want) {
+		if got := tt.last.updated([]exitroute.Bridge{tt.bridge}, tt.listed, members); !maps.Equal(got, tt.want) {
 			t.Errorf("%s: the owners are %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -32,16 +32,18 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	if !known {
 		return src == nil // The replica does not announce that it has caught up.
 	}
+	members := k.cfg.Docker.Members(next.Position.Cluster)
 	var observeErr error
 	if len(next.Networks) > 0 {
 		next.IPv6 = k.withIPv6(next.IPv6)
-		next.Bridges, observeErr = k.observeBridges(ctx, next.Bridges, mayAskDocker)
+		next.Bridges, observeErr = k.observeBridges(ctx, next.Bridges, members, mayAskDocker)
 	} else {
 		next, k.listedFor = saved{Position: next.Position, Plan: next.Plan}, nil
 	}
+	spec := next.spec(members, k.cfg.Tunnel, k.host)
+	next.Locks = spec
 	// Save first. After a crash between the two steps, the next agent must not remove new locks.
 	saveErr := k.file.save(next)
-	spec := next.spec(k.cfg.Docker.Members(next.Position.Cluster), k.cfg.Tunnel, k.host)
 	applyErr := errors.Join(observeErr, k.apply(spec))
 	k.logFailure(ctx, errors.Join(saveErr, applyErr))
 
@@ -85,7 +87,7 @@ func (k *Keeper) readPlan(src *Sources) (next saved, known bool) {
 }
 
 // observeBridges reads the host into k.host, and identifies its bridges. After an error, the last observation stays.
-func (k *Keeper) observeBridges(ctx context.Context, last bridgeOwners, mayAskDocker bool) (bridgeOwners, error) {
+func (k *Keeper) observeBridges(ctx context.Context, last bridgeOwners, members map[string]string, mayAskDocker bool) (bridgeOwners, error) {
 	host, err := k.lock.Observe()
 	if err != nil {
 		return last, err
@@ -97,7 +99,7 @@ func (k *Keeper) observeBridges(ctx context.Context, last bridgeOwners, mayAskDo
 			k.listedFor = occupancy(host.Bridges)
 		}
 	}
-	return last.updated(host.Bridges, listed), nil
+	return last.updated(host.Bridges, listed, members), nil
 }
 
 // listingOutdated reports whether the host's bridges have changed since dockerd's last answer.

@@ -9,6 +9,8 @@ import (
 
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/linux/exitlock"
+	"stellar.io/stellar/internal/linux/exitroute"
 )
 
 // File is the name of the Keeper's state file in the data directory. The file appears with the first exit that concerns
@@ -23,6 +25,20 @@ type saved struct {
 	MTU     int            `json:"mtu,omitempty"`  // of the path to the exit node
 	IPv6    []netip.Prefix `json:"ipv6,omitempty"` // the cluster's previous and current IPv6 prefix
 	Bridges bridgeOwners   `json:"bridges,omitempty"`
+	Locks   exitroute.Spec `json:"locks,omitzero"` // the last result, for RestoreLocks
+}
+
+// RestoreLocks writes the locks that a state file records, for an agent that cannot start. It needs neither the
+// configuration nor the node's identity, and does nothing if no network has an exit. namespace is as in Config.
+func RestoreLocks(file string, namespace int) error {
+	f := stateFile{path: file}
+	if err := f.load(); err != nil || !f.content.Locks.Active {
+		return err
+	}
+	lock := exitlock.New(namespace)
+	defer lock.Close()
+	host, err := lock.Observe()
+	return errors.Join(err, lock.Apply(f.content.Locks, host))
 }
 
 // stateFile reads and writes File.
