@@ -76,7 +76,7 @@ func TestReviewExit(t *testing.T) {
 		},
 		{
 			name: "moving an exit before the ports", before: []ipam.Command{port("server"), exit("mail", "server")},
-			network: "mail", node: "spare", notice: "Those ports stop working",
+			network: "mail", node: "spare", notice: "those ports stop working",
 		},
 	} {
 		s := exitCluster(t)
