@@ -20,7 +20,7 @@ var publicPortList = listing[api.PublicPort]{
 	name: api.PublicPort.Listen,
 	columns: []column[api.PublicPort]{
 		{head: "NODE", cell: func(p api.PublicPort) string { return p.Node }},
-		{head: "ADDRESS", cell: func(p api.PublicPort) string { return addressesCell(p.Addresses) }},
+		{head: "ADDRESS", cell: func(p api.PublicPort) string { return cmp.Or(addressesCell(p.Addresses), "unknown") }},
 		{head: "PORT", cell: api.PublicPort.Listen},
 		{head: "KIND", cell: func(p api.PublicPort) string { return string(p.Kind) }},
 		{head: "ALLOW-FROM", cell: func(p api.PublicPort) string { return string(cmp.Or(p.AllowFrom, ipam.AllowAny)) }},
@@ -119,7 +119,7 @@ func printUnseen(w io.Writer, view api.PublicView) {
 		fmt.Fprintln(w, "This list is INCOMPLETE; see the warnings.")
 	}
 	if len(private) > 0 {
-		fmt.Fprintf(w, "Not listed, because no public address is known: %s.\n", printable(strings.Join(private, ", ")))
+		fmt.Fprintf(w, "Ports may be missing, because no public address is known: %s.\n", printable(strings.Join(private, ", ")))
 	}
 	fmt.Fprintln(w, "Stellar cannot see:")
 	for _, text := range publicports.Unseen() {

@@ -52,6 +52,12 @@ func TestPageOverview(t *testing.T) {
 	}
 	p.Save(filepath.Join(pictures, "overview-incomplete.png"), chromedp.FullScreenshot(100))
 
+	f.set(func() { f.public.Gaps, f.public.Items = nil, []api.PublicPort{{Node: "home", Target: "traefik"}} })
+	p.Until(timeout, "a port without an address is shown", `document.querySelector(".public-port")?.innerText.includes("public address unknown")`)
+	f.set(func() { f.public.Items = nil })
+	p.Until(timeout, "an empty list claims nothing about home", `document.querySelector("main").textContent.includes("No public port is known.")`)
+	wantEqual(t, "the tile of an empty list", textsOf(p, ".summary .figure")[2], "Public ports – none is known")
+
 	f.set(func() { f.fail["PublicPorts"] = api.Errorf(api.CodeInternal, "no luck") })
 	p.Until(timeout, "the failure replaces the list", `!document.querySelector(".public") && document.querySelector("main").textContent.includes("no luck")`)
 	wantEqual(t, "the tile of a failed list", textsOf(p, ".summary .figure")[2], "Public ports – unknown")

@@ -23,9 +23,11 @@ var (
 	directiveName = regexp.MustCompile(`^(?:\d+_)?(.*?)(?:_\d+)?$`)
 )
 
-// caddyEndpoint returns the address of the Docker API that caddy-docker-proxy reads.
-func caddyEndpoint(proc process) string {
-	return cmp.Or(proc.getenv("CADDY_DOCKER_SOCKETS"), proc.getenv("DOCKER_HOST"), "unix:///var/run/docker.sock")
+// caddyEndpoints returns the addresses of the Docker APIs that caddy-docker-proxy reads.
+func caddyEndpoints(proc process) []string {
+	flag := traefik.StaticFromFlags(proc.arguments())["docker-sockets"]
+	list := cmp.Or(proc.getenv("CADDY_DOCKER_SOCKETS"), flag, proc.getenv("DOCKER_HOST"), "unix:///var/run/docker.sock")
+	return strings.Split(list, ",")
 }
 
 // caddyRoutes implements Proxy.Routes for caddy-docker-proxy. A site's directives take the place of middlewares.

@@ -1,13 +1,18 @@
 package proxies
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // maxFileBytes limits the size of a configuration file, which a container controls.
@@ -50,6 +55,25 @@ func (p process) netNS() uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
+// started returns the time at which the process began, or the zero Time if that is unknown.
+func (p process) started() time.Time {
+	const (
+		startField = 19 // starttime in proc_pid_stat(5), counted from the field after the name
+		clockTick  = 10 * time.Millisecond
+	)
+	text, _ := os.ReadFile(string(p) + "/stat")
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	if len(fields) <= startField {
+		return time.Time{}
+	}
+	ticks, parseErr := strconv.ParseInt(fields[startField], 10, 64)
+	var uptime unix.Timespec
+	if err := errors.Join(parseErr, unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)); err != nil {
+		return time.Time{}
+	}
+	return time.Now().Add(time.Duration(ticks)*clockTick - time.Duration(uptime.Nano()))
+}
+
 // belowRoot converts a path that the process would open to a path relative to its root directory.
 func (p process) belowRoot(name string) string {
 	if !path.IsAbs(name) {
@@ -60,30 +84,31 @@ func (p process) belowRoot(name string) string {
 }
 
 // readFile reads a regular file of the process. It follows no link that leaves the process's root directory.
-func (p process) readFile(name string) ([]byte, error) {
+func (p process) readFile(name string) (text []byte, modified time.Time, err error) {
 	root, err := os.OpenRoot(string(p) + "/root")
 	if err != nil {
-		return nil, err
+		return nil, modified, err
 	}
 	defer root.Close()
 	name = p.belowRoot(name)
 	info, err := root.Stat(name)
 	if err != nil {
-		return nil, err
+		return nil, modified, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
-		return nil, errNoTextFile
+		return nil, modified, errNoTextFile
 	}
 	file, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, err
+		return nil, modified, err
 	}
 	defer file.Close()
 	// The container may have replaced the file since the check above.
 	if opened, err := file.Stat(); err != nil || !os.SameFile(info, opened) {
-		return nil, errNoTextFile
+		return nil, modified, errNoTextFile
 	}
-	return io.ReadAll(io.LimitReader(file, maxFileBytes))
+	text, err = io.ReadAll(io.LimitReader(file, maxFileBytes))
+	return text, info.ModTime(), err
 }
 
 // socket returns the file behind an address such as "unix:///var/run/docker.sock", or nil if there is none.

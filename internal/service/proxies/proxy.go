@@ -29,9 +29,9 @@ type Proxy struct {
 	NetNS   uint64 // the inode of its network namespace
 	// ReadsLabels is false for a Traefik without the Docker provider.
 	ReadsLabels bool
-	// Socket is the Unix socket from which the proxy reads labels. It is nil if the proxy uses TCP.
-	Socket fs.FileInfo
-	// Err says why the proxy's settings could not be read. Routes then assumes the settings that publish the most.
+	// Sockets has the Unix socket of each Docker API from which the proxy reads labels. An item is nil for TCP or SSH.
+	Sockets []fs.FileInfo
+	// Err says why the proxy's settings are unknown. Routes then assumes the settings that publish the most.
 	Err error
 
 	static traefik.Static
@@ -69,13 +69,20 @@ func inspect(proc process) (p Proxy, isProxy bool) {
 		}
 		p = Proxy{Program: Traefik}
 		p.static, p.Err = readStatic(proc, args)
-		p.ReadsLabels, p.Socket = p.static.ReadsLabels(), proc.socket(p.static.Endpoint())
+		p.Sockets = []fs.FileInfo{proc.socket(p.static.Endpoint())}
+		if p.Err != nil {
+			p.static = nil
+		}
+		p.ReadsLabels = p.static.ReadsLabels()
 	case "caddy":
 		args := proc.arguments()
 		if !slices.Contains(args, "docker-proxy") {
 			return p, false
 		}
-		p = Proxy{Program: Caddy, ReadsLabels: true, Socket: proc.socket(caddyEndpoint(proc))}
+		p = Proxy{Program: Caddy, ReadsLabels: true}
+		for _, endpoint := range caddyEndpoints(proc) {
+			p.Sockets = append(p.Sockets, proc.socket(endpoint))
+		}
 	default:
 		return p, false
 	}

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/service/traefik"
 )
@@ -19,9 +21,15 @@ func fakeProcess(t *testing.T, commandLine, environment string, files map[string
 	t.Helper()
 	procDir = t.TempDir()
 	args := strings.Fields(commandLine)
+	var uptime unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime); err != nil {
+		t.Fatal(err)
+	}
+	// The process starts in an hour, so a file of the test is older than the process even if the test stalls.
+	stat := fmt.Sprintf("7 (a) b)%s %d 0\n", strings.Repeat(" 0", 19), (uptime.Sec+3600)*100)
 	all := map[string]string{
 		"comm": args[0] + "\n", "cmdline": strings.Join(args, "\x00") + "\x00", "environ": strings.ReplaceAll(environment, " ", "\x00"),
-		"ns/net": "", "root/etc/traefik/.keep": "",
+		"stat": stat, "ns/net": "", "root/etc/traefik/.keep": "",
 	}
 	for name, text := range files {
 		all["root"+name] = text
@@ -115,7 +123,7 @@ func TestSocketBehindVarRun(t *testing.T) {
 	if err := errors.Join(err, os.Symlink("/run", root+"/var/run")); err != nil {
 		t.Fatal(err)
 	}
-	if !os.SameFile(findOne(t, procDir).Socket, want) {
+	if !os.SameFile(findOne(t, procDir).Sockets[0], want) {
 		t.Error("the socket is not the container's /run/docker.sock")
 	}
 }
@@ -141,6 +149,47 @@ func TestCaddySites(t *testing.T) {
 	for port, want := range map[int][]string{443: {"a.example [basic_auth]", "b.example [basic_auth]"}, 8443: {"* []"}, 22: nil} {
 		if diff := cmp.Diff(want, hostsAt(p, port, site, app)); diff != "" {
 			t.Errorf("port %d (-want +got):\n%s", port, diff)
+		}
+	}
+}
+
+// Traefik keeps the settings with which it started, so an edit must not shorten the list.
+func TestEditedConfiguration(t *testing.T) {
+	t.Parallel()
+	const file = "/etc/traefik/traefik.yml"
+	procDir, root := fakeProcess(t, "traefik", "", map[string]string{
+		file: "providers: {docker: {exposedByDefault: false, endpoint: 'unix:///own.sock'}}", "/own.sock": "",
+	})
+	if p := findOne(t, procDir); p.Err != nil || len(hostsAt(p, 80, app)) > 0 {
+		t.Errorf("before the edit: error %v, hosts %q", p.Err, hostsAt(p, 80, app))
+	}
+	if err := os.Chtimes(root+file, time.Time{}, time.Now().Add(2*time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	p := findOne(t, procDir)
+	if !errors.Is(p.Err, ErrEdited) || len(hostsAt(p, 80, app)) != 1 || p.Sockets[0] == nil {
+		t.Errorf("after the edit: error %v, hosts %q, sockets %v", p.Err, hostsAt(p, 80, app), p.Sockets)
+	}
+}
+
+var testsBegan = time.Now()
+
+func TestStartOfRealProcess(t *testing.T) {
+	t.Parallel()
+	if age := testsBegan.Sub(process("/proc/self").started()); age < -time.Minute || age > 10*time.Minute {
+		t.Errorf("the process started %v before its tests", age)
+	}
+}
+
+func TestCaddyReadsSeveralSockets(t *testing.T) {
+	t.Parallel()
+	const list = "tcp://socket-proxy:2375,unix:///own.sock"
+	for commandLine, environment := range map[string]string{
+		"caddy docker-proxy": "CADDY_DOCKER_SOCKETS=" + list, "caddy docker-proxy --docker-sockets " + list: "",
+	} {
+		procDir, _ := fakeProcess(t, commandLine, environment, map[string]string{"/own.sock": ""})
+		if got := findOne(t, procDir).Sockets; len(got) != 2 || got[0] != nil || got[1] == nil {
+			t.Errorf("%s: got %v, want nil and a file", commandLine, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/pelletier/go-toml/v2"
 	"go.yaml.in/yaml/v3"
@@ -13,19 +14,29 @@ import (
 	"stellar.io/stellar/internal/service/traefik"
 )
 
+// startupGrace is the time in which an entrypoint script may write the file before it executes Traefik in its own process.
+const startupGrace = 10 * time.Second
+
+// ErrEdited means that Traefik's file is newer than its process. Traefik reads that file only when it starts.
+var ErrEdited = errors.New("its file has changed since it started")
+
 // readStatic reads Traefik's static configuration. Like Traefik, it uses only the first source that exists: a file, the
-// command line or the environment.
+// command line or the environment. With ErrEdited, it returns the settings in the edited file.
 func readStatic(proc process, args []string) (traefik.Static, error) {
 	flags := traefik.StaticFromFlags(args)
 	for _, name := range staticFiles(proc, flags["configfile"]) {
-		text, err := proc.readFile(name)
+		text, modified, err := proc.readFile(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot read %.200s", name)
 		}
-		return decodeStatic(name, text)
+		static, err := decodeStatic(name, text)
+		if err == nil && modified.After(proc.started().Add(startupGrace)) {
+			return static, ErrEdited
+		}
+		return static, err
 	}
 	if len(args) > 0 {
 		return flags, nil

@@ -22,11 +22,13 @@ type host struct {
 	// advertised is the public address at which other nodes dial the node, if any. If it is not in own, a NAT translates
 	// it to link.
 	advertised, link netip.Addr
+	hidden           bool // The other nodes have failed to dial the node.
 }
 
 // advertisedHost returns what the replicated state knows about a node's addresses.
 func advertisedHost(s *ipam.State, node ipam.Node) (h host) {
 	facts, _ := s.Facts(node.ID)
+	h.hidden = facts.Hidden
 	if at, err := netip.ParseAddrPort(node.Address); err == nil && candidates.Public(at.Addr()) && !facts.Hidden {
 		h.advertised = at.Addr()
 	}
@@ -73,6 +75,17 @@ func (h host) openAt(bound netip.Addr, servesIPv6 bool) []netip.Addr {
 		}
 		return !h.leadsTo(a, bound)
 	})
+}
+
+// listsForwarded reports whether the view lists a forwarded port at the address bound. A node without a known public IPv4
+// address can be in a LAN or behind a cloud's 1:1 NAT. Unless it is known to be hidden, its port is listed without an
+// address. That is no gap, because a cluster in a LAN would then never have a complete view.
+func (h host) listsForwarded(bound netip.Addr) bool {
+	if slices.ContainsFunc(h.public(), netip.Addr.Is4) {
+		return len(h.openAt(bound, false)) > 0
+	}
+	isAtLink := !bound.IsValid() || bound.IsUnspecified() || bound == h.link
+	return isAtLink && !h.hidden
 }
 
 func (h host) leadsTo(public, bound netip.Addr) bool {

@@ -52,11 +52,11 @@ func (s *scan) listDocker(ctx context.Context) (all []dockerContainer) {
 }
 
 // dockerPorts returns the public ports that Docker publishes.
-func (s *scan) dockerPorts(ctx context.Context, h host) (ports []api.PublicPort) {
+func (s *scan) dockerPorts(h host) (ports []api.PublicPort) {
 	for _, c := range s.docker() {
 		public := s.publishedPorts(h, c.Name(), c.published())
 		if len(public) > 0 && len(s.proxies()) > 0 {
-			netNS := s.dockerNetNS(ctx, c)
+			netNS := s.dockerNetNS(c)
 			for i, port := range public {
 				public[i].Proxy = s.proxyAt(netNS, port)
 			}
@@ -66,7 +66,7 @@ func (s *scan) dockerPorts(ctx context.Context, h host) (ports []api.PublicPort)
 	return ports
 }
 
-func (s *scan) dockerNetNS(ctx context.Context, c dockerContainer) uint64 {
+func (s *scan) inspectNetNS(ctx context.Context, c dockerContainer) uint64 {
 	var inspected struct{ State struct{ Pid int } }
 	if err := s.backend.Docker.Get(ctx, "/containers/"+c.ID+"/json", "", &inspected); err != nil {
 		s.addGap(cause.DockerUnreadable, "docker inspect "+dockerstate.ShortID(c.ID),

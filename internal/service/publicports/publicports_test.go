@@ -52,6 +52,31 @@ func TestOpenAt(t *testing.T) {
 	}
 }
 
+func TestListsForwarded(t *testing.T) {
+	t.Parallel()
+	private := netip.MustParseAddr("10.0.0.5")
+	server := host{own: addresses("192.0.2.1"), link: private}
+	for _, tt := range []struct {
+		name  string
+		host  host
+		bound string
+		want  bool
+	}{
+		{"a server", server, "", true},
+		{"a server's private address", server, "10.0.0.5", false},
+		{"a cloud node that has not learned its address", host{link: private}, "", true},
+		{"that node with IPv6", host{own: addresses("2001:db8::9"), link: private}, "", true},
+		{"that node's inner address", host{link: private}, "10.0.0.5", true},
+		{"another address of that node", host{link: private}, "172.17.0.1", false},
+		{"a home behind a NAT", host{link: private, hidden: true}, "", false},
+	} {
+		bound, _ := netip.ParseAddr(tt.bound) // "" gives the zero Addr.
+		if got := tt.host.listsForwarded(bound); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestAdmitsInternet(t *testing.T) {
 	t.Parallel()
 	for list, want := range map[ipam.AllowFrom]bool{"": true, "203.0.113.7/32": true, "private,203.0.113.7/32": true, "private": false, "192.168.1.0/24": false, "none": false} {

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
@@ -26,19 +27,30 @@ import (
 type scan struct {
 	*service.Parts
 	backend *Backend
-	docker  func() []dockerContainer
-	proxies func() []proxies.Proxy
-	gaps    []api.CheckFinding
+	// hidesPrivate is true if the report is for a node that is no server. Such a node may read only public host names.
+	hidesPrivate bool
+
+	endpoints   func() []agent.Endpoint
+	docker      func() []dockerContainer
+	dockerNetNS func(dockerContainer) uint64
+	proxies     func() []proxies.Proxy
+	gaps        []api.CheckFinding
 }
 
 func (b *Backend) newScan(ctx context.Context, p *service.Parts) *scan {
-	s := &scan{Parts: p, backend: b}
+	s := &scan{Parts: p, backend: b, hidesPrivate: isFromNonServer(ctx), endpoints: sync.OnceValue(p.Agent.Endpoints)}
+	s.dockerNetNS = func(c dockerContainer) uint64 { return s.inspectNetNS(ctx, c) }
 	s.docker = sync.OnceValue(func() []dockerContainer { return s.listDocker(ctx) })
 	s.proxies = sync.OnceValue(s.findProxies)
 	if !chans.Closed(p.Agent.Settled()) {
 		s.addGap(cause.ContainerdDown, "stellar status", "node %s has not read its containers yet", b.Name)
 	}
 	return s
+}
+
+func isFromNonServer(ctx context.Context) bool {
+	caller, isForwarded := server.Forwarded(ctx)
+	return isForwarded && caller.Role != api.RoleServer
 }
 
 // addGap records a gap once. The fix is a command to type on this node.
@@ -62,7 +74,7 @@ func (b *Backend) ownReport(ctx context.Context, p *service.Parts) api.PublicVie
 	h := s.host()
 	report := api.PublicView{Nodes: []api.PublicNode{{Name: b.Name, Addresses: h.public()}}, Items: s.forwardedPorts(h)}
 	if len(h.public()) > 0 {
-		report.Items = slices.Concat(report.Items, s.stellarPorts(h), s.dockerPorts(ctx, h))
+		report.Items = slices.Concat(report.Items, s.stellarPorts(h), s.dockerPorts(h))
 	}
 	report.Gaps = s.gaps
 	return report
@@ -97,22 +109,51 @@ func (s *scan) forwardedPorts(h host) (ports []api.PublicPort) {
 		if i := slices.IndexFunc(routes, func(r forwards.Route) bool { return r.PortForward == f }); i >= 0 {
 			route = routes[i]
 		}
+		listener := h
 		if f.Node == s.backend.Name {
 			port.Addresses = h.openAt(f.Address, false)
 			port.TargetNode, port.Inactive = route.Machine.Name, route.Problem.Message
+		} else {
+			listener = s.hostOf(f.Node)
 		}
 		hasTarget := route.Machine.ID == s.backend.ID
-		servesOtherNode := hasTarget && f.Node != s.backend.Name
-		isReported := len(port.Addresses) > 0 || servesOtherNode
+		isReported := hasTarget
+		if f.Node == s.backend.Name {
+			isReported = h.listsForwarded(f.Address)
+		}
 		if !isReported || !admitsInternet(port) {
 			continue
 		}
 		if hasTarget {
 			port = s.withTarget(port, route.Container)
 		}
-		ports = append(ports, port)
+		ports = append(ports, s.disclosed(port, listener)...)
 	}
 	return ports
+}
+
+func (s *scan) hostOf(name string) (h host) {
+	s.View(func(state *ipam.State) {
+		node, _ := state.NodeByName(name)
+		h = advertisedHost(state, node)
+	})
+	return h
+}
+
+// disclosed returns what the caller may read about a forwarded port. It omits a private proxy's port altogether, so that
+// merge reports a gap if the listener has a public address that this node does not know.
+func (s *scan) disclosed(port api.PublicPort, listener host) []api.PublicPort {
+	isPublic := len(listener.openAt(port.HostAddress, false)) > 0
+	if port.Proxy == nil || isPublic || !s.hidesPrivate {
+		return []api.PublicPort{port}
+	}
+	if !listener.listsForwarded(port.HostAddress) {
+		return nil
+	}
+	port.Proxy = nil
+	s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.PortForward, "on a server: stellar port ls --public",
+		"node %s has no known public address, so only a server may list the host names behind its port %s", port.Node, port.Listen()))
+	return []api.PublicPort{port}
 }
 
 // withTarget describes the local container or external service to which a forwarded port leads.
@@ -121,7 +162,7 @@ func (s *scan) withTarget(port api.PublicPort, target forwards.Container) api.Pu
 	if name, isExternal := strings.CutPrefix(target.Owner, external.Namespace+"/"); isExternal {
 		return s.withExternalTarget(port, name)
 	}
-	for _, e := range s.Agent.Endpoints() {
+	for _, e := range s.endpoints() {
 		if e.Address == target.Addr {
 			port.Proxy = s.proxyAt(netNSOf(e), port)
 			return port
@@ -141,7 +182,7 @@ func (s *scan) withExternalTarget(port api.PublicPort, name string) api.PublicPo
 		port.Inactive = "the external service " + name + " does not list the port"
 	}
 	if target.OnHost() {
-		port.Proxy = s.proxyAt(proxies.HostNetNS(), port)
+		port.Proxy = s.hostProxy(port)
 	}
 	return port
 }
@@ -163,7 +204,7 @@ func netNSOf(e agent.Endpoint) uint64 {
 
 // stellarPorts returns the public ports that Stellar publishes for this node's containers.
 func (s *scan) stellarPorts(h host) (ports []api.PublicPort) {
-	for _, e := range s.Agent.Endpoints() {
+	for _, e := range s.endpoints() {
 		for _, port := range s.publishedPorts(h, cmp.Or(e.Name, e.Key.ID), endpoints.DescribePorts(e.Ports, e.IPv6Ports)) {
 			port.Proxy = s.proxyAt(netNSOf(e), port)
 			ports = append(ports, port)

@@ -43,7 +43,8 @@ func Unseen() []string {
 		"firewalls, such as a provider's, which may close a listed port",
 		"programs of the hosts, such as sshd and Stellar's own port, and containers in host mode",
 		"ports that a router or a tunnel service forwards, and ports of plain nerdctl, podman or Swarm",
-		"routes in a proxy's own files, and the sites of proxies that do not route by labels",
+		"routes in a proxy's own files or from Traefik's other providers, and the sites of proxies that do not route by labels",
+		"where a socket proxy or a tcp:// or ssh:// endpoint leads, so the list assumes the Docker of the proxy's machine",
 	}
 }
 
@@ -118,7 +119,7 @@ func replicatedReport(s *ipam.State, node ipam.Node, gap api.CheckFinding) api.P
 	for _, f := range s.PortForwards() {
 		port := forwardedPort(portadmin.Describe(f))
 		port.Addresses = host.openAt(port.HostAddress, false)
-		if f.Node == node.Name && admitsInternet(port) && len(port.Addresses) > 0 {
+		if f.Node == node.Name && admitsInternet(port) && host.listsForwarded(port.HostAddress) {
 			report.Items = append(report.Items, port)
 		}
 	}

@@ -26,6 +26,7 @@ function services(part) {
 function publicPorts(part) {
   if (!part || part.problem) return unknown('Public ports', part);
   if (part.gapCount) return figure('Public ports', `≥ ${number(part.total)}`, 'the list is incomplete', 'warn');
+  if (!part.total && part.unlistedCount) return figure('Public ports', '–', 'none is known');
   return figure('Public ports', number(part.total), 'forwarded or published');
 }
 

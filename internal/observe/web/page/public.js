@@ -6,6 +6,7 @@ const OPEN_ROUTES = 8; // A longer list of host names starts collapsed.
 
 // addresses shows the first address of each IP version.
 function addresses(all) {
+  if (!all?.length) return 'public address unknown';
   const shown = [all.find((a) => !a.includes(':')), all.find((a) => a.includes(':'))].filter(Boolean);
   return shown.join(', ') + (all.length > shown.length ? ` and ${number(all.length - shown.length)} more` : '');
 }
@@ -52,13 +53,13 @@ const rest = (count) => (count ? h('li', {}, `And ${number(count)} more: `, h('c
 function limits({ unlisted, unlistedCount, unseen }) {
   const more = unlistedCount > unlisted.length ? ` and ${number(unlistedCount - unlisted.length)} more` : '';
   return h('div', { class: 'help limits' },
-    unlistedCount ? h('p', {}, `Not listed, because no public address is known: ${printable(unlisted.join(', '))}${more}.`) : null,
+    unlistedCount ? h('p', {}, `Ports may be missing, because no public address is known: ${printable(unlisted.join(', '))}${more}.`) : null,
     h('p', {}, `Stellar cannot see: ${unseen.join('; ')}.`));
 }
 
 function content(data, wasOpen) {
   if (data.problem) return [failure(data.problem)];
-  const none = data.gapCount ? 'No public port is known.' : 'No forwarded or published port is public.';
+  const none = data.gapCount || data.unlistedCount ? 'No public port is known.' : 'No forwarded or published port is public.';
   return [
     data.gapCount ? h('ul', { class: 'problems', 'aria-label': 'Why this list is incomplete' }, data.gaps.map(problemItem), rest(data.gapCount - data.gaps.length)) : null,
     data.total ? h('ul', { class: 'public' }, groups(data.items).map((ports) => group(ports, wasOpen)), rest(data.total - data.items.length)) : h('p', {}, none),

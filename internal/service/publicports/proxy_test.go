@@ -1,0 +1,125 @@
+package publicports
+
+import (
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/service/catalog"
+	"stellar.io/stellar/internal/service/proxies"
+	"stellar.io/stellar/internal/service/traefik"
+)
+
+const proxyNetNS = 7
+
+// scanWith returns the scan of a node whose only container is a proxy with the site local.example and these ports.
+func scanWith(proxy proxies.Proxy, ports ...dockerPort) *scan {
+	c := dockerContainer{Ports: ports}
+	c.Labels = map[string]string{"caddy": "local.example"}
+	proxy.NetNS, proxy.ReadsLabels, proxy.Sockets = proxyNetNS, true, append(proxy.Sockets, nil)
+	return &scan{
+		backend:     &Backend{Name: "home", Served: func() []catalog.Served { return nil }},
+		endpoints:   func() []agent.Endpoint { return nil },
+		docker:      func() []dockerContainer { return []dockerContainer{c} },
+		dockerNetNS: func(dockerContainer) uint64 { return proxyNetNS },
+		proxies:     func() []proxies.Proxy { return []proxies.Proxy{proxy} },
+	}
+}
+
+func portTo(first, count int) api.PublicPort {
+	return api.PublicPort{PublishedPort: api.PublishedPort{Protocol: "tcp", ContainerPort: first, Count: count}}
+}
+
+func hostsOf(proxy *api.Proxy) string {
+	if proxy == nil {
+		return "no proxy"
+	}
+	var hosts []string
+	for _, r := range proxy.Routes {
+		hosts = append(hosts, r.Host)
+	}
+	return strings.Join(hosts, " ")
+}
+
+func TestProxyBehindPublishedPortOfHost(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		published dockerPort
+		forwarded api.PublicPort
+		want      string
+	}{
+		{dockerPort{"0.0.0.0", 443, 443, "tcp"}, portTo(443, 1), "local.example"},
+		{dockerPort{"", 443, 8443, "tcp"}, portTo(8440, 10), "local.example"},
+		{dockerPort{"", 443, 8443, "tcp"}, portTo(443, 1), "no proxy"},
+		{dockerPort{"", 22, 443, "tcp"}, portTo(443, 1), "no proxy"},
+		{dockerPort{"", 443, 443, "udp"}, portTo(443, 1), "no proxy"},
+		{dockerPort{"127.0.0.1", 443, 443, "tcp"}, portTo(443, 1), "no proxy"},
+	} {
+		s := scanWith(proxies.Proxy{Program: proxies.Caddy}, tt.published)
+		if got := hostsOf(s.hostProxy(tt.forwarded)); got != tt.want {
+			t.Errorf("%v behind %s: got %q, want %q", tt.published, tt.forwarded.Destination(), got, tt.want)
+		}
+	}
+}
+
+func TestEditedFileAsksForRestart(t *testing.T) {
+	t.Parallel()
+	s := scanWith(proxies.Proxy{Program: proxies.Traefik, Err: proxies.ErrEdited})
+	if s.proxyAt(proxyNetNS, portTo(443, 1)) == nil || len(s.gaps) != 1 || s.gaps[0].Mend != "restart Traefik" {
+		t.Errorf("got the gaps %+v, want a proxy and a gap that asks for a restart", s.gaps)
+	}
+}
+
+// A socket proxy is a healthy setup. It causes no gap, and Unseen states the assumption.
+func TestDiscoverySocketBesideSocketProxy(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	socket, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := scanWith(proxies.Proxy{Program: proxies.Caddy, Sockets: []fs.FileInfo{socket}})
+	remote := []traefik.Labelled{{Labels: map[string]string{"caddy": "remote.example"}}}
+	s.backend.Served = func() []catalog.Served { return []catalog.Served{{Socket: path, IsComplete: true, Containers: remote}} }
+	if got := hostsOf(s.proxyAt(proxyNetNS, portTo(443, 1))); got != "local.example remote.example" || len(s.gaps) > 0 {
+		t.Errorf("got the hosts %q and the gaps %+v, want both sources and no gap", got, s.gaps)
+	}
+	if unseen := fmt.Sprint(Unseen()); !strings.Contains(unseen, "socket proxy") || !strings.Contains(unseen, "other providers") {
+		t.Errorf("%s does not name the unknown sources of routes", unseen)
+	}
+}
+
+func TestOnlyServersReadPrivateHostNames(t *testing.T) {
+	t.Parallel()
+	public := host{advertised: netip.MustParseAddr("192.0.2.1")}
+	for _, tt := range []struct {
+		role     string
+		listener host
+		want     string
+	}{
+		{api.RoleNode, public, "[a.example], 0 gaps"},
+		{api.RoleNode, host{hidden: true}, "[], 0 gaps"},
+		{api.RoleNode, host{}, "[no proxy], 1 gaps"},
+		{api.RoleRouter, host{}, "[no proxy], 1 gaps"},
+		{api.RoleServer, host{}, "[a.example], 0 gaps"},
+	} {
+		s := scanWith(proxies.Proxy{})
+		s.hidesPrivate = isFromNonServer(peerapi.WithCaller(t.Context(), peerapi.Caller{Role: tt.role}))
+		var hosts []string
+		for _, port := range s.disclosed(api.PublicPort{Proxy: &api.Proxy{Routes: []api.ProxyRoute{{Host: "a.example"}}}}, tt.listener) {
+			hosts = append(hosts, hostsOf(port.Proxy))
+		}
+		if got := fmt.Sprintf("%v, %d gaps", hosts, len(s.gaps)); got != tt.want {
+			t.Errorf("a %s asks about %+v: got %q, want %q", tt.role, tt.listener, got, tt.want)
+		}
+	}
+	if isFromNonServer(t.Context()) {
+		t.Error("a local user may not read the node's own host names")
+	}
+}
