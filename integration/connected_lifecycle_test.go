@@ -59,12 +59,12 @@ func TestConnectionLasts(t *testing.T) {
 		s.t.Log("a reboot and new networks, without a leader")
 		s.server.powerOff()
 		s.home.powerOff()
-		s.bootInSystemdOrder(s.home)
+		s.home.bootInSystemdOrder()
 		s.startedWithInterfacesAtHome()
 		s.recreateAtHome()
 
 		s.t.Log("the leader boots")
-		s.bootInSystemdOrder(s.server)
+		s.server.bootInSystemdOrder()
 		s.startedWithInterfaces(s.server, "shop-web-1", 1)
 		s.worksAcrossMachines()
 		s.server.findsExactly("--all-nodes")
@@ -107,25 +107,25 @@ func (s lastingShop) stopDatabaseBesideStrayCopy() {
 }
 
 // bootInSystemdOrder boots a machine as the package's unit does: dockerd starts once the agent has reported READY=1.
-func (s lastingShop) bootInSystemdOrder(m *dockerBed) {
-	path := filepath.Join(m.dir, "notify.sock")
+func (b *dockerBed) bootInSystemdOrder() {
+	path := filepath.Join(b.dir, unique("notify"))
 	systemd, err := net.ListenPacket("unixgram", path)
 	if err != nil {
-		s.t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	defer systemd.Close()
-	m.agentEnv = []string{"NOTIFY_SOCKET=" + path}
-	m.composeBed.powerOn(m.machine)
+	b.agentEnv = []string{"NOTIFY_SOCKET=" + path}
+	b.composeBed.powerOn(b.machine)
 	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
-		s.t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	message := make([]byte, 1024)
 	for length := 0; string(message[:length]) != "READY=1"; {
 		if length, _, err = systemd.ReadFrom(message); err != nil {
-			s.t.Fatalf("wait for the agent's READY=1: %v", err)
+			b.t.Fatalf("wait for the agent's READY=1: %v", err)
 		}
 	}
-	m.daemon.start(m.node)
+	b.daemon.start(b.node)
 }
 
 // recreateAtHome removes the containers and networks at home with Docker's commands, and creates them again.

@@ -191,7 +191,7 @@ func (m *machine) powerOff() {
 	}
 	// ss ends the orphaned sockets, which would send their FINs after the boot.
 	m.host.Run(m.t, "sh", "-c", `for l in $(ip -br link | sed 's/[@ ].*//' | grep -vx lo); do ip link del $l; done
-		ip route flush proto 147; ip rule flush protocol 147; ip -4 address flush dev lo; ip address add 127.0.0.1/8 dev lo
+		ip route flush proto 147 table all; ip rule flush protocol 147; ip -4 address flush dev lo; ip address add 127.0.0.1/8 dev lo
 		ip -6 route flush proto 147 table all; ip -6 rule flush protocol 147; ip -6 address flush dev lo scope global
 		nft flush ruleset; ss -tK; conntrack -F; true`)
 	run := filepath.Join(m.dir, "run")

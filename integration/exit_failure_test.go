@@ -1,0 +1,116 @@
+//go:build release
+
+package integration
+
+import (
+	"syscall"
+)
+
+// withoutHomeAgent stops the home's agent with a signal, causes a failure that the agent therefore cannot repair, and
+// starts the agent again.
+func (b *exitBed) withoutHomeAgent(step string, signal syscall.Signal, fail func()) {
+	b.t.Helper()
+	_ = b.home.stopAgent(signal) // The error only reports the signal.
+	fail()
+	b.wantNoLeak(step + ", without the agent")
+	b.home.startAgent()
+	b.wantExit(step + ", and the agent has started")
+}
+
+// atHome returns a function that runs a script on the home machine.
+func (b *exitBed) atHome(script string) func() {
+	return func() { b.home.host.Run(b.t, "sh", "-ec", script) }
+}
+
+func (b *exitBed) breakTunnel() {
+	b.site.router.Run(b.t, "nft", "table ip cut { chain f { type filter hook forward priority 0; ip daddr "+exitAddress+" drop; }; }")
+	b.wantNoLeak("the router blocks the tunnel")
+	b.site.router.Run(b.t, "nft", "delete table ip cut")
+	b.wantExit("the router passes the tunnel again")
+
+	m := b.home.machine
+	b.withoutHomeAgent("the tunnel's interface is down", syscall.SIGTERM, b.atHome("ip link set "+m.wgName+" down"))
+	b.withoutHomeAgent("the tunnel's interface is deleted", syscall.SIGTERM, func() {
+		m.host.Run(b.t, "ip", "link", "del", m.wgName)
+		m.stopWG()
+		b.wantNoLeak("the tunnel has no interface")
+		m.stopWG = m.host.WireGuard(b.t, m.wgName)
+	})
+}
+
+// stopAgents stops the agents as an upgrade does, and as a crash does. The exit needs neither agent.
+func (b *exitBed) stopAgents() {
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		step := "both agents are " + signal.String()
+		b.withoutHomeAgent(step, signal, func() {
+			_ = b.server.stopAgent(signal) // The error only reports the signal.
+			b.wantExit(step)
+		})
+		b.server.startAgent()
+		b.server.awaitReady()
+		b.wantExit("the server's agent has started")
+	}
+}
+
+// recreateProjects types `docker compose down` and `up`, which gives a connected network a bridge with a new name.
+func (b *exitBed) recreateProjects() {
+	downAndUp := func() {
+		for _, project := range b.projects {
+			project.plain("down")
+			project.plain("up", "-d")
+		}
+	}
+	downAndUp()
+	b.wantExit("after down and up")
+	b.awaitHomeAddresses("after down and up", b.others...)
+
+	b.withoutHomeAgent("after down and up", syscall.SIGTERM, downAndUp)
+	b.awaitHomeAddresses("after down and up without the agent", b.others...)
+}
+
+// deleteLocks deletes the routing rules, the routes and the nftables tables, one kind at a time. The last step also
+// deletes Docker's rules, so the machine must reboot next.
+func (b *exitBed) deleteLocks() {
+	const deleteTables = "nft list tables | sed -n '/stellar/s/^/delete /p' | nft -f -"
+	b.withoutHomeAgent("the tunnel is down and Stellar's tables are deleted", syscall.SIGTERM,
+		b.atHome("ip link set "+b.home.machine.wgName+" down; "+deleteTables))
+	for _, lock := range []struct{ step, script string }{
+		{"the routing rules are deleted", "for family in -4 -6; do ip $family rule flush; ip $family rule add pref 32766 lookup main; done"},
+		{"the routes are deleted", "for family in -4 -6; do ip $family route flush proto 147 table all; done"},
+		{"Stellar's tables are deleted", deleteTables},
+		{"the ruleset is flushed", "nft flush ruleset"},
+	} {
+		b.withoutHomeAgent(lock.step, syscall.SIGTERM, b.atHome(lock.script))
+		b.atHome(lock.script)()
+		b.wantExit(lock.step + " while the agent runs")
+	}
+}
+
+// rebootMachines reboots the home machine with the server, and then while the server, which is the leader, is off.
+func (b *exitBed) rebootMachines() {
+	b.rebootHome()
+	b.wantExit("the home machine has rebooted")
+
+	b.server.powerOff()
+	b.wantNoLeak("the server is off")
+	b.rebootHome()
+	b.wantNoLeak("the home machine has rebooted while the server is off")
+	b.awaitHomeAddresses("the server is off", b.others...)
+	b.server.powerOn()
+	b.wantExit("the server has booted")
+}
+
+func (b *exitBed) rebootHome() {
+	// The power failure kills containerd first, which then cannot end the labelled containers.
+	m := b.home.machine
+	labelled := m.containers
+	for _, id := range labelled {
+		if err := m.containerd.KillTask("default", id); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+	m.containers = nil
+	b.home.powerOff()
+	m.containers = labelled
+	b.home.bootInSystemdOrder()
+}
