@@ -92,19 +92,19 @@ taken() {
   rm -rf "$at"
 }
 
-[[ $what = all || $what = test || $what = ci || $what = bench ]] || exit 0
+[[ $what = all || $what = test || $what = ci || $what = bench || $what = kernels ]] || exit 0
 # What root makes in another user's checkout belongs to that user.
 mkdir -p .cache
 trap '[ -z "${policy:-}" ] || rm -f /usr/sbin/policy-rc.d; [ -O Makefile ] || chown -hR --reference=Makefile .cache' EXIT
 go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
-if [ "$what" != bench ]; then
+if [[ $what != bench && $what != kernels ]]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   ./internal/testx/unpack-sshd.sh .cache/sshd
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
-[ "$what" != test ] || exit 0
+[[ $what != test && $what != kernels ]] || exit 0
 
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
@@ -134,6 +134,9 @@ fi
 
 # OpenRC is only unpacked, because installing it would replace this machine's service manager.
 ./internal/testx/unpack-debian.sh .cache/openrc bookworm openrc libeinfo1 librc1
+
+# Postfix runs in a container, with those of its libraries that a machine may lack.
+./internal/testx/unpack-debian.sh .cache/postfix bookworm postfix libdb5.3 libicu72 libnsl2 libsasl2-2 libssl3 libtirpc3
 
 ./packaging/nfpm.sh >/dev/null
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the main job, and the tests of published ports, isolation, IPv6, the fast path and tunnels, on
+# Runs the main job, and the tests of published ports, isolation, IPv6, the fast path, tunnels and exits, on
 # Debian's own kernels, in virtual machines. JOBS="tunnel sites" selects some of the jobs below.
 #   kernels.sh [RELEASE …]            bullseye (5.10), bookworm (6.1), trixie (6.12); none: all
 #   kernels.sh --in RELEASE COMMAND … runs a command in such a machine instead, as root; BOOT has more kernel parameters
@@ -238,6 +238,10 @@ job[tunnel]='exec "$STELLAR_TEST_PROGRAMS/tunnel.test" -test.v -test.run "^TestK
 # Forwarded ports, with outside sources through the kernel's WireGuard.
 job[ports]='cd integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestForwardedPort(OpensNothingElse|Lasts)$" -test.parallel 1 -test.timeout 28m'
+# An exit through the kernel's WireGuard, with Docker at home.
+job[exit]='modprobe br_netfilter
+cd integration
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestExitNeverLeaks$/^host$" -test.timeout 28m'
 # These tests unload each module that Stellar needs. The boot parameter below permits that.
 job[modules]='cd integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestModules" -test.timeout 20m'
@@ -292,7 +296,7 @@ run() {
 
 failed=0
 for release; do
-  for name in ${JOBS:-main rules modules ipv6 no-ipv6 fast-path tunnel ports sites}; do run "$release" "$name"; done
+  for name in ${JOBS:-main rules modules ipv6 no-ipv6 fast-path tunnel ports exit sites}; do run "$release" "$name"; done
   # arm64 is always emulated, and so by default it runs on the newest kernel alone.
   if [ -z "${JOBS:-}" ] && [ "$release" = "${releases[-1]}" ]; then run "$release" arm64; fi
 done
