@@ -115,6 +115,8 @@ var targets = []target{
 		[]string{"Forward: CPU time for a gigabyte, forwarded port / HAProxy"}, Limit{Floor: 1.25, Goal: 1, Less: true}},
 	{"CPU time for a connection through a forwarded port / HAProxy",
 		[]string{"Forward: CPU time for a connection, forwarded port / HAProxy"}, Limit{Floor: 1.25, Goal: 1, Less: true}},
+	{"TCP through an exit / the tunnel itself, at 500 Mbit/s", []string{"Exit: TCP, exit / the tunnel, at 500 Mbit/s"}, Limit{Floor: 0.85, Goal: 0.95}},
+	{"the same without a rate limit", []string{"Exit: TCP, exit / the tunnel, without a limit"}, Limit{Goal: 0.95}},
 	{"TCP to an external service / a container of the same node",
 		[]string{"External: TCP, LAN device / container", "External: TCP, program of the host / container"}, Limit{Goal: 0.9}},
 	{"time of an attach with IPv6 / IPv4 alone",
