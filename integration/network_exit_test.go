@@ -132,7 +132,9 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	t.Log("The exit outlives the project's network.")
 	managed.compose("down")
 	managed.plain("up", "-d")
-	home.awaitFinding(cause.ExitBypassed, "managed_default is not connected to Stellar")
+	if f := home.awaitFinding(cause.ExitBypassed, "managed_default is not connected to Stellar"); f.Severity != api.SeverityError {
+		t.Errorf("a leak has the severity %s", f.Severity)
+	}
 	managed.plain("down")
 	managed.compose("up", "-d")
 	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "managed", recipient)

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,8 +18,8 @@ import (
 // checkExits inspects and probes the exits that this node's networks use, and this node's own work as an exit.
 func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport) {
 	state := p.Exits.State()
-	r.Unconnected = b.unconnectedExitNetworks(ctx, p)
-	r.Findings = slices.Clone(state.Problems)
+	r.Add(state.Problems...)
+	b.checkPlainNetworks(ctx, p, &r)
 	if len(state.Clients) > 0 { // All clients share their rules.
 		remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(state.Spec)}
 		side, err := b.forwardingSide(ctx, p, state.Clients[0], remote)
@@ -51,7 +52,8 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 
 // withServerInFix names a server in a fix that changes the cluster's settings, unless this node is a server.
 func (b *Backend) withServerInFix(p *parts, f cause.Finding) cause.Finding {
-	if strings.Contains(f.Mend, "stellar network set") || strings.Contains(f.Mend, "stellar cluster set") {
+	needsServer := strings.Contains(f.Mend, "stellar network set") || strings.Contains(f.Mend, "stellar cluster set")
+	if needsServer && !strings.Contains(f.Mend, "on a server") {
 		p.View(func(s *ipam.State) { f.Mend = onServer(s, b.id.ID) + f.Mend })
 	}
 	return f
@@ -71,29 +73,38 @@ func (b *Backend) checkExitNode(ctx context.Context, p *parts, state exits.State
 	}
 }
 
-// unconnectedExitNetworks returns a finding for each plain Docker network whose name has an exit, but no Stellar network.
-// That happens if Docker alone recreates a project after `stellar compose down`.
-func (b *Backend) unconnectedExitNetworks(ctx context.Context, p *parts) (findings []cause.Finding) {
-	orphaned := map[string]string{}
+// checkPlainNetworks reports each plain Docker network with running containers whose name has an exit. Such a network
+// appears if Docker alone recreates a project after `stellar compose down`, or if the network is returned to Docker.
+func (b *Backend) checkPlainNetworks(ctx context.Context, p *parts, r *check.ExitReport) {
+	exitOf, onlyElsewhere := map[string]string{}, map[string]bool{}
 	p.View(func(s *ipam.State) {
 		for _, e := range s.Exits() {
-			if _, exists := s.Network(e.Network); !exists && e.Node != b.id.Name {
-				orphaned[e.Network] = e.Node
+			if e.Node == b.id.Name {
+				continue
 			}
+			_, exists := s.Network(e.Network)
+			_, holds := s.SubnetIn(e.Network, b.id.ID)
+			exitOf[e.Network], onlyElsewhere[e.Network] = e.Node, exists && !holds
 		}
 	})
-	if len(orphaned) == 0 {
-		return nil
+	if len(exitOf) == 0 {
+		return
 	}
 	for _, n := range b.dockerNetworks(ctx) {
-		name := compose.NetworkName(n.Name)
-		if exit := orphaned[name]; exit != "" && n.State == api.DockerPlain && len(n.Containers) > 0 {
-			findings = append(findings, cause.Finding{
-				Code: cause.ExitBypassed, Subject: n.Name,
-				Message: fmt.Sprintf("the Docker network %s is not connected to Stellar, so it does not use its exit %s", n.Name, exit),
-				Mend:    fmt.Sprintf("`stellar docker connect %s`; or, on a server: `stellar network set %s --exit none`", n.Name, name),
-			})
+		name := cmp.Or(n.Network, compose.NetworkName(n.Name))
+		if exitOf[name] == "" || n.State != api.DockerPlain || len(n.Containers) == 0 {
+			continue
+		}
+		f := cause.Finding{
+			Code: cause.ExitBypassed, Subject: n.Name,
+			Message: fmt.Sprintf("the Docker network %s is not connected to Stellar, so it does not use the exit %s of network %s", n.Name, exitOf[name], name),
+			Mend:    fmt.Sprintf("`stellar docker connect %s`; or, on a server: `stellar network set %s --exit none`", n.Name, name),
+		}
+		if onlyElsewhere[name] {
+			f.Mend = fmt.Sprintf("if it belongs to that network: `stellar docker connect --join %s`; otherwise give its project another name", n.Name)
+			r.Namesakes = append(r.Namesakes, f)
+		} else {
+			r.Add(f)
 		}
 	}
-	return findings
 }

@@ -11,9 +11,9 @@ import (
 
 // ExitReport is what the caller has found out about the networks' exits.
 type ExitReport struct {
-	Findings    []cause.Finding // blocked traffic, and traffic that bypasses its exit
-	Unconnected []cause.Finding // plain Docker networks whose names have an exit
-	Unchecked   []string        // why parts of the inspection were impossible
+	Findings  []cause.Finding // blocked traffic, and traffic that bypasses its exit
+	Namesakes []cause.Finding // plain Docker networks that may be unrelated to another node's network with an exit
+	Unchecked []string        // why parts of the inspection were impossible
 }
 
 // Add appends the findings that are not zero.
@@ -59,7 +59,7 @@ func (j *judgement) exits() {
 			j.error(f.Code, f.Subject, f.Message, f.Mend)
 		}
 	}
-	for _, f := range r.Unconnected {
+	for _, f := range r.Namesakes {
 		j.warn(f.Code, f.Subject, f.Message, f.Mend)
 	}
 	for _, reason := range r.Unchecked {

@@ -67,6 +67,9 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 	if err := warnDiscoveryReaders(ctx, env, cl, docker, ""); err != nil {
 		env.Warn("cannot tell whether a proxy reads a discovery socket: %v", err)
 	}
+	if err := warnOfLostExits(ctx, env, cl); err != nil {
+		env.Warn("cannot tell whether a network has an exit: %v", err)
+	}
 	plan, err := cl.DisconnectDocker(ctx, api.DockerDisconnection{DryRun: true})
 	if err != nil {
 		return r, err
