@@ -224,6 +224,12 @@ func (m Machine) Same(o Machine) bool {
 	return m.CPU == o.CPU && m.Cores == o.Cores && m.Kernel == o.Kernel && m.Filesystem == o.Filesystem
 }
 
+// withoutKernelSuffix returns the machine with only the upstream version of its kernel.
+func (m Machine) withoutKernelSuffix() Machine {
+	m.Kernel, _, _ = strings.Cut(m.Kernel, "-")
+	return m
+}
+
 func (m Machine) String() string {
 	return fmt.Sprintf("%s, %d cores, %d GiB, Linux %s, %s with %s for an append and fsync, %s",
 		m.CPU, m.Cores, m.MemoryGiB, m.Kernel, m.Filesystem, Figure(m.FsyncMS, "ms"), m.Go)

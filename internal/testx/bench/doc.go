@@ -107,7 +107,7 @@ func (r Report) measuredOn(figures []figure) string {
 func (r Report) tables(rows map[string]Row) string {
 	var out strings.Builder
 	out.WriteString("Measured on:\n\n")
-	for _, m := range r.machines(sources(), Machine.String) {
+	for _, m := range r.machines(sources(), func(m Machine) string { return m.withoutKernelSuffix().String() }) {
 		fmt.Fprintf(&out, "* %s\n", m)
 	}
 	ratios := ratioTable("", slices.Concat(headlineRatios, furtherRatios), rows)
@@ -157,8 +157,7 @@ func ratioRange(names []string, rows map[string]Row) string {
 
 func (r Report) headline(rows map[string]Row) string {
 	machines := r.machines(sources(), func(m Machine) string {
-		kernel, _, _ := strings.Cut(m.Kernel, "-")
-		return fmt.Sprintf("%d cores, Linux %s", m.Cores, kernel)
+		return fmt.Sprintf("%d cores, Linux %s", m.Cores, m.withoutKernelSuffix().Kernel)
 	})
 	memory, cpu := rows[idleMemory], rows[idleDocker]
 	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", headlineRatios, rows) + fmt.Sprintf(

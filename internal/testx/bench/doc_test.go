@@ -80,7 +80,7 @@ func TestRender(t *testing.T) {
 		{doc.Page, "| CNI ADD | 100 ms (p99: 2.50 ms) | bridge + host-local: 100 ms |"},
 		{doc.Page, "with 2,000 containers"},
 		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
-		{doc.Benchmarks, "| **≤ 0.500 ms: missed** |"},
+		{doc.Benchmarks, "| **≤ 1.100 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "that Stellar manages | 99.95× | Swarm's overlay |"},
 		{doc.Page, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},

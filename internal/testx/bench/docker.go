@@ -16,6 +16,7 @@ const (
 	dockerRequests    = "request and reply"
 	dockerConnections = "new connections"
 	dockerUpRatio     = "compose up, Stellar / plain Docker"
+	connectedUpRatio  = "compose up, a connected network / plain Docker"
 
 	ordinarySide = ": Stellar"
 	fastSide     = ": Stellar with the fast path"
@@ -47,8 +48,15 @@ var (
 	managedToBridge   = dockerComparison{"managed network within one machine / plain Docker", oneNode + ordinarySide + " / " + bridgeSide, allDockerHosts}
 	fastToBridge      = dockerComparison{"the same with the fast path", oneNode + fastSide + " / " + bridgeSide, bothDockers}
 	unrelatedToBridge = dockerComparison{"containers outside Stellar / plain Docker", oneNode + ": containers outside Stellar / " + bridgeSide, allDockerHosts}
+	tunnelToWireGuard = dockerComparison{"connected network through the tunnel / bare WireGuard",
+		twoNodes + ": a connected network through the tunnel / bare WireGuard", bothDockers}
+	publishedToPlain = dockerComparison{"published port of a container outside Stellar / plain Docker",
+		twoNodes + ": a published port outside Stellar / a published port without Stellar", allDockerHosts}
+	egressToPlain = dockerComparison{"egress of that container / plain Docker", twoNodes + ": egress outside Stellar / egress without Stellar", allDockerHosts}
 
-	dockerComparisons = []dockerComparison{connectedToSwarm, managedToSwarm, fastToSwarm, managedToBridge, fastToBridge, unrelatedToBridge}
+	dockerComparisons = []dockerComparison{
+		connectedToSwarm, tunnelToWireGuard, managedToSwarm, fastToSwarm, managedToBridge, fastToBridge, unrelatedToBridge, publishedToPlain, egressToPlain,
+	}
 )
 
 // inDocker returns the full name of a result row in the "Docker" section.
@@ -115,6 +123,8 @@ func dockerFigures(version, chart string) (figures []figure) {
 	figures[0].chart = chart
 	return append(figures,
 		figure{label: "`stellar compose up -d` of ten services", source: inDocker(version, "stellar compose up, ten services"),
+			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}},
+		figure{label: "a plain `docker compose up -d` in a connected network", source: inDocker(version, "docker compose up in a connected network, ten services"),
 			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}},
 		figure{label: "time to resolve a container of the same machine", source: inDocker(version, "a name that Docker answers"),
 			beside: []baseline{{"plain Docker", inDocker(version, "a name that Docker answers, without Stellar")}}})

@@ -1,5 +1,7 @@
 package bench
 
+import "slices"
+
 // figure is a row of the table in docs/performance.md. A source is a name from Section.Names.
 type figure struct {
 	label  string // {n} stands for the source's number of samples
@@ -85,12 +87,14 @@ var headlineRatios = []headlineRatio{
 	{"traffic between two machines, in a Docker network that you have connected", connectedToSwarm.all(), swarmSide},
 	{"traffic between two machines, in a Docker network that Stellar manages", managedToSwarm.all(), swarmSide},
 	{"the same with the optional [fast path](docs/fast-path.md)", fastToSwarm.all(), swarmSide},
-	{"traffic of containers outside Stellar's networks", unrelatedToBridge.all(), "a host without Stellar"},
+	{"traffic of containers outside Stellar's networks", slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), "a host without Stellar"},
 	{"idle CPU with 50 containers (less is better)", []string{idleDockerRatio}, "dockerd and containerd, once settled"},
 }
 
 // furtherRatios follow headlineRatios in the first table of docs/performance.md.
 var furtherRatios = []headlineRatio{
+	{"traffic of a connected network through the tunnel", tunnelToWireGuard.all(), "the same containers over bare WireGuard"},
+	{"time of a plain `docker compose up` in a connected network (less is better)", inBothDockers(connectedUpRatio), "plain Docker"},
 	{"time of `compose up` with ten services (less is better)", inBothDockers(dockerUpRatio), "plain Docker"},
 	{"the same with nerdctl", []string{"Compose: compose up, Stellar / nerdctl's bridge"}, "`nerdctl compose`"},
 	{"traffic between two machines with containerd", againstPlugins(twoNodes, " and VXLAN"), "CNI over VXLAN"},
