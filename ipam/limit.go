@@ -17,7 +17,7 @@ const (
 	MaxRecords          = 10_000  // DNS records (see SettingName)
 	MaxRecordValues     = 50_000  // addresses and targets in all records
 	MaxPortForwards     = 256     // forwards per cluster; a port range counts as one forward
-	MaxExits            = 1_000   // exits, including those of removed networks
+	MaxExits            = 1_000   // exits, including the exits of removed networks
 	MaxClients          = 1_000   // WireGuard clients per cluster
 	MaxNodes            = 4_096   // members, routers included
 	MaxNodeIncarnations = 100_000 // current and removed members

@@ -135,7 +135,7 @@ fi
 # OpenRC is only unpacked, because installing it would replace this machine's service manager.
 ./internal/testx/unpack-debian.sh .cache/openrc bookworm openrc libeinfo1 librc1
 
-# Postfix runs in a container, with those of its libraries that a machine may lack.
+# Postfix runs in a container, with the libraries that a machine may lack.
 ./internal/testx/unpack-debian.sh .cache/postfix bookworm postfix libdb5.3 libicu72 libnsl2 libsasl2-2 libssl3 libtirpc3
 
 ./packaging/nfpm.sh >/dev/null

@@ -52,7 +52,7 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 }
 
 // restoreExits locks the networks with an exit after the agent has failed. If the configuration is the cause, the data
-// directory is that of the flag, or the default.
+// directory comes from the flag, or is the default directory.
 func (c *agentCmd) restoreExits() error {
 	dataDir := cmp.Or(*c.set["data-dir"], config.DefaultConfig().DataDir)
 	if cfg, err := c.resolve(c.app); err == nil {

@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// ExitReport is what the caller has found out about the networks' exits.
+// ExitReport holds the results of the caller's inspection of the networks' exits.
 type ExitReport struct {
 	Findings  []cause.Finding // blocked traffic, and traffic that bypasses its exit
 	Namesakes []cause.Finding // plain Docker networks that may be unrelated to another node's network with an exit

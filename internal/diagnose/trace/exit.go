@@ -67,7 +67,7 @@ func UnaskedExit(node string, err error) []api.TraceHop {
 	return []api.TraceHop{unknown("the agent cannot be queried: %v", err).hop(node, whatPeer, node)}
 }
 
-// ExitRole is what an exit node knows about one of its clients, beyond Facts.
+// ExitRole holds an exit node's state for one of its clients, in addition to Facts.
 type ExitRole struct {
 	Admits     bool       // the applied rules list the client
 	Err        error      // why the kernel has refused those rules
@@ -75,7 +75,7 @@ type ExitRole struct {
 }
 
 // Hops evaluates the path of a packet from the tunnel to the internet. In f, the tunnel takes the place of the bridge, and
-// the client's transit address that of the container. Hops is pure.
+// the client's transit address takes the place of the container's address. Hops is pure.
 func (r ExitRole) Hops(f *Facts) []api.TraceHop {
 	p := &path{f: f}
 	switch {

@@ -37,7 +37,7 @@ type exitLock struct {
 }
 
 func (l exitLock) build() rules.Table {
-	// The priorities follow those of layout.Table, whose rules set and remove the marks of forwarded ports.
+	// These chains run after the chains of layout.Table, whose rules set and remove the marks of forwarded ports.
 	l.table.filter(layout.Prerouting, rules.Prerouting, afterDNAT+1,
 		l.dispatch(l.Blocked, l.arrivingBlockedChain),
 		l.dispatch(l.Routed, l.arrivingRoutedChain),

@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Plan is what the cluster's state says about one node's part in the exits.
+// Plan describes one node's part in the exits, according to the cluster's state.
 type Plan struct {
 	// Networks lists this node's networks that have an exit. A network without Subnets is blocked, and is listed because
 	// one of this node's Docker networks belongs to it.

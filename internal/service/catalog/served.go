@@ -2,7 +2,7 @@ package catalog
 
 import "stellar.io/stellar/internal/service/traefik"
 
-// Served is what one discovery socket serves at present.
+// Served describes the current content of one discovery socket.
 type Served struct {
 	Network string
 	Socket  string // the socket's path

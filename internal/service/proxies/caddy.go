@@ -56,7 +56,7 @@ func caddyRoutes(first, last int, containers []traefik.Labelled) (routes []api.P
 	return traefik.Sorted(routes), hasDefaultPort || len(routes) > 0
 }
 
-// directivesOf returns the sorted names of a site's directives, except those that every site has.
+// directivesOf returns the sorted names of a site's directives, except the directives that every site has.
 func directivesOf(site string, labels map[string]string) (names []string) {
 	for key := range labels {
 		path, isOwn := strings.CutPrefix(key, site+".")

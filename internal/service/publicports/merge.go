@@ -11,7 +11,7 @@ import (
 
 // merge joins the nodes' reports, which are keyed by the node's name. The result does not depend on which node merges.
 //
-// A report has two kinds of ports. Those of the reporting node are public. A port of another node is a forwarded port
+// A report has two kinds of ports. The reporting node's ports are public. A port of another node is a forwarded port
 // whose target runs on the reporting node, and only describes that target.
 func merge(reports map[string]api.PublicView) (view api.PublicView) {
 	for _, node := range slices.Sorted(maps.Keys(reports)) {

@@ -92,7 +92,7 @@ func TestAdmitsInternet(t *testing.T) {
 func TestDockerPortsBecomeRanges(t *testing.T) {
 	t.Parallel()
 	c := dockerContainer{Ports: []dockerPort{{"", 5432, 0, "tcp"}, {"0.0.0.0", 80, 8080, "tcp"}, {"127.0.0.1", 81, 8081, "tcp"}, {"::", 82, 8082, "tcp"}}}
-	for port := uint16(10000); port < 13000; port++ { // Docker's limit is higher than that of Stellar's own ports.
+	for port := uint16(10000); port < 13000; port++ { // Docker's limit is higher than Stellar's limit for its own ports.
 		c.Ports = append(c.Ports, dockerPort{"0.0.0.0", port, port, "udp"}, dockerPort{"::", port, port, "udp"})
 	}
 	var got []string

@@ -213,7 +213,7 @@ func (s *scan) stellarPorts(h host) (ports []api.PublicPort) {
 	return ports
 }
 
-// publishedPorts returns those of a container's published ports that are public.
+// publishedPorts returns a container's published ports that are public.
 func (s *scan) publishedPorts(h host, container string, published []api.PublishedPort) (ports []api.PublicPort) {
 	for _, p := range published {
 		port := api.PublicPort{

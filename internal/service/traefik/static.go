@@ -187,7 +187,7 @@ func (e entryPoint) serves(router *definition) bool {
 	return slices.Contains(named, e.name) || len(named) == 0 && e.isDefault
 }
 
-// middlewaresOf returns the names of the entry point's middlewares, followed by those of the router.
+// middlewaresOf returns the names of the entry point's middlewares, followed by the router's middlewares.
 func (e entryPoint) middlewaresOf(router *definition) []string {
 	own := splitList(router.option("middlewares"))
 	if router.name.protocol() != httpProtocol {
