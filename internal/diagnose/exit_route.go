@@ -78,7 +78,8 @@ func (m exitMember) networkOf(r egress.DefaultRoute) string {
 // bypass returns a finding if the container reaches the internet by the route r without any exit.
 func (m exitMember) bypass(state exits.State, r egress.DefaultRoute) cause.Finding {
 	// A VPN in the container sends its own packets by another route, which the VPN's configuration chooses.
-	isVPN := r.Ingress == "" && (r.Kind == "tuntap" || r.Kind == "tun" || r.Kind == "wireguard")
+	isTunnelDevice := r.Kind == "tuntap" || r.Kind == "tun" || r.Kind == "wireguard"
+	isVPN := r.Ingress == "" && isTunnelDevice
 	isLocked := r.Ingress != "" && state.Spec.Treatment(r.Ingress, r.Addr) != exitroute.Direct
 	if isVPN || isLocked || slices.Contains(state.Unseen, r.Ingress) {
 		return cause.Finding{}

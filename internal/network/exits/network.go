@@ -113,7 +113,9 @@ func pathProblem(s *ipam.State, node ipam.Node, n Network) cause.Finding {
 		return cause.Finding{}
 	}
 	fix := chooseAnother
-	if plain := path == routes.Direct || path == routes.Router; plain && self.Tunnels && other.Tunnels {
+	isPlain := path == routes.Direct || path == routes.Router
+	bothCanTunnel := self.Tunnels && other.Tunnels
+	if isPlain && bothCanTunnel {
 		fix = "stellar cluster set encrypt=always"
 	}
 	return problem(n, fix, "the path from node %s to its exit %s is %s, and an exit needs the path tunnel", node.Name, n.Exit, path)
