@@ -40,7 +40,7 @@ func (c *scenarioCluster) damageStore(node int) {
 	m.awaitReady()
 }
 
-// restore follows docs/operations/recovery.md, "All servers' disks are lost".
+// restore follows docs/operations/recovery.md, "All control nodes are lost".
 func (c *scenarioCluster) restore(e scenario.Event, next *scenario.World) {
 	c.powerOff(e.Node)
 	hostNumber := c.nodes[e.Node].hostNumber

@@ -217,17 +217,17 @@ func procedures() []procedure {
 			"tombstones": "-staging default 6 22 +staging default 6 5432",
 		},
 	}, {
-		name: "recover a survivor", sections: []string{"A majority of the voters is lost", "The first of two servers is lost"},
+		name: "recover a survivor", sections: []string{"A majority of the voters is lost", "The first of two control nodes is lost"},
 		do: func(t *testing.T, h history) *State { return reclaim(t, merged(t, h.now, New()), h.now, 2, 3, 4) },
 	}, {
-		name: "recover an old copy", sections: []string{"All servers' disks are lost", "Restore a copy of the data directory"}, do: recovered,
+		name: "recover an old copy", sections: []string{"All control nodes are lost", "Restore a copy of the data directory"}, do: recovered,
 		want: outcome{
 			"access": "-staging internal +staging", "allowFrom": "-late private -staging none +late none +staging private",
 			"grants": "-5432", "settings": "-name/db=192.0.2.8 +name/db=192.0.2.7", "reservations": "-vpn", "tokens": "-4 void",
 			"clients": "-phone", "leases": "-phone 172.16.0.10 +lost 172.16.0.9", "revisions": "-key 22 +reclaimed late",
 		},
 	}, {
-		name: "recover an old copy, then restore a snapshot", sections: []string{"All servers' disks are lost", "Restore a snapshot"},
+		name: "recover an old copy, then restore a snapshot", sections: []string{"All control nodes are lost", "Restore a snapshot"},
 		do: func(t *testing.T, h history) *State {
 			return reclaim(t, merged(t, h.now, recovered(t, h)), h.now, 2, 3, 4)
 		},
@@ -257,7 +257,7 @@ func procedures() []procedure {
 			"clients": "-laptop", "revisions": "-key 21", "leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db",
 		},
 	}, {
-		name: "move or promote", sections: []string{"Changing a machine's address", "Servers, nodes and followers"},
+		name: "move or promote", sections: []string{"Changing a machine's address", "Roles"},
 		do: applying(RegisterNode{Node: nodeID(2), Name: "nodec", MachineID: "machinec", Address: "192.0.2.99:9640", Mode: ModeBridge, Role: RoleServer}),
 	}, {
 		name: "change the mode", sections: []string{"Changing the mode"}, do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
