@@ -25,6 +25,12 @@ networks:
   back: {internal: true}
 `
 
+// webProxy stands in for the Traefik of the guides.
+const webProxy = composeServer + `
+services:
+  traefik: {<<: *server, command: [sh, -c, 'httpd -p 443 -h /tmp; exec httpd -f -h /tmp']}
+`
+
 // webTab is the page of one machine.
 type webTab struct {
 	*chrome.Page
@@ -78,7 +84,7 @@ func (p webTab) pictures(name string) {
 }
 
 // webCluster is a public server, two machines in one home and one in another.
-type webCluster struct{ vps, nas, pi, shed *machine }
+type webCluster struct{ server, home, pi, shed *machine }
 
 func startWebCluster(t *testing.T) webCluster {
 	t.Helper()
@@ -89,19 +95,38 @@ func startWebCluster(t *testing.T) webCluster {
 		m.name = name
 		return m
 	}
-	home := in.newSite(10)
+	lan := in.newSite(10)
 	c := webCluster{
-		vps: named("vps", nodeOptions{}).atPublic(1), nas: named("nas", withCompose(t, nodeOptions{})).atSite(home, 12),
-		pi: named("pi", nodeOptions{}).atSite(home, 13), shed: named("shed", nodeOptions{}).atSite(in.newSite(20), 14),
+		server: named("server", nodeOptions{}).atPublic(1), home: named("home", withCompose(t, nodeOptions{})).atSite(lan, 12),
+		pi: named("pi", nodeOptions{}).atSite(lan, 13), shed: named("shed", nodeOptions{}).atSite(in.newSite(20), 14),
 	}
-	c.vps.startAgent()
-	c.vps.cli("cluster", "init", "--network", "auto") // the picture has the guides' addresses
-	c.vps.awaitReady()
-	for _, m := range []*machine{c.nas, c.pi, c.shed} {
+	c.server.startAgent()
+	c.server.cli("cluster", "init", "--network", "auto") // the picture has the guides' addresses
+	c.server.awaitReady()
+	for _, m := range []*machine{c.home, c.pi, c.shed} {
 		m.startAgent()
-		m.joinAt(c.vps, "192.0.2.1")
+		m.joinAt(c.server, "192.0.2.1")
 	}
 	return c
+}
+
+// showsHealthySite forwards ports 80 and 443 to a proxy at home, as the README does. It expects a
+// first screen without a problem, saves the picture for docs/images/web.png, and removes the ports.
+func (c webCluster) showsHealthySite(p webTab) {
+	ports := []string{"80", "443"}
+	for _, port := range ports {
+		c.server.forward(port, "traefik")
+	}
+	p.open("machines")
+	p.shows(".line-label", "tunnel", "relay via server")
+	p.shows(".public-port", "80/tcp, forwarded, traefik:80, on home, Everyone", "443/tcp, forwarded, traefik:443, on home, Everyone")
+	p.shows(".figure", "Machines, 4", "Services, 3", "Public ports, 2", "Problems, none found")
+	p.Resize(1200, 962)
+	p.Save("../bin/pictures/web.png", chromedp.CaptureScreenshot())
+	for _, port := range ports {
+		c.server.cli("port", "rm", port)
+	}
+	p.open("networks")
 }
 
 // TestWebCluster: an open page follows a real cluster while it gets networks, names and ports
@@ -109,47 +134,49 @@ func startWebCluster(t *testing.T) webCluster {
 func TestWebCluster(t *testing.T) {
 	t.Parallel()
 	c := startWebCluster(t)
-	p := openWeb(c.vps)
-	p.shows(".site", "vps, this node, relay", "LAN behind NAT, direct, nas, 192.168.1.12, pi, tunnel", "Behind NAT, shed, tunnel")
-	p.shows(".line-label", "tunnel", "relay via vps")
-	p.shows("tbody tr", "nas, NAT, tunnel, ready, alive", "shed, alive")
-	p.Eval(`document.querySelector(".machine[data-key=nas]").click()`, nil)
-	p.shows("tbody tr", "pi, direct", "shed, relay", "vps, tunnel")
+	p := openWeb(c.server)
+	p.shows(".site", "server, this node, relay", "LAN behind NAT, direct, home, 192.168.1.12, pi, tunnel", "Behind NAT, shed, tunnel")
+	p.shows(".line-label", "tunnel", "relay via server")
+	p.shows("tbody tr", "home, NAT, tunnel, ready, alive", "shed, alive")
+	p.Eval(`document.querySelector(".machine[data-key=home]").click()`, nil)
+	p.shows("tbody tr", "pi, direct", "shed, relay", "server, tunnel")
 	p.open("ports")
 	p.shows(".state", "No published or forwarded ports")
 	p.open("networks")
 	p.shows(".state", "No grants")
 	p.pictures("empty")
 
-	c.vps.cli("network", "create", "monitoring", "--allow-from", "192.168.1.0/24")
-	newComposeBed(c.nas.node).project("shop", webShop).compose("up", "-d")
-	c.vps.cli("network", "allow", "default", "shop-front", "--port", "tcp/80")
-	c.vps.cli("network", "allow", "monitoring", "default")
-	c.vps.cli("dns", "set", "printer", "192.168.1.7")
-	c.vps.serve("proxy", "publish", "80:80,443:443")
+	projects := newComposeBed(c.home.node)
+	projects.project("shop", webShop).compose("up", "-d")
+	projects.project("traefik", webProxy).compose("up", "-d")
+	c.showsHealthySite(p)
+
+	c.server.cli("network", "create", "monitoring", "--allow-from", "192.168.1.0/24")
+	c.server.cli("network", "allow", "default", "shop-front", "--port", "tcp/80")
+	c.server.cli("network", "allow", "monitoring", "default")
+	c.server.cli("dns", "set", "printer", "192.168.1.7")
+	c.server.serve("proxy", "publish", "80:80,443:443")
 	c.pi.serve("grafana", "network", "monitoring", "publish", "private:3000:3000")
 	first, second := c.pi.serve("web-1", "service", "web"), c.shed.serve("web-2", "service", "web", "publish", "8081:80")
-	p.shows("tbody tr", "default, private, proxy on vps, web-2 on shed", "monitoring, 192.168.1.0/24, grafana on pi",
-		"shop-back, internal, none, shop-db-1 on nas, shop-app-1 on nas", "default, shop-front, tcp/80", "monitoring, default, all")
+	p.shows("tbody tr", "default, private, proxy on server, web-2 on shed", "monitoring, 192.168.1.0/24, grafana on pi",
+		"shop-back, internal, none, shop-db-1 on home, shop-app-1 on home", "default, shop-front, tcp/80", "monitoring, default, all")
 	p.open("ports")
-	p.shows("tbody tr", "443/tcp, vps, proxy, anyone", "8080/tcp, nas, NAT, shop-app-1, shop-front", "3000/tcp, pi, grafana, private", "8081/tcp, shed, "+second.Address+":80")
+	p.shows("tbody tr", "443/tcp, server, proxy, anyone", "8080/tcp, home, NAT, shop-app-1, shop-front", "3000/tcp, pi, grafana, private", "8081/tcp, shed, "+second.Address+":80")
 	p.open("names")
-	p.shows("tbody tr", "web.default.stellar.internal, service, 2 of 2 replicas, web-1 on pi, "+first.Address, "db.shop-back, shop-db-1 on nas",
-		"printer, record, 192.168.1.7", "proxy.default, container", "nas.node.stellar.internal")
+	p.shows("tbody tr", "web.default.stellar.internal, service, 2 of 2 replicas, web-1 on pi, "+first.Address, "db.shop-back, shop-db-1 on home",
+		"printer, record, 192.168.1.7", "proxy.default, container", "home.node.stellar.internal")
 
-	c.vps.forward("2222", "app:80", "--network", "shop-front", "--allow-from", "203.0.113.7")
+	c.server.forward("2222", "app:80", "--network", "shop-front", "--allow-from", "203.0.113.7")
 
 	c.shed.powerOff()
 	p.shows("tbody tr", "web.default, 1 of 2 replicas, machine does not answer")
 	p.pictures("names")
 	p.open("machines")
 	p.shows("tbody tr", "shed, lost, dead")
-	p.shows(".machine, .figure, .line-label.down", "shed, dead", "1 dead", "✕ tunnel", "✕ relay via vps")
-	p.shows(".public-port", "80/tcp, published, vps, 192.0.2.1, proxy:80, Everyone", "2222/tcp, forwarded, app:80, on nas, Only 203.0.113.7")
-	p.shows(".problems li, .figure", "node shed does not answer", "Public ports, ≥ 3, incomplete", "Services, 2", "Problems, 1 machine")
+	p.shows(".machine, .figure, .line-label.down", "shed, dead", "1 dead", "✕ tunnel", "✕ relay via server")
+	p.shows(".public-port", "80/tcp, published, server, 192.0.2.1, proxy:80, Everyone", "2222/tcp, forwarded, app:80, on home, Only 203.0.113.7")
+	p.shows(".problems li, .figure", "node shed does not answer", "Public ports, ≥ 3, incomplete", "Services, 3", "Problems, 1 machine")
 	p.pictures("machines")
-	p.Resize(1200, 1040)
-	p.Save("../bin/pictures/web.png", chromedp.CaptureScreenshot()) // docs/images/web.png
 	p.open("networks")
 	p.shows("tbody tr", "web-2 on shed, machine down")
 	p.pictures("networks")
@@ -157,21 +184,21 @@ func TestWebCluster(t *testing.T) {
 	p.shows(".notice", "No answer from shed")
 	p.pictures("ports")
 	p.open("endpoints")
-	p.shows("tbody tr", "shop-db-1, attached, nas", "web-2, shed, machine down")
+	p.shows("tbody tr", "shop-db-1, attached, home", "web-2, shed, machine down")
 	p.pictures("endpoints")
 
 	prefix := ula.From(netip.MustParsePrefix("fd12:3456:789a::/96"))
-	c.vps.cli("cluster", "set", "ipv6-prefix=fd12:3456:789a::/96")
-	c.vps.cli("cluster", "set", "ipv6=on", "--yes")
+	c.server.cli("cluster", "set", "ipv6-prefix=fd12:3456:789a::/96")
+	c.server.cli("cluster", "set", "ipv6=on", "--yes")
 	p.shows("tbody tr", "web-1, "+prefix.Addr(netip.MustParseAddr(first.Address)).String())
 	p.pictures("ipv6")
 	p.open("networks")
 	p.shows("tbody tr", "default, 10.64.0.0/12, fd12:3456:789a::a40:0/108")
 
-	home := openWeb(c.pi) // a node behind a NAT sees the whole cluster too
-	home.open("ports")
-	home.shows("tbody tr", "443/tcp, vps", "8080/tcp, nas", "3000/tcp, pi")
-	for _, problem := range slices.Concat(p.Problems(), home.Problems()) {
+	behindNAT := openWeb(c.pi) // a node behind a NAT sees the whole cluster too
+	behindNAT.open("ports")
+	behindNAT.shows("tbody tr", "443/tcp, server", "8080/tcp, home", "3000/tcp, pi")
+	for _, problem := range slices.Concat(p.Problems(), behindNAT.Problems()) {
 		if !strings.Contains(problem, "ERR_NETWORK_CHANGED") { // Chromium aborts requests when a container's link appears
 			t.Errorf("the console says: %s", problem)
 		}
