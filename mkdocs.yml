@@ -13,17 +13,18 @@ plugins:
 nav:
   - Start: index.md
   - Guides:
-      - Getting started: getting-started.md
       - Add Stellar to a Docker host: guides/existing-host.md
-      - Run, update and move services: guides/compose.md
-      - Split a project with git and profiles: guides/git.md
-      - One proxy for all projects: proxy.md
-      - Route by Traefik's labels: guides/traefik.md
-      - Move Traefik to the server: guides/move-traefik.md
-      - Forward a port: forwarded-ports.md
-      - Reach a NAS or a program of the host: external-services.md
-      - Add a machine: guides/add-machine.md
+      - Publish your apps: proxy.md
       - Reach private apps from a laptop or a phone: guides/laptop.md
+      - Reach a NAS or a program of the host: external-services.md
+      - Give Traefik the labels of all machines: guides/traefik.md
+      - Move Traefik to the server: guides/move-traefik.md
+      - Split a project with git and profiles: guides/git.md
+      - Getting started with empty machines: getting-started.md
+      - Start a new proxy on the server: guides/new-proxy.md
+      - Forward a port: forwarded-ports.md
+      - Split, update and move services: guides/compose.md
+      - Add a machine: guides/add-machine.md
       - Back up, replace or move the server: guides/replace-server.md
       - Upgrade Stellar: operations/upgrade.md
       - Uninstall Stellar: guides/uninstall.md
