@@ -50,7 +50,7 @@ nav:
           - Discovery: discovery.md
           - IPv6: ipv6.md
           - Firewalls: firewalls.md
-          - Machines in several networks: sites.md
+          - Machines at several sites: sites.md
           - Infrastructure routers: routers.md
           - The fast path: fast-path.md
       - Operations:

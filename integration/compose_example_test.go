@@ -5,7 +5,6 @@ package integration
 import (
 	"errors"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +34,7 @@ func standIns(t *testing.T) []testx.Image {
 	return images
 }
 
-// TestComposeExample runs examples/blog with the commands of README.md, through reboots: the app and its
+// TestComposeExample runs examples/blog on nerdctl with the commands of its guide, through reboots: the app and its
 // database behind a NAT, the proxy on the public machine, which is the only voter.
 func TestComposeExample(t *testing.T) {
 	t.Parallel()
@@ -46,14 +45,12 @@ func TestComposeExample(t *testing.T) {
 		}
 		return string(text)
 	}
-	_, section, _ := strings.Cut(read("README.md"), "\n## One compose file, two machines")
-	section, _, _ = strings.Cut(section, "\n## ")
 	var steps [][]string
-	for _, m := range regexp.MustCompile(`(?m)^sudo stellar compose (.*?) +#`).FindAllStringSubmatch(section, -1) {
-		steps = append(steps, strings.Fields(m[1]))
+	for _, step := range readSection(t, composeGuide, "Split a new project") {
+		steps = append(steps, strings.Fields(strings.TrimPrefix(step.script, "stellar compose ")))
 	}
 	if len(steps) != 2 {
-		t.Fatalf("the README has the commands %v, want two of up", steps)
+		t.Fatalf("the guide has the commands %v, want two of up", steps)
 	}
 	in, images, file := newInternet(t), standIns(t), read("examples/blog/compose.yaml")
 	server := in.newMachine(withCompose(t, nodeOptions{images: images})).atPublic(1)

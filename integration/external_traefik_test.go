@@ -12,7 +12,10 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-const moveTraefikGuide = "guides/move-traefik.md"
+const (
+	nasGuide         = "external-services.md"
+	moveTraefikGuide = "guides/move-traefik.md"
+)
 
 // fileProviderRouters and fileProviderAddresses are the file provider of a Traefik that runs at home.
 const (
@@ -37,18 +40,21 @@ func TestMoveTraefikToServer(t *testing.T) {
 	t.Parallel()
 	h := &guideHomelab{t: t}
 	h.reader, h.server, h.home = newGuideReader(t)
-	h.startTraefikWithFileProvider()
-	h.follow(readSection(t, existingHostGuide, "2. Connect the machines")...)
-	forward := readSection(t, "proxy.md", "Keep the proxy at home")
-	h.follow(forward[0], forward[2])
+	h.home.docker("network", "create", "proxy")
+	h.startPhotos()
+	h.addFileProvider()
+	h.joinMachines()
+	h.follow(readSection(t, existingHostGuide, "3. Connect a network")...)
+	h.follow(readSection(t, proxyGuide, "Forward the ports")[0])
 	h.allSitesAnswer()
 
-	h.follow(readSection(t, moveTraefikGuide, "1.")...)
+	h.addExternalServices()
 	h.useDiscoverySocket()
 	h.nameExternalServices()
 	h.allSitesAnswer()
 	h.copyTraefikToServer()
 	h.allSitesAnswer()
+	h.follow(readSection(t, moveTraefikGuide, "3.")...)
 	h.follow(readSection(t, moveTraefikGuide, "4.")...)
 	h.allSitesAnswer()
 	h.server.tracesToTarget("traefik", "nas:5000")
@@ -86,19 +92,16 @@ func (h *guideHomelab) serveSite(host *testx.NetNS, name, port string) {
 	h.home.background(host, "busybox", "httpd", "-f", "-p", "0.0.0.0:"+port, "-h", dir)
 }
 
-// startTraefikWithFileProvider sets up the home as it was before Stellar. Its ufw admits Docker's containers to the
-// host's program.
-func (h *guideHomelab) startTraefikWithFileProvider() {
+// addFileProvider starts the NAS, the host's program, and a Traefik with routes to both, as they were before Stellar.
+// The home's ufw admits Docker's containers to the host's program.
+func (h *guideHomelab) addFileProvider() {
 	h.serveSite(h.reader.site.newDevice(50), "nas", "5000")
 	h.serveSite(h.home.host, "assistant", "8123")
 	h.home.firewalls.sh("ufw allow from 172.16.0.0/12 to any port 8123 proto tcp")
-	h.home.docker("network", "create", "proxy")
-	h.home.saveProject("photos", photosProject)
-	h.home.addToProject("photos", "services: {photos: {restart: unless-stopped}}")
 	h.saveFileProvider("routers.yaml", fileProviderRouters)
 	h.saveFileProvider("services.yaml", fileProviderAddresses)
 	h.saveTraefik(`services: {traefik: {volumes: ["` + h.home.daemon.socket() + `:/var/run/docker.sock:ro"]}}`)
-	h.home.enter(tutorialStep{script: "cd ~/photos && docker compose up -d\ncd ~/traefik && docker compose up -d\n"})
+	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
 }
 
 func (h *guideHomelab) saveFileProvider(name, text string) {
@@ -113,27 +116,29 @@ func (h *guideHomelab) saveTraefik(socket string) {
 }
 
 func (h *guideHomelab) useDiscoverySocket() {
-	steps := readSection(h.t, "guides/traefik.md", "An existing Traefik")
-	settings, restart := steps[1], steps[2]
-	h.saveTraefik(strings.ReplaceAll(settings.script, "/run/stellar", filepath.Join(h.home.node.dir, "run")))
-	h.home.enter(restart)
+	h.followTraefikGuide(h.saveTraefik)
 }
 
-// nameExternalServices types the guide's second step, with the ufw rule that `check` prints.
-func (h *guideHomelab) nameExternalServices() {
-	steps := readSection(h.t, moveTraefikGuide, "2.")
-	add, names, restart := steps[0], steps[1], steps[2]
-	h.follow(add)
+// addExternalServices adds the NAS and the host's program as their guide does, with the ufw rule that `check` prints.
+func (h *guideHomelab) addExternalServices() {
+	h.follow(readSection(h.t, nasGuide, "Add the NAS")...)
+	h.follow(readSection(h.t, nasGuide, "A program of the host")...)
 	closed := h.home.awaitFinding(cause.HostFilter, "external service assistant")
 	h.home.enter(tutorialStep{script: hintedCommands(closed.Mend)[h.home.name] + "\n"})
+}
+
+// nameExternalServices types the guide's first step, which replaces the addresses in the file provider.
+func (h *guideHomelab) nameExternalServices() {
+	steps := readSection(h.t, moveTraefikGuide, "1.")
+	names, restart := steps[0], steps[1]
 	h.saveFileProvider("services.yaml", names.script)
 	h.follow(restart)
 }
 
-// copyTraefikToServer types the guide's third step. The tests' nodes have different run directories, so the copy's mount
+// copyTraefikToServer types the guide's second step. The tests' nodes have different run directories, so the copy's mount
 // must be changed before it starts.
 func (h *guideHomelab) copyTraefikToServer() {
-	steps := readSection(h.t, moveTraefikGuide, "3.")
+	steps := readSection(h.t, moveTraefikGuide, "2.")
 	adapt := "sed -i 's|" + h.home.node.dir + "|" + h.server.node.dir + "|' ~/traefik/compose.yaml\n"
 	steps[1].script = strings.Replace(steps[1].script, "cd ~/traefik", adapt+"cd ~/traefik", 1)
 	h.follow(steps...)

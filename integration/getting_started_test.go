@@ -16,6 +16,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
+const composeGuide = "guides/compose.md"
+
 // tutorialPrograms returns a directory with stellar, a sudo for root, and an apt that accepts only the
 // packages of the tests' Docker. docker.io brings docker-cli. Its scp copies between the directories of homes,
 // which are named by address.
@@ -82,7 +84,7 @@ func (u *terminal) update(images []testx.Image, program string) {
 	for _, img := range images {
 		u.daemon.load(img.WithLabels(img.Name, map[string]string{"version": "next"}))
 	}
-	up := strings.TrimPrefix(readSection(u.t, "guides/compose.md", "Update")[0].script, "sudo docker compose pull\n")
+	up := strings.TrimPrefix(readSection(u.t, composeGuide, "Update")[0].script, "docker compose pull\n")
 	u.enter(tutorialStep{script: strings.ReplaceAll(up, "docker", program)})
 	after := strings.Fields(u.docker("ps", "-q"))
 	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
@@ -110,16 +112,33 @@ func newGuideReader(t *testing.T) (r *guideReader, server, home *terminal) {
 	return r, server, home
 }
 
-// readTutorial returns the tutorial's steps without the two that install Stellar, and the index of the visit to the blog.
-// The first two of them install Docker and copy the example.
-func readTutorial(t *testing.T) (steps []tutorialStep, visit int) {
+// tutorial holds the steps of Getting started, without the steps that install Stellar and join its group. The tests of
+// packaging cover those two steps.
+type tutorial struct {
+	installDocker, startBlog tutorialStep
+	join, publish            []tutorialStep // publish connects the network and forwards the ports
+	visit, addHTTPS          tutorialStep
+	undo                     []tutorialStep
+}
+
+func readTutorial(t *testing.T) tutorial {
 	t.Helper()
-	steps = readGuide(t, "getting-started.md")
-	visit = slices.IndexFunc(steps, func(s tutorialStep) bool { return s.where == "anywhere" })
-	if visit < 4 || !strings.HasSuffix(steps[1].script, "/install.sh | sudo sh\n") || !strings.HasPrefix(steps[2].script, "make deb\n") {
-		t.Fatalf("the tutorial does not install Stellar after Docker, or never visits the blog: %+v", steps)
+	section := func(title string) []tutorialStep { return readSection(t, "getting-started.md", title) }
+	install, forward := section("1. Install"), section("5. Forward")
+	tut := tutorial{
+		installDocker: install[0], startBlog: section("2. Start")[0],
+		join: section("3. Join"), publish: append(section("4. Connect"), forward[0]),
+		visit: forward[1], addHTTPS: section("6. Add HTTPS")[0], undo: section("Undo it"),
 	}
-	return slices.Delete(steps, 1, 3), visit - 2
+	// Besides the steps until the visit, there are two steps of the installation, the visit and the step for HTTPS.
+	if known, all := len(tut.untilVisit())+4+len(tut.undo), readGuide(t, "getting-started.md"); known != len(all) {
+		t.Fatalf("the tests know %d steps of the tutorial, which has these: %+v", known, all)
+	}
+	return tut
+}
+
+func (tut tutorial) untilVisit() []tutorialStep {
+	return slices.Concat([]tutorialStep{tut.installDocker, tut.startBlog}, tut.join, tut.publish)
 }
 
 // machine starts one with a public address, or at home if that is 0.
@@ -181,44 +200,58 @@ func typeTwice(t testing.TB, steps []tutorialStep, terminals map[string][]*termi
 	}
 }
 
-// TestGettingStarted types each step of the tutorial twice, on a public server and on a machine behind a NAT, through an
-// update and a reboot of each. Then it replaces the server by each of the two guides, moves the database,
-// and uninstalls Stellar.
+// TestGettingStarted types each step of the tutorial twice, on a public server and on a machine behind a NAT, and reboots
+// both machines. It moves the blog's proxy to the server, and updates and reboots each machine. Then it replaces the
+// server by each of the two guides, moves the database, and uninstalls Stellar.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
 	r, server, home := newGuideReader(t)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
-	steps, visit := readTutorial(t)
+	tut := readTutorial(t)
 	answersAt := func(u *terminal, address string) {
-		awaitBlog(u.machine, strings.ReplaceAll(steps[visit].script, "192.0.2.1", address))
+		awaitBlog(u.machine, strings.ReplaceAll(tut.visit.script, "192.0.2.1", address))
 	}
-	typeTwice(t, steps[:visit], terminals)
+	reboot := func() {
+		server.powerOff()
+		home.powerOff()
+		for _, u := range []*terminal{home, server} {
+			u.powerOn(u == home)
+			u.firewalls.sh("ufw --force enable")
+		}
+	}
+	typeTwice(t, tut.untilVisit(), terminals)
 	answersAt(server, "192.0.2.1")
-	typeTwice(t, steps[visit+1:len(steps)-1], terminals)
+	typeTwice(t, []tutorialStep{tut.addHTTPS}, terminals)
+	home.cli("trace", "proxy", "app:80")
+	reboot()
+	answersAt(server, "192.0.2.1")
+
+	copyBlog := readGuide(t, composeGuide)[0]
+	server.enter(copyBlog)
+	typeSteps(t, readSection(t, composeGuide, "Split a running project"), terminals)
+	answersAt(server, "192.0.2.1")
+	server.cli("check", "--all-nodes")
 	traceBlog(server, home)
 
 	home.update(r.images, "docker")
 	answersAt(server, "192.0.2.1")
 	server.update(r.images, "stellar")
 	answersAt(server, "192.0.2.1")
-	server.powerOff()
-	home.powerOff()
-	for _, u := range []*terminal{home, server} {
-		u.powerOn(u == home)
-		u.firewalls.sh("ufw --force enable")
-	}
+	reboot()
 	answersAt(server, "192.0.2.1")
 
-	second := r.replace(server, home, steps[:2])
+	install := []tutorialStep{tut.installDocker, copyBlog}
+	second := r.replace(server, home, install)
 	answersAt(second, "192.0.2.2")
-	third := r.move(second, steps[:2])
+	third := r.move(second, install)
 	answersAt(third, "192.0.2.3")
 	moveDatabase(home, third)
 	answersAt(third, "192.0.2.3")
 
-	typeTwice(t, steps[len(steps)-1:], map[string][]*terminal{"on both machines": {home, third}})
+	removeBlog := tutorialStep{where: "on both machines", script: "stellar compose down\n"}
+	typeTwice(t, []tutorialStep{removeBlog}, map[string][]*terminal{"on both machines": {home, third}})
 	if left := third.docker("ps", "-aq") + home.docker("ps", "-aq"); left != "" {
-		t.Errorf("the last step leaves the containers %s", left)
+		t.Errorf("down leaves the containers %s", left)
 	}
 
 	for _, u := range []*terminal{home, third} {
@@ -231,7 +264,41 @@ func TestGettingStarted(t *testing.T) {
 	}
 }
 
-// traceBlog follows the tutorial's advice for a blog that answers with 502. Behind ufw, trace finds nothing while the
+// TestSplitNewProject types the guide that splits a project at its first start. The reader has typed
+// `docker compose up -d` on the server too early, and follows the guide's remedy.
+func TestSplitNewProject(t *testing.T) {
+	t.Parallel()
+	_, server, home := newGuideReader(t)
+	tut := readTutorial(t)
+	typeSteps(t, tut.join, map[string][]*terminal{"on the server": {server}, "at home": {home}})
+	home.enter(tutorialStep{script: strings.TrimSuffix(tut.startBlog.script, "docker compose up -d\n")})
+	server.enter(readGuide(t, composeGuide)[0])
+
+	steps := readSection(t, composeGuide, "Split a new project")
+	home.enter(steps[0])
+	server.enter(tutorialStep{script: "docker compose up -d\nstellar compose down app db\n"})
+	server.enter(steps[1])
+	if names := server.docker("ps", "-a", "--format", "{{.Names}}"); names != "blog-proxy-1" {
+		t.Errorf("after the guide's remedy the server has %s", names)
+	}
+	awaitBlog(server.machine, tut.visit.script)
+}
+
+// TestGettingStartedUndone types the tutorial's last steps, which must leave neither a container nor a forwarded port.
+func TestGettingStartedUndone(t *testing.T) {
+	t.Parallel()
+	_, server, home := newGuideReader(t)
+	tut := readTutorial(t)
+	typeSteps(t, append(tut.untilVisit(), tut.undo...), map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}})
+	if left := home.docker("ps", "-aq"); left != "" {
+		t.Errorf("the containers %s are left", left)
+	}
+	if ports := server.cli("port", "ls"); strings.Contains(ports, "/tcp") {
+		t.Errorf("ports are left:\n%s", ports)
+	}
+}
+
+// traceBlog traces from the split blog's proxy to the home machine. Behind ufw, trace finds nothing while the
 // app runs. For a container that keeps crashing it names that cause alone, with a command that shows why.
 func traceBlog(server, home *terminal) {
 	server.cli("trace", "proxy", "app", "--probe")
@@ -278,7 +345,9 @@ func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *t
 	typeSteps(server.t, readSection(server.t, guide, "Back up"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	server.powerOff()
 	next := r.machine("second", 2)
-	typeSteps(next.t, install, map[string][]*terminal{"on both machines": {next}})
+	for _, step := range install {
+		next.enter(step)
+	}
 	steps := readSection(server.t, guide, "If the server is lost")
 	typeSteps(server.t, steps, map[string][]*terminal{"on the new server": {next}, "at home": {home}})
 	next.machine.awaitRestored()
@@ -302,7 +371,9 @@ func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
 	}
 	next := r.machine("third", 3)
 	next.trusts(old, "192.0.2.2")
-	typeSteps(next.t, install, map[string][]*terminal{"on both machines": {next}})
+	for _, step := range install {
+		next.enter(step)
+	}
 	old.enter(tutorialStep{script: "sudo stellar port add 2222 app:80\n"})
 	terminals, retire := map[string][]*terminal{"on the new server": {next}, "on the old server": {old}}, len(steps)-1
 	typeSteps(old.t, steps[:retire], terminals)
@@ -329,7 +400,7 @@ func (r *guideReader) awaitApp(server *terminal, address string) {
 
 // moveDatabase moves the database and a file in its volume to the third server.
 func moveDatabase(home, server *terminal) {
-	t, steps := home.t, readSection(home.t, "guides/compose.md", "Move a service")
+	t, steps := home.t, readSection(home.t, composeGuide, "Move a service")
 	steps[0].script = strings.ReplaceAll(steps[0].script, "192.0.2.1", "192.0.2.3")
 	home.docker("exec", "blog-db-1", "sh", "-c", "echo post >/var/lib/mysql/row")
 	typeSteps(t, steps, map[string][]*terminal{"at home": {home}, "on the server": {server}})

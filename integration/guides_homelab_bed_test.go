@@ -133,10 +133,17 @@ func newGuideHomelab(t *testing.T) *guideHomelab {
 	h.home.daemon.load(image)
 	h.home.docker("network", "create", "proxy")
 	h.startTraefikWithDockerSocket()
+	h.startPhotos()
 	h.home.saveProject("notes", notesProject)
 	h.follow(tutorialStep{where: "at home", script: startNotes})
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 	return h
+}
+
+func (h *guideHomelab) startPhotos() {
+	h.home.saveProject("photos", photosProject)
+	h.home.addToProject("photos", "services: {photos: {restart: unless-stopped}}")
+	h.home.enter(tutorialStep{script: "cd ~/photos && docker compose up -d\n"})
 }
 
 func (h *guideHomelab) startTraefikWithDockerSocket() {
@@ -156,9 +163,9 @@ func (h *guideHomelab) follow(steps ...tutorialStep) {
 	}
 }
 
-// homeContainers returns the output of `docker inspect --format` for the home machine's three initial containers.
+// homeContainers returns the output of `docker inspect --format` for the home machine's initial containers.
 func (h *guideHomelab) homeContainers(format string) string {
-	return h.home.docker("inspect", "--format", format, "traefik", "notes-app-1", "notes-db-1")
+	return h.home.docker("inspect", "--format", format, "traefik", "notes-app-1", "notes-db-1", "photos-photos-1")
 }
 
 func (h *guideHomelab) internetGets(site, prefix string) {
@@ -191,8 +198,15 @@ func checkPage(client *testx.NetNS, address, site, prefix string) error {
 // addToProject adds the settings of a YAML excerpt to a project's compose file, as a reader of the guide does in an editor.
 func (u *terminal) addToProject(name, excerpt string) {
 	u.t.Helper()
+	u.addToFile(filepath.Join(name, "compose.yaml"), excerpt)
+}
+
+// addToFile merges a YAML excerpt into a file, whose path is relative to the user's home.
+func (u *terminal) addToFile(path, excerpt string) {
+	u.t.Helper()
 	var file, addition yaml.Node
-	text, err := os.ReadFile(filepath.Join(u.home, name, "compose.yaml"))
+	path = filepath.Join(u.home, path)
+	text, err := os.ReadFile(path)
 	if err := errors.Join(err, yaml.Unmarshal(text, &file), yaml.Unmarshal([]byte(excerpt), &addition)); err != nil {
 		u.t.Fatal(err)
 	}
@@ -200,7 +214,9 @@ func (u *terminal) addToProject(name, excerpt string) {
 	if text, err = yaml.Marshal(&file); err != nil {
 		u.t.Fatal(err)
 	}
-	u.saveProject(name, string(text))
+	if err := os.WriteFile(path, text, 0o644); err != nil {
+		u.t.Fatal(err)
+	}
 }
 
 // mergeYAML merges mappings by key, appends to sequences, and replaces scalars.

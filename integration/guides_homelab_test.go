@@ -3,114 +3,184 @@
 package integration
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
+const (
+	existingHostGuide = "guides/existing-host.md"
+	proxyGuide        = "proxy.md"
+	newProxyGuide     = "guides/new-proxy.md"
+)
+
 // TestGuidesForExistingHost runs the guides' commands for a user whose home machine already runs Traefik and
-// PostgreSQL. The user joins a cluster, connects Docker's networks, disconnects them and connects them again, all
-// without a restart. The user then publishes the apps in two ways, splits a project across machines, and removes Stellar.
+// PostgreSQL. The user types the README's example, undoes it and connects the network again, all without a restart.
+// The user then publishes the apps, splits a project across machines, starts a second Traefik, and removes Stellar.
 // After each guide, the app must still show the database row that was stored at the start.
 func TestGuidesForExistingHost(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)
 	h.connectWithoutRestart()
-	closePorts := h.forwardProxyPorts()
+	h.forwardProxyPorts()
 	h.connectTraefikToDiscovery()
-	h.splitByProfiles()
-	h.follow(closePorts)
+	h.splitByProfiles("10.")
 	h.startTraefikOnServer()
 	h.removeStellar()
 }
 
-const existingHostGuide = "guides/existing-host.md"
+// TestGuidesInOrder types the seven numbered guides one after the other, on the homelab that the first guide describes.
+// So each guide must work with what the earlier guides have left behind.
+func TestGuidesInOrder(t *testing.T) {
+	t.Parallel()
+	h := newGuideHomelab(t)
+	h.addFileProvider()
+	h.joinMachines()
+	h.connectProxyNetwork()
+	h.forwardProxyPorts()
+	h.restrictNAS()
 
-// connectWithoutRestart follows the guide for an existing host, undoes it, types the README's example of a forwarded
-// port, and follows the guide again. The tests in packaging/ cover step 1, which installs Stellar.
+	laptopSteps := readGuide(t, laptopGuide)
+	laptop := h.addLaptop(laptopSteps[1])
+	h.follow(laptopSteps[2])
+	h.admitDevice(laptop)
+	h.addExternalServices()
+	h.laptopOpensNAS(laptop)
+	h.phoneGets(laptop, "photos", "photos")
+
+	h.useDiscoverySocket()
+	h.nameExternalServices()
+	h.copyTraefikToServer()
+	h.follow(readSection(t, moveTraefikGuide, "3.")...)
+	h.internetGets("notes", "first note for "+homelabVisitor+" via 10.")
+
+	h.splitByProfiles("172.") // The app and Traefik are on one machine again.
+	h.internetGets("assistant", "assistant")
+	for _, private := range []string{"photos", "nas"} {
+		h.internetGets(private, "Forbidden")
+		h.lanGets(private, private)
+	}
+	h.phoneGets(laptop, "photos", "photos")
+}
+
+// joinMachines types the second step of the first guide. The tests in packaging/ cover step 1, which installs Stellar.
+func (h *guideHomelab) joinMachines() {
+	h.follow(readSection(h.t, existingHostGuide, "2. Join the machines")...)
+}
+
+func (h *guideHomelab) connectProxyNetwork() {
+	h.follow(readSection(h.t, existingHostGuide, "3. Connect a network")...)
+	h.follow(readSection(h.t, existingHostGuide, "4. Check")...)
+}
+
+// connectWithoutRestart types the README's example and undoes it. It then connects the network as the guide for an
+// existing host does.
 func (h *guideHomelab) connectWithoutRestart() {
 	const identity = "{{.Id}} {{.State.StartedAt}} {{json .NetworkSettings}}"
 	before := h.homeContainers(identity)
-	connect := append(readSection(h.t, existingHostGuide, "3. Connect the networks"), readSection(h.t, existingHostGuide, "4. Check")...)
-	h.follow(readSection(h.t, existingHostGuide, "2. Connect the machines")...)
-	h.server.refuses(4, "stellar docker connect", "port", "add", "80", "traefik")
-	h.follow(connect...)
+	h.followReadme()
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 
+	h.follow(readSection(h.t, proxyGuide, "Undo it")...)
 	h.follow(readSection(h.t, existingHostGuide, "Undo it")...)
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 	h.server.refuses(4, "stellar docker connect", "port", "add", "80", "traefik")
 	h.server.cli("check", "--all-nodes")
 
-	h.forwardAsInReadme()
-	h.follow(connect...)
+	h.connectProxyNetwork()
 	if after := h.homeContainers(identity); after != before {
 		h.t.Errorf("the containers are\n%s\nand were\n%s", after, before)
 	}
-	h.home.enter(tutorialStep{script: "git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
+	h.home.enter(tutorialStep{script: "cd ~/notes && git status --porcelain --ignored | diff - <(echo '!! .env')\n"})
 }
 
-// forwardAsInReadme types the README's example of a forwarded port, and closes the ports again. Each line of the example
-// names its machine in a comment.
-func (h *guideHomelab) forwardAsInReadme() {
-	_, section, _ := strings.Cut(readPage(h.t, "../README.md"), "\n## A port of the server")
-	_, rest, _ := strings.Cut(section, "```\n")
-	example, _, _ := strings.Cut(rest, "```")
-	for line := range strings.Lines(example) {
-		_, where, _ := strings.Cut(line, "# ")
-		h.follow(tutorialStep{where: strings.TrimSpace(where), script: line})
+// followReadme types the README's example, from the step after the installation to the visit of the site.
+func (h *guideHomelab) followReadme() {
+	steps := readSection(h.t, "../README.md", "From your homelab")
+	visit := len(steps) - 1
+	h.follow(steps[1:visit]...)
+	h.visit(steps[visit], "first note for "+homelabVisitor+" via 172.")
+}
+
+// visit types a step's curl commands on the internet, until each command's page begins with its prefix. Traefik has
+// only its self-signed certificate here, so curl gets the flag -k.
+func (h *guideHomelab) visit(step tutorialStep, prefixes ...string) {
+	h.t.Helper()
+	commands := slices.Collect(strings.Lines(step.script))
+	if step.where != "anywhere" || len(commands) != len(prefixes) {
+		h.t.Fatalf("the step %+v is not a visit of %d sites", step, len(prefixes))
 	}
-	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.")
-	h.server.cli("port", "rm", "80")
-	h.server.cli("port", "rm", "443")
+	for i, command := range commands {
+		h.server.eventually(command, func() error {
+			page, err := h.reader.lan.Outside.Output("sh", "-c", strings.TrimSpace(command)+" -sSk --noproxy '*' -m 10")
+			if err == nil && !strings.HasPrefix(page, prefixes[i]) {
+				return fmt.Errorf("the page is %q, want the prefix %q", page, prefixes[i])
+			}
+			return err
+		})
+	}
 }
 
-// forwardProxyPorts forwards the server's public ports to Traefik on the home machine. It returns the guide's step for
-// closing the ports again.
-func (h *guideHomelab) forwardProxyPorts() (closePorts tutorialStep) {
-	steps := readSection(h.t, "proxy.md", "Keep the proxy at home")
-	connect, lanOnly, openPorts, closePorts := steps[0], steps[1], steps[2], steps[3]
-	startPhotos := tutorialStep{script: "cd ~/photos && docker compose up -d\n"}
-	h.home.saveProject("photos", photosProject)
-	h.home.enter(startPhotos)
-	h.follow(connect, openPorts)
-	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.")
-	// Forwarding also exposes the photos app, which is meant only for the LAN.
-	h.internetGets("photos", "photos")
-
-	// The guide's access-control labels must restrict the photos app to the LAN again.
-	h.home.addToProject("photos", "services:\n  photos:\n    "+strings.ReplaceAll(lanOnly.script, "\n", "\n    "))
-	h.home.enter(startPhotos)
-	h.internetGets("photos", "Forbidden")
+// forwardProxyPorts restricts the app photos to the LAN, and forwards the server's public ports to Traefik at home.
+func (h *guideHomelab) forwardProxyPorts() {
+	restrict, forward := readSection(h.t, proxyGuide, "Restrict private apps"), readSection(h.t, proxyGuide, "Forward the ports")
+	labels, restart, openPorts, visit := restrict[0], restrict[1], forward[0], forward[1]
+	h.addPhotosLabels(labels.script)
+	h.follow(restart, openPorts)
+	h.visit(visit, "first note for "+homelabVisitor+" via 172.", "Forbidden")
 	h.lanGets("photos", "photos")
-	return closePorts
 }
 
+func (h *guideHomelab) addPhotosLabels(excerpt string) {
+	h.home.addToProject("photos", "services:\n  photos:\n    "+strings.ReplaceAll(excerpt, "\n", "\n    "))
+}
+
+// restrictNAS adds the guide's middleware to the Traefik router of the NAS, which is in the file provider. Until then,
+// the forwarded ports expose the NAS too.
+func (h *guideHomelab) restrictNAS() {
+	h.internetGets("nas", "nas")
+	h.home.addToFile("traefik/dynamic/routers.yaml", readSection(h.t, proxyGuide, "Restrict private apps")[2].script)
+	h.internetGets("nas", "Forbidden")
+	h.lanGets("nas", "nas")
+}
+
+// connectTraefikToDiscovery types the guide for Traefik's labels, for a Traefik without a file provider.
 func (h *guideHomelab) connectTraefikToDiscovery() {
-	steps := readSection(h.t, "guides/traefik.md", "An existing Traefik")
-	enable, settings, restart := steps[0], steps[1], steps[2]
-	h.follow(enable)
-	h.home.saveProject("traefik", homeTraefikProject(h.t))
-	h.home.addToProject("traefik", strings.ReplaceAll(settings.script, "/run/stellar", filepath.Join(h.home.node.dir, "run")))
-	h.home.enter(restart)
+	h.followTraefikGuide(func(settings string) {
+		h.home.saveProject("traefik", homeTraefikProject(h.t))
+		h.home.addToProject("traefik", settings)
+	})
 	h.internetGets("notes", "first note for "+homelabVisitor+" via 172.") // The app still sees Traefik's Docker address.
 	h.internetGets("photos", "Forbidden")
 }
 
-func (h *guideHomelab) splitByProfiles() {
+// followTraefikGuide types the guide for Traefik's labels. The function save must write Traefik's compose file, with
+// the guide's settings in place of Docker's socket.
+func (h *guideHomelab) followTraefikGuide(save func(settings string)) {
+	steps := readGuide(h.t, "guides/traefik.md")
+	enable, settings, restart := steps[0], steps[1], steps[2]
+	h.follow(enable)
+	save(strings.ReplaceAll(settings.script, "/run/stellar", filepath.Join(h.home.node.dir, "run")))
+	h.follow(restart)
+}
+
+// splitByProfiles types the guide for git. Afterwards the app must see Traefik under an address that begins with via.
+func (h *guideHomelab) splitByProfiles(via string) {
 	steps := readGuide(h.t, "guides/git.md")
 	h.home.addToProject("notes", steps[0].script)
 	deploy := steps[len(steps)-1]
 	h.follow(steps[1 : len(steps)-1]...)
-	h.internetGets("notes", "first note for "+homelabVisitor+" via 10.")
+	h.internetGets("notes", "first note for "+homelabVisitor+" via "+via)
 
 	h.home.addToProject("notes", "services: {app: {environment: {RELEASE: 'v2 '}}}")
 	h.home.enter(tutorialStep{script: "git commit -am v2\ngit push\n"})
 	h.follow(deploy)
 	h.internetGets("notes", "v2 first note")
-	if names := h.server.docker("ps", "-a", "--format", "{{.Names}}"); names != "notes-app-1" {
-		h.t.Errorf("the server has the containers %q, want only the app", names)
+	if names := h.server.docker("ps", "-a", "--filter", "name=notes", "--format", "{{.Names}}"); names != "notes-app-1" {
+		h.t.Errorf("the server has the containers %q of the project, want only the app", names)
 	}
 	if id := h.home.docker("ps", "-aq", "--filter", "name=notes-app"); id != "" {
 		h.t.Error("the app is still at home")
@@ -121,11 +191,12 @@ func (h *guideHomelab) splitByProfiles() {
 // startTraefikOnServer starts a second Traefik on the server. This Traefik must serve only the apps in the network
 // named "public", even though apps in other networks have Traefik labels too.
 func (h *guideHomelab) startTraefikOnServer() {
-	steps := readSection(h.t, "guides/traefik.md", "A new Traefik on the server")
+	h.follow(readGuide(h.t, newProxyGuide)[0]) // It removes the forwarded ports.
+	steps := readSection(h.t, newProxyGuide, "Traefik, by labels")
 	if err := os.WriteFile(filepath.Join(h.server.home, "offline.yaml"), []byte(offlineTraefikExample(h.server.dockerBed)), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
-	steps[0].script = strings.Replace(steps[0].script, "sudo docker", "cp ~/offline.yaml compose.yaml && sudo docker", 1)
+	steps[0].script = strings.Replace(steps[0].script, "docker compose", "cp ~/offline.yaml compose.yaml && docker compose", 1)
 	steps[1].script = strings.Replace(steps[1].script, "nano compose.yaml\n", "", 1)
 	h.home.daemon.load(scriptImage(h.t, "docker.io/library/nginx:alpine", "echo wiki >/tmp/index.html; exec httpd -f -h /tmp"))
 	h.follow(steps...)

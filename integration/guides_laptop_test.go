@@ -5,6 +5,8 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,33 +24,31 @@ const (
 func TestLaptopGuide(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)
-	h.follow(readSection(t, existingHostGuide, "2. Connect the machines")...)
-	h.follow(readSection(t, existingHostGuide, "3. Connect the networks")...)
+	h.joinMachines()
+	h.connectProxyNetwork()
 	h.forwardProxyPorts()
 
 	steps := readGuide(t, laptopGuide)
+	addPhone, leadName := steps[0], steps[2]
 	var scripts string
-	for _, step := range steps {
+	for _, step := range slices.Delete(slices.Clone(steps), 1, 2) { // That step adds a laptop in place of the phone.
 		scripts += step.script
 	}
 	if n := strings.Count(scripts, "stellar "); n > 3 {
-		t.Errorf("the guide has %d stellar commands, want at most three", n)
+		t.Errorf("the guide has %d stellar commands for a phone, want at most three", n)
 	}
-	addPhone, leadName, labels, restart := steps[0], steps[1], steps[2], steps[3]
 	phone := h.addPhone(addPhone)
 	h.phoneReachesMachines(phone)
 
 	h.follow(leadName)
 	h.phoneGets(phone, "photos", "Forbidden")
-	excerpt := strings.ReplaceAll(labels.script, guidePhone, phone.addr)
-	h.home.addToProject("photos", "services:\n  photos:\n    "+strings.ReplaceAll(excerpt, "\n", "\n    "))
-	h.follow(restart)
-	h.phoneGets(phone, "photos", "photos")
+	h.admitDevice(phone)
 	h.internetGets("photos", "Forbidden")
 	h.lanGets("photos", "photos")
 	// The trace cannot open a connection from the phone, so its last hop stays unchecked.
 	h.server.refuses(5, "no broken hop found", "trace", "phone", "photos.example.com:443")
 	h.server.cli("check", "--all-nodes")
+	h.followDiagnoseGuide()
 
 	h.server.cli("dns", "set", "*.example.com", "traefik")
 	h.phoneGets(phone, "notes", "first note for "+phone.addr+" via 172.")
@@ -60,12 +60,64 @@ func TestLaptopGuide(t *testing.T) {
 // code, so it takes the configuration as text.
 func (h *guideHomelab) addPhone(step tutorialStep) *laptop {
 	step.script = strings.Replace(step.script, " --qr", " >~/phone.conf", 1)
-	step.output = strings.NewReplacer(guidePhone, "…", "\n  ", "\n…").Replace(step.output)
+	step.output = strings.Replace(step.output, guidePhone, "…", 1)
 	h.follow(step)
-	config := h.server.output(h.server.command(h.server.home, "cat", "phone.conf")).stdout
+	return h.connectDevice("phone.conf")
+}
+
+// addLaptop types the step that adds the laptop, and connects the laptop from the internet.
+func (h *guideHomelab) addLaptop(step tutorialStep) *laptop {
+	h.follow(step)
+	return h.connectDevice("wg.conf")
+}
+
+// connectDevice starts a WireGuard client on the internet, with a configuration file from the server's home directory.
+func (h *guideHomelab) connectDevice(file string) *laptop {
+	config := h.server.output(h.server.command(h.server.home, "cat", file)).stdout
 	host := testx.NewNetNS(h.t)
 	h.reader.connect(host, "eth0", 30)
 	return newLaptop(h.t, host, config)
+}
+
+// admitDevice adds the device's address to the middleware, as the guide's third step does, and opens the private app.
+func (h *guideHomelab) admitDevice(device *laptop) {
+	steps := readSection(h.t, laptopGuide, "3.")
+	labels, restart := steps[0], steps[1]
+	h.addPhotosLabels(strings.ReplaceAll(labels.script, guidePhone, device.addr))
+	h.follow(restart)
+	h.phoneGets(device, "photos", "photos")
+}
+
+// laptopOpensNAS types the commands that open the NAS from the laptop. The laptop has no resolver of its own, so the
+// test asks the laptop's DNS server for the name in the URL.
+func (h *guideHomelab) laptopOpensNAS(device *laptop) {
+	steps := readSection(h.t, nasGuide, "Open it from your laptop")
+	allow, curl := steps[0], strings.Fields(steps[1].script)
+	nas, err := url.Parse(curl[len(curl)-1])
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	h.follow(allow)
+	h.server.eventually("the laptop opens the NAS", func() error {
+		address, err := device.resolve(nas.Hostname())
+		if err != nil {
+			return err
+		}
+		page, err := device.host.Output(curl[0], append(curl[1:], "-sS", "--noproxy", "*", "-m", "10", "--resolve", nas.Host+":"+address)...)
+		if err == nil && strings.TrimSpace(page) != "nas" {
+			return fmt.Errorf("the page is %q", page)
+		}
+		return err
+	})
+	h.server.refuses(5, "no broken hop found", "trace", "laptop", "nas.proxy:5000")
+}
+
+// followDiagnoseGuide types the blocks of the guide for diagnosis on the healthy home machine.
+func (h *guideHomelab) followDiagnoseGuide() {
+	for _, step := range readGuide(h.t, "guides/diagnose.md") {
+		h.home.enter(step)
+	}
+	h.home.cli("dns", "query", "--container", "traefik", "photos")
 }
 
 // phoneReachesMachines checks what `client add` says about the machines: without a grant, and despite ufw, the phone

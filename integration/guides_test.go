@@ -17,45 +17,39 @@ import (
 )
 
 // TestGuidesForMoreProjects types the guides for the shared proxy, with the real Caddy, and for forwarded ports.
-// Its reader has typed `docker compose up -d` on the server before the tutorial said so.
-// At the end the proxy runs without Stellar.
+// Its reader has followed the tutorial. At the end the proxy runs without Stellar.
 func TestGuidesForMoreProjects(t *testing.T) {
 	t.Parallel()
 	r, server, home := newGuideReader(t)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
-	tutorial, visit := readTutorial(t)
-	typeSteps(t, tutorial[:visit-1], terminals)
-	server.enter(tutorialStep{script: "sudo docker compose up -d\nsudo stellar compose down app db\n"})
-	server.enter(tutorial[visit-1])
-	if names := server.docker("ps", "-a", "--format", "{{.Names}}"); names != "blog-proxy-1" {
-		t.Errorf("after the tutorial's remedy the server has %s", names)
-	}
-	awaitBlog(server.machine, tutorial[visit].script)
+	tut := readTutorial(t)
+	typeSteps(t, tut.untilVisit(), terminals)
+	awaitBlog(server.machine, tut.visit.script)
 
 	server.daemon.load(programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
 	for _, u := range []*terminal{home, server} {
 		u.daemon.load(scriptImage(t, "docker.io/library/nginx:alpine",
 			`mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho; echo $REMOTE_ADDR\n' >/tmp/cgi-bin/index.cgi; chmod +x /tmp/cgi-bin/index.cgi; exec httpd -f -p 0.0.0.0:80 -h /tmp`))
 	}
-	steps := readSection(t, "proxy.md", "Run the proxy on the server, by names")
-	if len(steps) != 6 {
+	steps := readSection(t, newProxyGuide, "Caddy, by names")
+	if len(steps) != 5 {
 		t.Fatalf("the proxy's guide has other steps than this test types: %+v", steps)
 	}
-	removeOwnProxy, start, wiki, startWiki, blog, startBlog := steps[0], steps[1], steps[2], steps[3], steps[4], steps[5]
-	trusted := readSection(t, "proxy.md", "Trusted proxies")[0]
-	server.enter(removeOwnProxy)
+	start, wiki, startWiki, blog, startBlog := steps[0], steps[1], steps[2], steps[3], steps[4]
+	server.enter(readGuide(t, newProxyGuide)[0]) // It removes the forwarded ports.
 	start.script = "export CADDY_OPTION=local_certs\n" + start.script
 	server.enter(start)
 	home.saveProject("wiki", wiki.script)
 	home.enter(startWiki)
 	home.connectBlog(blog.script)
 	home.enter(startBlog)
-	home.enter(tutorialStep{script: "sudo docker compose up -d\n"})
 
-	proxies := netip.MustParsePrefix(regexp.MustCompile(`[\d.]+/\d+`).FindString(trusted.script))
+	proxies := netip.MustParsePrefix("172.16.0.0/12")                                                       // The guide promises that apps see the proxy in this range.
 	seesProxy := func(page string) bool { addr, _ := netip.ParseAddr(page); return proxies.Contains(addr) } // no prefix contains an invalid address
 	r.awaitSite(server, "wiki", seesProxy)
 	r.awaitSite(server, "blog", regexp.MustCompile(`^app db [0-9a-f]{32}$`).MatchString)
+
+	server.cli("check", "--all-nodes")
 
 	r.forwardPorts(server, home)
 	r.forwardToDevice(t, server, home)
@@ -70,6 +64,39 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	}
 	server.enter(caddy[1])
 	r.awaitSite(server, "wiki", seesProxy)
+}
+
+// caddyAtHome is a compose file with the real Caddy, which has the service name of Nginx Proxy Manager, and two apps.
+const caddyAtHome = composeServer + `
+services:
+  app:
+    image: caddy:2
+    ports: ["80:80", "443:443"]
+    volumes: ["./Caddyfile:/etc/caddy/Caddyfile:ro"]
+  notes: {<<: *server, environment: {WHO: notes}}
+  photos: {<<: *server, environment: {WHO: photos}}
+`
+
+// TestProxyGuideWithCaddy forwards the server's ports to a Caddy at home, by its container's name. The guide's
+// Caddyfile must keep the internet out of the private app, and admit the LAN.
+func TestProxyGuideWithCaddy(t *testing.T) {
+	t.Parallel()
+	h := &guideHomelab{t: t}
+	h.reader, h.server, h.home = newGuideReader(t)
+	h.home.daemon.load(programImage(t, "docker.io/library/caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
+	const publicSite = "{\nlocal_certs\n}\nnotes.example.com {\nreverse_proxy notes:80\n}\n"
+	privateSite := readSection(t, proxyGuide, "Caddy and Nginx Proxy Manager")[0].script
+	h.home.saveProject("sites", caddyAtHome)
+	writeEngineFile(t, filepath.Join(h.home.home, "sites", "Caddyfile"), publicSite+privateSite)
+	h.home.enter(tutorialStep{script: "cd ~/sites && docker compose up -d\n"})
+	h.lanGets("photos", "photos")
+
+	h.joinMachines()
+	h.home.cli("docker", "connect", "sites_default")
+	forward := readSection(t, proxyGuide, "Forward the ports")
+	h.follow(tutorialStep{where: forward[0].where, script: strings.ReplaceAll(forward[0].script, "traefik", "sites-app-1")})
+	h.visit(forward[1], "notes", "Forbidden")
+	h.lanGets("photos", "photos")
 }
 
 // scriptImage is busybox under another name, with a script as its program.

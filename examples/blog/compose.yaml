@@ -1,4 +1,4 @@
-# A blog at home, behind a proxy on a rented server. README.md leads to the commands.
+# A blog at home, served through a rented server. README.md leads to the commands.
 name: blog
 
 services:

@@ -21,45 +21,107 @@ func linkedPages(dir string, lines []string) (pages []string) {
 	return pages
 }
 
-// TestGuides: the guides of the index end with what goes wrong, and are in the README.
-func TestGuides(t *testing.T) {
-	t.Parallel()
+// guides returns the pages that the index lists as guides.
+func guides(t *testing.T) (pages []document) {
+	t.Helper()
 	index := readDocument(t, "docs/index.md").lines
 	begin, end := slices.Index(index, "## Guides"), slices.Index(index, "## Reference")
 	if begin < 0 || end < begin {
 		t.Fatal("docs/index.md does not begin with the parts Guides and Reference")
 	}
-	readme, guides := linkedPages(".", readDocument(t, "README.md").lines), linkedPages("docs", index[begin:end])
-	for _, path := range guides {
-		guide := readDocument(t, path)
+	for _, path := range linkedPages("docs", index[begin:end]) {
+		pages = append(pages, readDocument(t, path))
+	}
+	if len(pages) == 0 {
+		t.Fatal("docs/index.md lists no guides")
+	}
+	return pages
+}
+
+// TestGuides: the guides of the index end with what goes wrong, and are in the README.
+func TestGuides(t *testing.T) {
+	t.Parallel()
+	readme := linkedPages(".", readDocument(t, "README.md").lines)
+	for _, guide := range guides(t) {
 		if phrase := otherServer.FindString(strings.Join(guide.lines, " ")); phrase != "" {
-			t.Errorf("%s says %q: in the guides, the server is the rented machine", path, phrase)
+			t.Errorf("%s says %q: in the guides, the server is the rented machine", guide.path, phrase)
 		}
-		if !slices.Contains(readme, path) {
-			t.Errorf("README.md does not link to the guide %s", path)
+		if !slices.Contains(readme, guide.path) {
+			t.Errorf("README.md does not link to the guide %s", guide.path)
 		}
 		if !slices.Contains(guide.anchors, "if-it-goes-wrong") && !slices.Contains(guide.anchors, "common-causes") {
-			t.Errorf("%s does not say what commonly goes wrong", path)
+			t.Errorf("%s does not say what commonly goes wrong", guide.path)
 		}
-	}
-	if len(guides) == 0 {
-		t.Error("docs/index.md lists no guides")
 	}
 }
 
-// TestReadmeQuotesGuides checks that the README's commands for proxies also appear in the guides.
-// The integration tests run the guides' commands.
+// internalTerm matches the terms that only the reference and the internals may use.
+var internalTerm = regexp.MustCompile(`(?i)\b(managed|convert(s|ed|ing)?|conversions?|leases?|endpoints?|voters?|followers?|raft)\b`)
+
+// foreignSettings deletes the settings of Traefik and WireGuard that are spelled like an internal term.
+var foreignSettings = strings.NewReplacer("providers.docker.endpoint", "", "`Endpoint`", "")
+
+// TestGuidesAvoidInternalTerms checks the text, the commands and the quoted output of the README and the guides. The
+// target of a link may contain such a term.
+func TestGuidesAvoidInternalTerms(t *testing.T) {
+	t.Parallel()
+	for _, page := range append(guides(t), readDocument(t, "README.md")) {
+		for _, line := range slices.Concat(page.lines, page.fenced) {
+			visible := foreignSettings.Replace(mdLink.ReplaceAllString(line, "]"))
+			if term := internalTerm.FindString(visible); term != "" {
+				t.Errorf("%s uses the term %q; use the reader's words, or link to the reference: %s", page.path, term, line)
+			}
+		}
+	}
+}
+
+// numberedPages returns the pages that the numbered list of a document links to, in order.
+func numberedPages(d document) []string {
+	item := regexp.MustCompile(`^\d+\. \[`)
+	items := slices.DeleteFunc(slices.Clone(d.lines), func(line string) bool { return !item.MatchString(line) })
+	return linkedPages(filepath.Dir(d.path), items)
+}
+
+// TestGuidesFormOnePath checks that the README and the index number the same guides, and that each of these guides ends
+// with a link to the next one.
+func TestGuidesFormOnePath(t *testing.T) {
+	t.Parallel()
+	path := numberedPages(readDocument(t, "docs/index.md"))
+	if inReadme := numberedPages(readDocument(t, "README.md")); len(path) < 2 || !slices.Equal(path, inReadme) {
+		t.Fatalf("the index numbers the guides %q, and the README %q", path, inReadme)
+	}
+	for i, next := range path[1:] {
+		lines := readDocument(t, path[i]).lines
+		if last := lines[len(lines)-1:]; !slices.Contains(linkedPages(filepath.Dir(path[i]), last), next) {
+			t.Errorf("the last line of %s does not lead to %s", path[i], next)
+		}
+	}
+}
+
+// TestReadmeQuotesGuides checks that each command of the README's example is also in the first two guides, which leave
+// out sudo. The integration tests run the README's example and the guides, except for the installation.
 func TestReadmeQuotesGuides(t *testing.T) {
 	t.Parallel()
-	var typed []string
-	for _, path := range []string{"docs/guides/compose.md", "docs/proxy.md", "docs/guides/traefik.md"} {
-		typed = append(typed, readDocument(t, path).fenced...)
+	readme := readDocument(t, "README.md").fenced
+	visit := slices.IndexFunc(readme, func(line string) bool { return strings.HasPrefix(line, "curl --resolve ") })
+	if visit < 0 {
+		t.Fatal("the README's example never visits the site")
 	}
-	for _, heading := range []string{"## A port of the server", "## Traefik's labels"} {
-		for _, command := range commandsAfter(t, "README.md", heading) {
-			if !slices.Contains(typed, command) {
-				t.Errorf("no guide has the README's %q", command)
-			}
+	typed := slices.Concat(readDocument(t, "docs/guides/existing-host.md").fenced, readDocument(t, "docs/proxy.md").fenced)
+	for _, command := range readme[:visit+1] {
+		if !slices.Contains(typed, strings.Replace(command, "sudo stellar ", "stellar ", 1)) {
+			t.Errorf("neither guide has the README's %q", command)
+		}
+	}
+}
+
+// TestFirstCommands checks that the README, both starting guides and the reference install Stellar with one command.
+func TestFirstCommands(t *testing.T) {
+	t.Parallel()
+	const install = "curl -fsSL ADDRESS/install.sh | sudo sh"
+	for _, path := range []string{"README.md", "docs/guides/existing-host.md", "docs/getting-started.md", "docs/installation.md"} {
+		if !slices.Contains(readDocument(t, path).fenced, install) {
+			t.Errorf("%s lacks the command %q", path, install)
 		}
 	}
 }
