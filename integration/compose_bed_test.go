@@ -230,7 +230,10 @@ func (b *composeBed) projectNetworks(project string) (names []string) {
 // kills containerd, its shims and loggers, which all are in its private mount namespace.
 func (b *composeBed) powerOff(m *machine) {
 	b.t.Helper()
-	pids := strings.Fields(b.nerd(append([]string{"inspect", "-f", "{{.State.Pid}}"}, strings.Fields(b.nerd("ps", "-q"))...)...))
+	var pids []string
+	if running := strings.Fields(b.nerd("ps", "-q")); len(running) > 0 {
+		pids = strings.Fields(b.nerd(append([]string{"inspect", "-f", "{{.State.Pid}}"}, running...)...))
+	}
 	private, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", b.containerd.PID()))
 	if own, _ := os.Readlink("/proc/self/ns/mnt"); err != nil || private == own { // own is empty after an error
 		b.t.Fatalf("containerd has no private mount namespace: %v", err)

@@ -116,9 +116,9 @@ func newGuideReader(t *testing.T) (r *guideReader, server, home *terminal) {
 // packaging cover those two steps.
 type tutorial struct {
 	installDocker, startBlog tutorialStep
-	join, publish            []tutorialStep // publish connects the network and forwards the ports
-	visit, addHTTPS          tutorialStep
-	undo                     []tutorialStep
+	join, publish            []tutorialStep // publish connects the network and forwards port 80
+	visit                    tutorialStep
+	addHTTPS, undo           []tutorialStep
 }
 
 func readTutorial(t *testing.T) tutorial {
@@ -128,10 +128,11 @@ func readTutorial(t *testing.T) tutorial {
 	tut := tutorial{
 		installDocker: install[0], startBlog: section("2. Start")[0],
 		join: section("3. Join"), publish: append(section("4. Connect"), forward[0]),
-		visit: forward[1], addHTTPS: section("6. Add HTTPS")[0], undo: section("Undo it"),
+		visit: forward[1], addHTTPS: section("6. Add HTTPS"), undo: section("Undo it"),
 	}
-	// Besides the steps until the visit, there are two steps of the installation, the visit and the step for HTTPS.
-	if known, all := len(tut.untilVisit())+4+len(tut.undo), readGuide(t, "getting-started.md"); known != len(all) {
+	const others = 3 // the visit, and the two steps that the tests of packaging cover
+	known := len(tut.untilVisit()) + len(tut.addHTTPS) + len(tut.undo) + others
+	if all := readGuide(t, "getting-started.md"); known != len(all) {
 		t.Fatalf("the tests know %d steps of the tutorial, which has these: %+v", known, all)
 	}
 	return tut
@@ -221,7 +222,7 @@ func TestGettingStarted(t *testing.T) {
 	}
 	typeTwice(t, tut.untilVisit(), terminals)
 	answersAt(server, "192.0.2.1")
-	typeTwice(t, []tutorialStep{tut.addHTTPS}, terminals)
+	typeTwice(t, tut.addHTTPS, terminals)
 	home.cli("trace", "proxy", "app:80")
 	reboot()
 	answersAt(server, "192.0.2.1")
@@ -289,7 +290,7 @@ func TestGettingStartedUndone(t *testing.T) {
 	t.Parallel()
 	_, server, home := newGuideReader(t)
 	tut := readTutorial(t)
-	typeSteps(t, append(tut.untilVisit(), tut.undo...), map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}})
+	typeSteps(t, slices.Concat(tut.untilVisit(), tut.addHTTPS, tut.undo), map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}})
 	if left := home.docker("ps", "-aq"); left != "" {
 		t.Errorf("the containers %s are left", left)
 	}

@@ -63,7 +63,7 @@ func TestGuidesInOrder(t *testing.T) {
 		h.internetGets(private, "Forbidden")
 		h.lanGets(private, private)
 	}
-	h.phoneGets(laptop, "photos", "photos")
+	h.bothTraefiksAdmit(laptop)
 }
 
 // joinMachines types the second step of the first guide. The tests in packaging/ cover step 1, which installs Stellar.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -110,6 +111,18 @@ func (h *guideHomelab) laptopOpensNAS(device *laptop) {
 		return err
 	})
 	h.server.refuses(5, "no broken hop found", "trace", "laptop", "nas.proxy:5000")
+}
+
+// bothTraefiksAdmit checks that the private app's name leads to two Traefiks, and that the device opens the app at both.
+func (h *guideHomelab) bothTraefiksAdmit(device *laptop) {
+	answer, err := device.host.Output("busybox", "nslookup", "-type=a", "photos.example.com", device.dns)
+	addresses := regexp.MustCompile(`\b10\.79\.\d+\.\d+\b`).FindAllString(answer, -1)
+	if err != nil || len(addresses) != 2 {
+		h.t.Fatalf("the name does not lead to two Traefiks: %v\n%s", err, answer)
+	}
+	for _, address := range addresses {
+		h.awaitPage(device.host, address, "photos", "photos")
+	}
 }
 
 // followDiagnoseGuide types the blocks of the guide for diagnosis on the healthy home machine.

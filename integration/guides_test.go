@@ -23,7 +23,7 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	r, server, home := newGuideReader(t)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
 	tut := readTutorial(t)
-	typeSteps(t, tut.untilVisit(), terminals)
+	typeSteps(t, append(tut.untilVisit(), tut.addHTTPS...), terminals)
 	awaitBlog(server.machine, tut.visit.script)
 
 	server.daemon.load(programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
