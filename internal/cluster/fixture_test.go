@@ -51,6 +51,7 @@ func loneNode(t *testing.T) *Local {
 type idle struct{}
 
 func (idle) Ranges(netip.Prefix) ([]joining.Range, error)             { return nil, nil }
+func (idle) DockerPools() []netip.Prefix                              { return nil }
 func (idle) InUse(netip.Prefix) []inuse.Use                           { return nil }
 func (idle) Leftovers(context.Context) ([]membership.Leftover, error) { return nil, nil }
 func (idle) Closed(context.Context, netip.Addr, netip.AddrPort) (string, string, error) {

@@ -44,7 +44,7 @@ func sameFile(a, b string) bool {
 // Restore restores a server from a backup while no agent is running. The caller holds the data directory's lock.
 func Restore(ctx context.Context, cfg config.Config, b *recovery.Backup, force bool) (api.RestoredServer, error) {
 	log := slog.New(slog.DiscardHandler)
-	opts, host := membership.Options{Config: cfg, Logger: log}, machine{cfg.Bridge, log, cfg.Tunnel.Port}
+	opts, host := membership.Options{Config: cfg, Logger: log}, newMachine(cfg, log)
 	local, err := recovery.Load(opts, host)
 	if err != nil {
 		return api.RestoredServer{}, err

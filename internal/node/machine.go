@@ -6,14 +6,15 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"os"
 	"slices"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/exitlock"
 	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/internal/linux/resolved"
@@ -29,6 +30,21 @@ type machine struct {
 	log    *slog.Logger
 	// tunnelPort is as configured; 0: the number of the agent's port.
 	tunnelPort uint16
+	// dockerSocket is the path of Docker's socket, which need not exist.
+	dockerSocket string
+}
+
+func newMachine(cfg config.Config, log *slog.Logger) machine {
+	return machine{bridge: cfg.Bridge, log: log, tunnelPort: cfg.Tunnel.Port, dockerSocket: cfg.Docker.Address}
+}
+
+// dockerInfoTimeout keeps `stellar status` responsive while dockerd starts or hangs.
+const dockerInfoTimeout = 2 * time.Second
+
+func (h machine) DockerPools() []netip.Prefix {
+	ctx, cancel := context.WithTimeout(context.Background(), dockerInfoTimeout)
+	defer cancel()
+	return dockerstate.NewAPI(h.dockerSocket).AddressPools(ctx)
 }
 
 func (h machine) Ranges(network netip.Prefix) (out []joining.Range, err error) {
@@ -79,9 +95,7 @@ func (n *Node) reportEarly(add func(name string, state api.CheckState, reason st
 	if n.HasCluster() {
 		return
 	}
-	c := n.opts.Config
-	_, err := os.Stat(c.Docker.Address)
-	if reason := joining.DefaultRangeShared(machine{bridge: c.Bridge, log: n.log}, err == nil); reason != "" {
+	if reason := joining.DefaultRangeShared(newMachine(n.opts.Config, n.log)); reason != "" {
 		add(api.CheckDefaultRange, api.OK, reason)
 	}
 }
@@ -105,7 +119,7 @@ func (n *Node) cleanFormerCluster(ctx context.Context) {
 	if _, held := n.Remembered(); held {
 		return
 	}
-	left, err := machine{bridge: n.opts.Config.Bridge, log: n.log}.Leftovers(ctx)
+	left, err := newMachine(n.opts.Config, n.log).Leftovers(ctx)
 	if err == nil && len(left) == 0 { // else the node takes over its own former place
 		err = CleanHost(ctx, n.opts.Config)
 	}

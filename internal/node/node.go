@@ -134,7 +134,7 @@ func New(opts Options) (*Node, error) {
 	n.reg = metrics.Process(opts.Version, opts.Logs.Counts, n)
 	n.meters = metrics.New(n.reg)
 	var err error
-	if n.local, err = cluster.Load(n.selfOptions(), machine{opts.Config.Bridge, n.log, opts.Config.Tunnel.Port}); err != nil {
+	if n.local, err = cluster.Load(n.selfOptions(), newMachine(opts.Config, n.log)); err != nil {
 		return nil, err
 	}
 	n.Self, n.id = n.local.Self, n.local.Identity()

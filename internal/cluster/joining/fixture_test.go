@@ -62,6 +62,7 @@ func withHolder(t *testing.T, p testServer) {
 type idle struct{}
 
 func (idle) Ranges(netip.Prefix) ([]Range, error)                     { return nil, nil }
+func (idle) DockerPools() []netip.Prefix                              { return nil }
 func (idle) InUse(netip.Prefix) []inuse.Use                           { return nil }
 func (idle) Leftovers(context.Context) ([]membership.Leftover, error) { return nil, nil }
 func (idle) Closed(context.Context, netip.Addr, netip.AddrPort) (string, string, error) {

@@ -43,9 +43,19 @@ func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	return api.Errorf(api.CodeConflict, "network %s would cut this host off from addresses that it uses: %s", s.Network, inuse.Text(cut)).WithHint(hint)
 }
 
+// freeRange returns a range that the host does not use, or the zero Prefix. It also avoids Docker's address pools,
+// unless that leaves no private range: Docker rarely uses more than the beginning of such large pools.
+func (j *Joiner) freeRange(uses []inuse.Use) netip.Prefix {
+	taken := hostRanges(j.host, j.log)
+	if free := inuse.Free(slices.Concat(taken, j.host.DockerPools()), uses); free.Addr().IsPrivate() {
+		return free
+	}
+	return inuse.Free(taken, uses)
+}
+
 // freeRangeHint returns an error hint that suggests running `cluster init` with an unused address range.
 func (j *Joiner) freeRangeHint(s api.ClusterSpec, uses []inuse.Use) string {
-	free := inuse.Free(hostRanges(j.host, j.log), uses)
+	free := j.freeRange(uses)
 	if !free.IsValid() {
 		return "choose another range: stellar cluster init --network PREFIX"
 	}
@@ -73,10 +83,10 @@ func (j *Joiner) Unattended() api.ClusterSpec {
 
 // DefaultRangeShared returns a message that describes another user of the default address range on the host, or "" if
 // none is known.
-func DefaultRangeShared(host Host, hasDocker bool) string {
+func DefaultRangeShared(host Host) string {
 	used, _ := host.Ranges(defaultNetwork) // Init reports the error
 	switch {
-	case hasDocker:
+	case slices.ContainsFunc(host.DockerPools(), defaultNetwork.Overlaps):
 		return fmt.Sprintf("Docker takes its networks from the default range %s, too", defaultNetwork)
 	case len(used) > 0:
 		return fmt.Sprintf("this host uses %s (%s), which overlaps the default range %s", used[0].Prefix, used[0].Device, defaultNetwork)

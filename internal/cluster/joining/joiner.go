@@ -25,6 +25,8 @@ import (
 type Host interface {
 	// Ranges returns the machine's own address ranges that overlap network.
 	Ranges(network netip.Prefix) ([]Range, error)
+	// DockerPools returns the ranges from which Docker takes its networks, or nil if the machine has no Docker.
+	DockerPools() []netip.Prefix
 	// InUse returns the remote addresses that the machine talks to. The result is limited to the given network, unless
 	// that prefix is zero.
 	InUse(network netip.Prefix) []inuse.Use
@@ -71,7 +73,7 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 		return err
 	}
 	if s.AutoNetwork && !s.Network.IsValid() {
-		if s.Network = inuse.Free(hostRanges(j.host, j.log), j.host.InUse(netip.Prefix{})); !s.Network.IsValid() {
+		if s.Network = j.freeRange(j.host.InUse(netip.Prefix{})); !s.Network.IsValid() {
 			return api.Errorf(api.CodeConflict, "this host uses a part of each private /12").WithHint("choose a smaller range: `stellar cluster init --network PREFIX`")
 		}
 	}
