@@ -30,7 +30,7 @@ func (c ClaimSubnet) apply(t *tx) Result {
 		return Result{Err: err}
 	}
 	if _, held := t.SubnetIn(c.Network, c.Node); !held && n.Project.Name != "" {
-		return Result{Err: fmt.Errorf("%s has not joined project %s: %w", node.Name, n.Project.Name, ErrSubnetNotFound)}
+		return Result{Err: fmt.Errorf("%s has not joined network %s, which belongs to %s: %w", node.Name, n.Name, n.Project.describe(), ErrSubnetNotFound)}
 	}
 	sub, err := t.claim(c.Network, node)
 	return Result{Subnet: sub.Prefix, Epoch: sub.Epoch, Err: err}

@@ -59,7 +59,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 	if n, ok := t.networks.get(c.Name); ok {
 		a := t.Access(c.Name)
 		if n.Project.Name != "" {
-			return Result{Err: fmt.Errorf("%s belongs to project %s: %w", c.Name, n.Project.Name, ErrNetworkExists)}
+			return Result{Err: fmt.Errorf("%s belongs to %s: %w", c.Name, n.Project.describe(), ErrNetworkExists)}
 		}
 		if n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && a.Internal == c.Internal && a.Namespaces == c.Namespaces &&
 			t.sameAllowFrom(c.Name, c.AllowFrom) {

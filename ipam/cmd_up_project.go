@@ -138,7 +138,11 @@ func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 	ofProject := func(n Network) bool { return n.Project.Name == c.Project }
 	if !c.Join && !slices.ContainsFunc(t.projectNetworksOf(c.Node), ofProject) {
 		networks := slices.DeleteFunc(t.others(), func(n Network) bool { return !ofProject(n) })
-		if others := t.otherHolders(c.Node, networks...); others != "" {
+		switch others := t.otherHolders(c.Node, networks...); {
+		case others == "":
+		case isPlaceholder(c.Project):
+			return nil, refusal(ErrProjectElsewhere, "network %s is already in use on %s", networks[0].Name, others)
+		default:
 			return nil, fmt.Errorf("%w: %s is up on %s", ErrProjectElsewhere, c.Project, others)
 		}
 	}
@@ -181,7 +185,7 @@ func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
 	case n.Project.Name == "":
 		return step, fmt.Errorf("%w: %s was created by an operator", ErrNetworkExists, d.Name)
 	case n.Project.Name != c.Project:
-		return step, fmt.Errorf("%w: %s belongs to project %s", ErrNetworkExists, d.Name, n.Project.Name)
+		return step, fmt.Errorf("%w: %s belongs to %s", ErrNetworkExists, d.Name, n.Project.describe())
 	case !a.Admits(c.Namespace):
 		return step, fmt.Errorf("%w: %s belongs to containerd namespace %s", ErrNetworkExists, d.Name, a.Namespaces)
 	case n.Project.Fixed && others != "":

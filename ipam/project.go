@@ -44,6 +44,18 @@ func (d ProjectNetwork) network(project string) Network {
 	}
 }
 
+// isPlaceholder reports whether Stellar has made up the project's name, which messages must not show. The rule is the
+// same as in internal/project, which this package cannot import.
+func isPlaceholder(project string) bool { return strings.HasPrefix(project, "_") }
+
+// describe names the owner of a network in a message, as in "belongs to project shop".
+func (p Project) describe() string {
+	if isPlaceholder(p.Name) {
+		return "a connected Docker network"
+	}
+	return "project " + p.Name
+}
+
 func checkProjectName(name string) error {
 	if name == "" || len(name) > maxText || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
 		return fmt.Errorf("%w: project name %.64q: use at most %d lower-case letters, digits, dashes and underscores", ErrInvalid, name, maxText)

@@ -254,3 +254,23 @@ func TestPickIn(t *testing.T) {
 		p.Release(a, 0)
 	}
 }
+
+func TestRefusalsHidePlaceholderProject(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 2)
+	ok(t, s, upCmd(1, "_front", front))
+	n, _ := s.Network("front")
+	for _, tt := range []struct {
+		command Command
+		want    error
+	}{
+		{upCmd(2, "_front", front), ErrProjectElsewhere},
+		{upCmd(2, "shop", front), ErrNetworkExists},
+		{ClaimSubnet{nodeID(2), "front"}, ErrSubnetNotFound},
+		{CreateNetwork{Name: "front", Prefix: n.Prefix, SubnetBits: n.SubnetBits, Namespaces: "default"}, ErrNetworkExists},
+	} {
+		if r := refused(t, s, tt.want, tt.command); strings.Contains(r.Err.Error(), "_front") {
+			t.Errorf("%T: %v", tt.command, r.Err)
+		}
+	}
+}

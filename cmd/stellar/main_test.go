@@ -89,7 +89,8 @@ type fakeKey struct{}
 // fakeAgent serves a fake backend while a script wants it.
 type fakeAgent struct {
 	*apitest.Backend
-	path string
+	path   string
+	extras scriptExtras
 
 	mu     sync.Mutex // guards what follows; `fake once` stops from another goroutine
 	cancel context.CancelFunc
@@ -105,7 +106,7 @@ func (f *fakeAgent) start() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancel, f.done = cancel, make(chan error, 1)
-	go func() { f.done <- server.New(dockerFake{restoring{f.Backend}}, nil).Run(ctx, l) }()
+	go func() { f.done <- server.New(extrasFake{dockerFake{restoring{f.Backend}}, &f.extras}, nil).Run(ctx, l) }()
 	return nil
 }
 
@@ -128,6 +129,8 @@ func (f *fakeAgent) stop() {
 //	fake rm CONTAINER; fake break CONTAINER WHAT…
 //	fake check NAME STATE [REASON]; fake fail METHOD CODE [MESSAGE [HINT]]
 //	fake finding CODE SEVERITY SUBJECT MESSAGE MEND
+//	fake note TEXT; fake advice TEXT: parts of the report of `stellar check`
+//	fake project NAME NETWORK; fake role ROLE: of this node
 //	fake event TYPE SUBJECT MESSAGE
 //	fake node NAME ROLE; fake lease NODE IP; fake lose NODE [found]
 //	fake followed: by two nodes; fake follow SERVER BEHIND AGE; fake follow: none is reached
@@ -214,6 +217,11 @@ func (f *fakeAgent) do(args []string) error {
 		f.Lose(arg(1), arg(2) != "found")
 	case "finding":
 		f.Find(api.CheckFinding{Node: apitest.NodeName, Code: arg(1), Severity: arg(2), Subject: arg(3), Message: arg(4), Mend: arg(5)})
+	case "note", "advice", "role":
+		f.extras.set(args[0], arg(1))
+	case "project":
+		_, err := f.UpProject(context.Background(), api.ProjectSpec{Name: arg(1), Networks: []api.ProjectNetwork{{Name: arg(2)}}})
+		return err
 	case "route":
 		r := api.Route{Destination: netip.MustParsePrefix(arg(1)), Dev: arg(3), Node: arg(4), State: arg(5), Reason: arg(6)}
 		if arg(2) != "-" {

@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -98,7 +99,7 @@ func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 		{"Reaches", grantsText(d, true)}, {"Reached by", grantsText(d, false)},
 	}
 	fields = withField(fields, "Exit", d.Exit)
-	fields = withField(fields, "Project", d.Project)
+	fields = withField(fields, "Project", project.Shown(d.Project))
 	if d.Docker {
 		fields = withField(fields, "Docker", "on every node that runs it")
 	}
@@ -146,7 +147,7 @@ func networkList() listing[api.Network] {
 			{head: "WAY OUT", cell: func(n api.Network) string { return yesNo(!n.Internal) }},
 			{head: "NAMESPACES", cell: func(n api.Network) string { return strings.Join(n.Namespaces, ",") }},
 			{head: "ALLOW FROM", cell: func(n api.Network) string { return string(n.AllowFrom) }},
-			{head: "PROJECT", cell: func(n api.Network) string { return n.Project }},
+			{head: "PROJECT", cell: func(n api.Network) string { return project.Shown(n.Project) }},
 			{head: "EXIT", optional: true, cell: func(n api.Network) string { return n.Exit }},
 			{head: "IPV6", optional: true, cell: func(n api.Network) string { return subnetsText(n.IPv6Subnets, ",") }},
 		},

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/project"
 )
 
 const discoveryUsage = "serve a read-only Docker socket on every node with the network's containers and labels, for proxies such as Traefik"
@@ -57,9 +57,7 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 		fmt.Fprintln(w, "Warning:", printable(problem))
 	}
 	fmt.Fprintf(w, proxyComposeLines, printable(filepath.Dir(socket.Path)))
-	// A leading underscore marks a placeholder project. `stellar docker connect` creates such a project for a network
-	// that does not come from compose.
-	if strings.HasPrefix(d.Project, "_") {
+	if project.IsPlaceholder(d.Project) {
 		fmt.Fprintf(w, "\nAdd the proxy to the Docker network that is connected to %s; `stellar docker ls` shows it.\n", d.Name)
 		return
 	}

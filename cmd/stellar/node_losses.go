@@ -175,7 +175,11 @@ func (d departure) lostNetworks(in inventory) (lines []string) {
 	for _, n := range in.networks {
 		if n.Project != "" && !d.leavesSubnetIn(in, n.Name) && !d.projectKeepsNetworks(in, n.Project) {
 			lost = append(lost, n.Name)
-			lines = append(lines, fmt.Sprintf("the network %s of project %s, with its settings and reservations", n.Name, n.Project))
+			subject := "the network " + n.Name
+			if !project.IsPlaceholder(n.Project) {
+				subject += " of project " + n.Project
+			}
+			lines = append(lines, subject+", with its settings and reservations")
 		}
 	}
 	for _, g := range in.grants {

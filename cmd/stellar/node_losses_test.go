@@ -52,6 +52,18 @@ func TestLosses(t *testing.T) {
 	}
 }
 
+func TestLossesHidePlaceholderProject(t *testing.T) {
+	t.Parallel()
+	in := inventory{
+		subnets:  []api.Subnet{{Network: "proxy", Subnet: netip.MustParsePrefix("10.79.0.0/24"), Node: "old", State: api.SubnetHeld}},
+		networks: []api.Network{{Name: "proxy", Project: "_proxy"}},
+	}
+	want := []string{"the network proxy, with its settings and reservations"}
+	if diff := cmp.Diff(want, departure{node: api.Node{Name: "old"}}.lostNetworks(in)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 // TestLostNetworksMatchTheState checks that lostNetworks predicts exactly the networks that ipam.RemoveNode deletes. It
 // removes two nodes, with every combination of a normal, a forced and a dead-node removal.
 func TestLostNetworksMatchTheState(t *testing.T) {

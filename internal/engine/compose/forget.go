@@ -35,7 +35,9 @@ func Forget(ctx context.Context, env *engine.Env, cl *client.Client, name string
 	if !p.Own.Recorded && !p.IsActive() {
 		var known []string
 		for _, placement := range all {
-			known = append(known, placement.Project)
+			if !project.IsPlaceholder(placement.Project) {
+				known = append(known, placement.Project)
+			}
 		}
 		return api.Errorf(api.CodeNotFound, "this machine has no project %s", name).
 			WithHint(input.Suggest(name, known, "`stellar service ls` shows each project's machines; type the command there"))

@@ -195,7 +195,7 @@ func (s *LocalServices) nothingToJoin(existing []api.Network) []string {
 	var others []string
 	for _, p := range s.all {
 		inUse := len(p.Services) > 0 || project.Of(p, s.all).IsActive()
-		if p.Project != s.plan.Project && inUse {
+		if p.Project != s.plan.Project && inUse && !project.IsPlaceholder(p.Project) {
 			others = append(others, p.Project+" on "+p.Node)
 		}
 	}

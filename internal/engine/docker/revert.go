@@ -121,7 +121,8 @@ func savedOverrides(containers []container) []string {
 func unlocatedProjects(placements []api.Placement, containers []container) (names []string) {
 	for _, p := range placements {
 		hasContainer := slices.ContainsFunc(containers, func(c container) bool { return c.Config.Labels[compose.ProjectLabel] == p.Project })
-		if p.Local && !hasContainer && project.Of(p, placements).Split() {
+		isOwn := p.Local && !project.IsPlaceholder(p.Project)
+		if isOwn && !hasContainer && project.Of(p, placements).Split() {
 			names = append(names, p.Project)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/project"
 )
 
 // missingNetworks returns the definitions of the Docker networks that must be created for a request. It returns an error
@@ -94,7 +95,7 @@ func plainFor(name string, s StellarNetwork) network {
 	n.Internal = s.Internal
 	key, hasGeneratedName := strings.CutPrefix(name, s.Project+"_")
 	switch {
-	case s.Project == "" || strings.HasPrefix(s.Project, "_"): // No compose file has declared the network.
+	case project.Shown(s.Project) == "": // No compose file has declared the network.
 	case hasGeneratedName:
 		n.Labels = map[string]string{composeProjectLabel: s.Project, composeNetworkLabel: key}
 	default:

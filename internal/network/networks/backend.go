@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -134,7 +135,7 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (n
 		case !exists:
 			err = ipam.CheckNewNetworkName(c.Name)
 		case n.Project.Name != "": // Fail early: the name is taken, whatever flags the user has given.
-			err = fmt.Errorf("%s belongs to project %s: %w", c.Name, n.Project.Name, ipam.ErrNetworkExists)
+			err = fmt.Errorf("%s belongs to %s: %w", c.Name, project.DescribeOwner(n.Project.Name), ipam.ErrNetworkExists)
 		}
 	})
 	if err != nil {

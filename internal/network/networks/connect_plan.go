@@ -14,7 +14,7 @@ import (
 
 // standaloneProject returns a made-up project name for a Docker network that was created outside compose. Connecting
 // such a network creates a Stellar network, which needs a project as its owner. The name cannot collide with a real
-// project, because compose allows no leading underscore.
+// project, because compose allows no leading underscore; see project.IsPlaceholder.
 func standaloneProject(network string) string { return "_" + network }
 
 // connectRequest holds the input of planConnect.
@@ -73,6 +73,9 @@ func (p *connectPlan) planNetwork(r connectRequest, c dockernet.Candidate) error
 		hint := r.keepApartHint(owner) + "; " + joinHint
 		if owner != c.Project || c.Create {
 			hint = "to share the network between the machines: " + api.HintRepeat("--join")
+		}
+		if project.IsPlaceholder(owner) {
+			return api.Errorf(api.CodeConflict, "network %s is already in use on %s", c.Name, node).WithHint(hint)
 		}
 		return api.Errorf(api.CodeConflict, "network %s belongs to the project %s, which is also on %s", c.Name, owner, node).WithHint(hint)
 	}

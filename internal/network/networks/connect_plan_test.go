@@ -86,3 +86,15 @@ func TestRefuseCrowded(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalHidesPlaceholderProject(t *testing.T) {
+	t.Parallel()
+	_, err := planConnect(connectRequest{
+		candidates: []dockernet.Candidate{{DockerNetwork: api.DockerNetwork{Name: "proxy", Network: "proxy"}, Changed: true, Project: "blog"}},
+		networks:   Plan{Networks: []Network{{Network: ipam.Network{Name: "proxy", Project: ipam.Project{Name: "_proxy"}}}}},
+		placements: []api.Placement{{Project: "_proxy", Node: "server", Up: true}},
+	})
+	if want := "network proxy is already in use on server"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}

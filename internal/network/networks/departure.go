@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -119,7 +120,7 @@ func (p *Parts) proposeDown(ctx context.Context, c ipam.DownProject) error {
 	}
 	err := m.changeDepartures(func(d *departures) { d.proposing = append(d.proposing, own...) })
 	if err != nil {
-		err = fmt.Errorf("record that this node leaves project %s: %w", c.Project, err)
+		err = fmt.Errorf("record that this node leaves the networks %s: %w", strings.Join(c.Networks, ", "), err)
 	} else {
 		err = p.Propose(ctx, c)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
@@ -117,6 +118,8 @@ func (m *Manager) usable(network string) (*allocator, Network, error) {
 		return nil, n, fmt.Errorf("network %s: %w", a.network.Name, errDeparting)
 	case a != nil:
 		return a, n, nil
+	case project.IsPlaceholder(n.Project.Name):
+		return nil, n, fmt.Errorf("this node has not joined network %s (see `stellar docker connect %[1]s`): %w", n.Name, ipam.ErrNoAvailableSubnets)
 	case n.Project.Name != "":
 		return nil, n, fmt.Errorf("network %s belongs to compose project %s, which this node has not joined (see `stellar compose up --join`): %w",
 			n.Name, n.Project.Name, ipam.ErrNoAvailableSubnets)

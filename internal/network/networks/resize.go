@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -47,7 +48,7 @@ func resizeCommands(s *ipam.State, self ipam.NodeID, name string, bits int) ([]i
 	case n.First():
 		return refuse("it is the cluster's default network")
 	case n.Project.Name != "":
-		return refuse("it belongs to project %s", n.Project.Name)
+		return refuse("it belongs to %s", project.DescribeOwner(n.Project.Name))
 	case len(n.Prefixes()) > 1:
 		return refuse("it has several prefixes")
 	}

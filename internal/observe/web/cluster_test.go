@@ -247,3 +247,10 @@ func TestPeersTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestNetworksHidePlaceholderProject(t *testing.T) {
+	t.Parallel()
+	f := cluster(3, 0)
+	f.networks[1].Project = "_proxy"
+	wantEqual(t, "networks of the placeholder", get[rows](t, handler(t, f), "/api/networks?q=_proxy").Matched, 0)
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -50,6 +51,7 @@ func (v *views) listNetworks(ctx context.Context, src Source) (networkView, erro
 	}
 	out := networkView{grants: grants}
 	for _, n := range networks {
+		n.Project = project.Shown(n.Project)
 		all := members[n.Name]
 		slices.SortFunc(all, func(a, b networkContainer) int { return cmp.Or(natural(a.Name, b.Name), natural(a.Node, b.Node)) })
 		first := append([]networkContainer{}, all[:min(len(all), maxListed)]...)
