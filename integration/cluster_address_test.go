@@ -47,7 +47,7 @@ func TestAddressesOfOthers(t *testing.T) {
 	// A node's certificate speaks for that node alone.
 	c.refuses(8, "may not", "ipam", "reserve", other)
 	c.refuses(8, "may not", "ipam", "release", "-y", free)
-	c.refuses(8, "stellar: node c may not request this change, because it is not a server", "network", "create", "staging")
+	c.refuses(8, "stellar: node c may not do this (hint: type the command on node a", "network", "create", "staging")
 
 	e := b.start("run")
 	a.leased(e)

@@ -292,9 +292,8 @@ func refusesPorts(server, home *machine) {
 		server.refuses(7, refused[0], "port", "add", refused[1], "far")
 	}
 	server.refuses(2, "IPv4", "port", "add", "[::]:8200", "far")
-	if _, err := home.run("port", "add", "8200", "far"); err == nil {
-		server.t.Error("a node that is no server adds a port")
-	}
+	home.refuses(8, "type the command on node "+server.name, "port", "add", "8200", "far")
+	home.refuses(8, "add --node "+home.name+" there", "port", "add", "8200", "far", "--dry-run")
 	server.runContainer(testx.Run{ID: "late", Labels: networked("publish", "8001:80")})
 	server.await("late", "rejected")
 }

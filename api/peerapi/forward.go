@@ -60,7 +60,7 @@ func checkGrant(c Caller, g Grant, node ipam.NodeID, what string) error {
 	case g == Own:
 		return denied(c, "node %s may not act for node %s in %s", c.Name, node.Short(), what)
 	case c.Role == api.RoleNode:
-		return denied(c, "node %s may not request this change, because it is not a server", c.Name)
+		return denied(c, "node %s may not request this change, because its role is node", c.Name)
 	}
 	return denied(c, "node %s may not request %s", c.Name, what)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 )
 
@@ -176,7 +177,7 @@ func outside(c Caller) error {
 func denied(c Caller, format string, args ...any) error {
 	e := api.Errorf(api.CodeDenied, format, args...)
 	if c.Role == api.RoleNode {
-		return e.WithHint("only servers may do this: run the command on one that `stellar node ls` shows as leader or server")
+		return e.WithHint(hint.ServersOnly)
 	}
 	return e
 }

@@ -28,7 +28,7 @@ func (a *app) callAt(need stage, cmd *cobra.Command, timeout time.Duration, do c
 			return err
 		}
 		defer cl.Close()
-		return do(ctx, cl, args, stdout, stderr)
+		return withServerNames(cmd, cl, do(ctx, cl, args, stdout, stderr))
 	})
 }
 

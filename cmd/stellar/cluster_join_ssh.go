@@ -89,7 +89,10 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 		return node, err
 	}
 	if !isServer(node) {
-		return node, api.Errorf(api.CodeDenied, "%s cannot create tokens: its role is %s", c.destination, node.Role).WithHint("connect to a server; `stellar node ls` there shows them")
+		var list struct{ Items []api.Node }
+		_ = server.Call(ctx, &list, "node", "ls") // Without the list, the hint names no node.
+		return node, api.Errorf(api.CodeDenied, "%s cannot create tokens, so no machine can join through it", c.destination).
+			WithHint("give --ssh the address of " + serversText(list.Items))
 	}
 	return node, nil
 }

@@ -131,8 +131,8 @@ func (c *nodeAdd) readCluster(ctx context.Context, cl *client.Client) error {
 	}
 	self := slices.IndexFunc(c.nodes, func(n api.Node) bool { return n.Self })
 	if self < 0 || !isServer(c.nodes[self]) {
-		return api.Errorf(api.CodeDenied, "only a server can add nodes, and %s is not one", status.Node).
-			WithHint("`stellar node ls` shows the servers; or type on the new machine: stellar cluster join --ssh USER@SERVER")
+		return api.Errorf(api.CodeDenied, "node %s may not add nodes", status.Node).
+			WithHint("type the command on " + serversText(c.nodes) + "; or type on the new machine: stellar cluster join --ssh USER@SERVER")
 	}
 	c.cluster, c.self = status.Cluster, c.nodes[self]
 	return nil

@@ -17,6 +17,10 @@ import (
 // Unknown is the text that users see instead of a suggested command with a missing argument.
 const Unknown = "the exact command is not known; `stellar status` and the agent's log show more"
 
+// ServersOnly is the hint of a refusal that only a node with the role server avoids. The command line recognizes the
+// text, also from a leader of an earlier release, and names those nodes instead. So the text must not change.
+const ServersOnly = "only servers may do this: run the command on one that `stellar node ls` shows as leader or server"
+
 // alternative separates the alternatives within one suggested fix.
 const alternative = "; or "
 

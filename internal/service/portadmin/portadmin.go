@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/replica"
@@ -67,6 +68,9 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		p.View(func(state *ipam.State) { err = refuseOlderMembers(state) })
 	}
 	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
+	if err == nil {
+		p.View(func(state *ipam.State) { err = refuseRole(state, b.Name) })
+	}
 	if err == nil && !exists {
 		err = b.checkListener(ctx, p, f, s)
 	}
@@ -85,6 +89,15 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		noteUnconfirmedList(out)
 	}
 	return b.withWarnings(p, out, true), nil
+}
+
+// refuseRole returns an error if the named node may not add ports. The leader would refuse too, but only after the user
+// has confirmed the port, or has followed a hint to free it on the wrong machine.
+func refuseRole(state *ipam.State, node string) error {
+	if n, _ := state.NodeByName(node); n.Role == ipam.RoleNode {
+		return api.Errorf(api.CodeDenied, "node %s may not forward ports", node).WithHint(hint.ServersOnly)
+	}
+	return nil
 }
 
 // awaitAnswer probes a port that was just added until it answers or settleTime has passed, and returns its status.
