@@ -57,9 +57,12 @@ func TestDiagnoseIPv6Faults(t *testing.T) {
 	a.awaitOutput("1 received", "ping", "-6", "-c", "1", "db", "--from", "web")
 	a.shownOnTerminal("trace -6 web db --probe")
 
-	// Without an IPv6 uplink there is a note, and no finding.
-	if out := a.shownOnTerminal("check"); !strings.Contains(out, "no findings") || !strings.Contains(out, "no IPv6 uplink") {
+	// Without an IPv6 uplink there is no finding, and only the wide output has a note.
+	if out := a.shownOnTerminal("check"); !strings.Contains(out, "no findings") || strings.Contains(out, "no IPv6 uplink") {
 		t.Error("a host without an IPv6 uplink is healthy")
+	}
+	if out := a.shownOnTerminal("check -o wide"); !strings.Contains(out, "no IPv6 uplink") {
+		t.Errorf("the wide output does not mention the missing uplink:\n%s", out)
 	}
 	a.refuses(5, "default-route: the host has no IPv6 uplink", "trace", "web", outsideIPv6)
 

@@ -97,6 +97,9 @@ func (j *journey) loseOnlyServer() {
 	if err != nil {
 		j.t.Fatal(err)
 	}
+	if !strings.Contains(out, "note: the cluster has no backup yet") || strings.Contains(out, "voter") {
+		j.t.Errorf("check does not ask for a backup in plain words:\n%s", out)
+	}
 	j.follows(j.choose(a, out))
 	if out, err := j.types(a, "stellar check -A"); err != nil || strings.Contains(out, "backup") {
 		j.t.Errorf("check after the backup: %v\n%s", err, out)

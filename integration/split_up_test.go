@@ -149,7 +149,7 @@ func (b *upBed) networkEdit() {
 	wantOutput(b.t, d.typed("docker network inspect -f {{.Internal}} edit_default"), 0, "true")
 
 	d.write("compose.yaml", file+`{internal: true, driver_opts: {com.docker.network.driver.mtu: "${MTU:-1300}"}}`)
-	r := d.typed("MTU=1280 stellar compose up -d; stellar check --all-nodes || true")
+	r := d.typed("MTU=1280 stellar compose up -d; stellar check --all-nodes -o wide || true")
 	wantOutput(b.t, r, 0, "network default depends on variables", "not checked: the compose files on "+b.home.name)
 	if strings.Contains(r.stdout, "no longer matches") || strings.Contains(r.stdout, "compose-override") {
 		b.t.Errorf("check has a false finding: %v", r)

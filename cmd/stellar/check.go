@@ -54,11 +54,13 @@ func (a *app) checkCommand() *cobra.Command {
 		Use: "check", Short: "Diagnose this host and suggest fixes", Args: cobra.NoArgs,
 		Long: "Inspects the kernel, links, routes, policy rules, firewalls, neighbours, clocks, ports,\n" +
 			"containerd and the data directory. Then it does what a container does: from temporary\n" +
-			"endpoints in the default network and in one named network, it queries the DNS server and\n" +
-			"reaches the other nodes' temporary endpoints by ping and TCP. A probe that cannot be sent is a\n" +
+			"addresses in the default network and in one named network, it queries Stellar's DNS server and\n" +
+			"reaches the other nodes' temporary addresses by ping and TCP. A probe that cannot be sent is a\n" +
 			"problem, too. It contacts nothing else but the host's resolvers.\n\n" +
 			"Prints each problem with its evidence and a fix, root causes first. Waits up to 6 seconds\n" +
 			"for a change in progress. Leaves nothing behind. Exit code 5 if there is a problem.\n\n" +
+			"It reads compose files only on the machine where you type it, also with --all-nodes. -o wide\n" +
+			"lists everything that was not checked.\n\n" +
 			"If the agent is down, the command runs the checks itself, without probes. In that case run it\n" +
 			"as root, with the same flags as the agent.",
 		Example: "  stellar check\n" +
@@ -79,7 +81,7 @@ func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdou
 	if err := c.print(stdout, r); err != nil {
 		return err
 	}
-	for _, note := range r.Notes {
+	for _, note := range c.shownNotes(r) {
 		fmt.Fprintln(stderr, printable("not checked: "+note))
 	}
 	for _, advice := range r.Advice {
@@ -100,6 +102,14 @@ func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdou
 		return api.Errorf(api.CodeUnhealthy, "not checked: %s", strings.Join(silent, ", "))
 	}
 	return nil
+}
+
+// shownNotes returns the notes to print. The default output names the check's standing limits only beside findings.
+func (c *checkCmd) shownNotes(r api.CheckReport) []string {
+	if c.app.output != formatTable || len(r.Items) > 0 {
+		return r.Notes
+	}
+	return slices.DeleteFunc(slices.Clone(r.Notes), cause.IsStandingLimit)
 }
 
 // checkWithAgent returns the agent's report, and adds the findings that need the compose files.

@@ -79,7 +79,7 @@ func CheckBackup(n *membership.Member, add membership.AddCheck) {
 		return
 	}
 	if _, err := os.Stat(n.Path(backupRecordFile)); errors.Is(err, fs.ErrNotExist) {
-		add(api.CheckBackup, api.OK, fmt.Sprintf("%s is the only voter and has no backup on record; on %[1]s: %s", n.Identity().Name, backupCommand.Quoted()))
+		add(api.CheckBackup, api.OK, fmt.Sprintf("the cluster has no backup yet, and needs one if node %s is lost; on %[1]s: %s", n.Identity().Name, backupCommand.Quoted()))
 	}
 }
 

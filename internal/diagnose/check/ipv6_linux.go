@@ -54,7 +54,7 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 	v.Filters, err = host.FiltersIPv6(ctx, -1)
 	v.FiltersRead = err == nil
 	if global, _ := c.f.globalAddress(); c.f.uplink6() == "" && !global.IsValid() {
-		c.f.Doubts = append(c.f.Doubts, "IPv6 beyond the cluster: this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
+		c.f.Doubts = append(c.f.Doubts, cause.LimitIPv6Uplink+"this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
 	}
 	return errors.Join(err, c.listeners6())
 }

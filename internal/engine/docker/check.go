@@ -65,7 +65,7 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 		}
 	}
 	if len(others) > 0 {
-		report.Notes = append(report.Notes, "the compose files on "+strings.Join(others, ", ")+": `stellar check` reads them only on the machine where you type it")
+		report.Notes = append(report.Notes, cause.LimitComposeFiles+strings.Join(others, ", ")+": `stellar check` reads them only on the machine where you type it")
 	}
 }
 
