@@ -18,15 +18,15 @@ import (
 
 func (a *app) endpointCommand() *cobra.Command {
 	return group("endpoint", "Manage the network interfaces of containers",
-		"An endpoint is one container's interface and address in one network.",
-		a.endpointLsCommand("ls"), a.endpointInspectCommand(), a.endpointAttachCommand(), a.endpointDetachCommand(),
+		"An endpoint is one container's interface and address in one network. `stellar ps` is the\nsame as `stellar endpoint ls`.",
+		a.endpointLsCommand("ls", "endpoint ls"), a.endpointInspectCommand(), a.endpointAttachCommand(), a.endpointDetachCommand(),
 		a.endpointRepairCommand())
 }
 
 // psCommand is `endpoint ls` by the name that fingers know.
 func (a *app) psCommand() *cobra.Command {
-	c := a.endpointLsCommand("ps")
-	c.Short = "List containers and their addresses (same as endpoint ls)"
+	c := a.endpointLsCommand("ps", "ps")
+	c.Short = "List containers and their addresses"
 	c.Example = "  stellar ps\n  stellar ps --all-nodes -o wide"
 	return c
 }
@@ -95,16 +95,17 @@ func portsCell(ports []api.PublishedPort) string {
 
 type endpointLs struct {
 	app       *app
+	command   string // "ps" or "endpoint ls"
 	namespace string
 	allNodes  bool
 }
 
-func (a *app) endpointLsCommand(name string) *cobra.Command {
-	c := &endpointLs{app: a}
+func (a *app) endpointLsCommand(name, command string) *cobra.Command {
+	c := &endpointLs{app: a, command: command}
 	cmd := &cobra.Command{Use: name, Aliases: aliases(name), Short: "List endpoints", Args: cobra.NoArgs}
 	cmd.Example = "  stellar endpoint ls\n  stellar endpoint ls --all-nodes -o wide"
 	cmd.Flags().StringVarP(&c.namespace, "namespace", "n", "", "list only this containerd namespace")
-	cmd.Flags().BoolVarP(&c.allNodes, "all-nodes", "A", false, "list the endpoints of all nodes")
+	cmd.Flags().BoolVarP(&c.allNodes, "all-nodes", "A", false, "list the containers of all nodes")
 	return a.call(cmd, callTimeout, c.run)
 }
 
@@ -135,8 +136,12 @@ func (c *endpointLs) run(ctx context.Context, cl *client.Client, _ []string, std
 		for _, n := range silent {
 			nodes = append(nodes, n.Node+" ("+n.Error+")")
 		}
-		return api.Errorf(api.CodeUnreachable, "cannot list the endpoints of %s", strings.Join(nodes, "; ")).
+		return api.Errorf(api.CodeUnreachable, "cannot list the containers of %s", strings.Join(nodes, "; ")).
 			WithHint("`stellar node ls` shows which nodes answer")
+	}
+	listsThisMachine := !c.allNodes && c.namespace == ""
+	if isTable && listsThisMachine && len(items) == 0 {
+		c.noteContainersElsewhere(ctx, cl, stderr)
 	}
 	if c.app.output != formatTable {
 		return nil
@@ -148,9 +153,30 @@ func (c *endpointLs) run(ctx context.Context, cl *client.Client, _ []string, std
 		}
 	}
 	if unwell > 0 {
-		fmt.Fprintf(stderr, "endpoints without a network: %d; `stellar endpoint ls -o wide` shows why\n", unwell)
+		fmt.Fprintf(stderr, "containers without a network: %d; `stellar %s -o wide` shows why\n", unwell, c.command)
 	}
 	return nil
+}
+
+// noteContainersElsewhere explains an empty list, if other machines have containers.
+func (c *endpointLs) noteContainersElsewhere(ctx context.Context, cl *client.Client, stderr io.Writer) {
+	nodes, _ := cl.Nodes(ctx) // A missing note must not fail the command.
+	var others []string
+	for _, n := range nodes {
+		isOtherMember := !n.Self && n.Status != api.NodeRemoved
+		if isOtherMember && n.Endpoints > 0 {
+			others = append(others, n.Name)
+		}
+	}
+	if len(others) == 0 {
+		return
+	}
+	subject := others[0] + " has"
+	if len(others) > 1 {
+		subject = fmt.Sprintf("%d other machines have", len(others))
+	}
+	listAll := c.app.renderHint("`stellar ps --all-nodes`")
+	fmt.Fprintf(stderr, "note: no container of this machine is in the cluster, but %s some; %s lists them\n", printable(subject), listAll)
 }
 
 func (c *endpointLs) list(ctx context.Context, cl *client.Client) (items []api.Endpoint, silent []api.SilentNode, err error) {
