@@ -158,7 +158,7 @@ func (b *adoptionBed) powerFailsDuring(project *composeDir) {
 		b.t.Fatalf("up has ended without a conversion: %v", r)
 	case <-held:
 	}
-	if out := b.checkOutput(); !strings.Contains(out, "converting Docker's networks (shared_net)") {
+	if out := b.checkOutput(); !strings.Contains(out, "changing the addresses of Docker's networks (shared_net)") {
 		b.t.Errorf("check does not report the conversion:\n%s", out)
 	}
 	b.powerOff()

@@ -179,5 +179,5 @@ func (b *adoptionBed) failsIfContainerDisappears() {
 		}
 		forward.ServeHTTP(w, r)
 	}))
-	wantOutput(b.t, project.try("up", "-d"), 1, "gone-app-1 ran before the conversion")
+	wantOutput(b.t, project.try("up", "-d"), 1, "gone-app-1 ran before its network got new addresses")
 }

@@ -178,7 +178,7 @@ func TestNodeAdd(t *testing.T) {
 	home.eventually("home is a member", func() error { _, err := home.run("wait", "route", "172.16.0.0/22", "--timeout", "1s"); return err })
 	home.startWithSSH(sshdA, "cluster", "join", "--ssh", "root@192.0.2.1", "--timeout", "4s").fails()
 	home.host.Run(t, "nft", "delete table ip test")
-	join.ends(0, "Joining the cluster at 192.0.2.1:9640", "Role:     follower", "Path:     tunnel to a")
+	join.ends(0, "Joining the cluster at 192.0.2.1:9640", "Role:     node", "Path:     tunnel to a")
 	a.awaitNoValidToken()
-	home.startWithSSH(sshdB, "node", "add", "root@remote").ends(8, "only a server can add nodes")
+	home.startWithSSH(sshdB, "node", "add", "root@remote").ends(8, "node home may not add nodes (hint: type the command on node a")
 }

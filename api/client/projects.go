@@ -83,7 +83,7 @@ func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, p
 		return nil
 	})
 	if err == nil && !complete {
-		err = api.Errorf(api.CodeUnreachable, "%s has stopped before the end of the conversion", c.name)
+		err = api.Errorf(api.CodeUnreachable, "%s has stopped while it was changing Docker's networks", c.name)
 	}
 	return result, err
 }

@@ -145,9 +145,6 @@ func (c *clusterJoin) join(ctx context.Context, cl *client.Client, spec api.Join
 }
 
 func membershipFields(j api.Joined) []field {
-	if j.Follows {
-		j.Role = api.RoleFollower // as in `node ls`
-	}
 	return []field{{"Cluster", j.Cluster}, {"Node", j.Node}, {"Role", j.Role}, {"Network", prefixCell(j.Network)}, {"Subnet", prefixCell(j.Subnet)}}
 }
 

@@ -49,7 +49,7 @@ func (a *app) serviceAddCommand() *cobra.Command {
 			return err
 		}
 		spec.DryRun = false
-		done := a.noteIfSlow("waiting for the service's endpoint")
+		done := a.noteIfSlow("waiting for the service's address")
 		change, err := cl.AddExternalService(ctx, spec)
 		done()
 		if err != nil {

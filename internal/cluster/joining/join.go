@@ -152,7 +152,7 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
 	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
 	own := j.self.Advertised()
 	if answer.Hidden && expectsInbound(own.Addr(), j.self.Config().Advertise, server) {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins as a follower, because the server cannot connect to %s; check this machine's firewall", own))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins with the role node, because the server cannot connect to %s; check this machine's firewall", own))
 	}
 	if len(answer.CutOff) > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("these clients connected through the replaced node and are cut off: %s; add each again: stellar client add NAME",

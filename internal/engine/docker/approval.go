@@ -74,7 +74,7 @@ func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
 		if c.line.Switch("dry-run") {
 			c.sayPrediction(n)
 		} else if len(n.Restarts) > 0 {
-			c.env.Say("Converting network %s restarts %s.", n.Name, containerNames(n.Restarts))
+			c.env.Say("Network %s needs new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
 		}
 		if len(n.Restarts) > 0 && c.convertsPlainNetwork(n) {
 			connectable = append(connectable, n.Name)
@@ -82,7 +82,7 @@ func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
 		restarts = append(restarts, n.Restarts...)
 	}
 	if len(connectable) > 0 {
-		c.env.Say("Unlike a conversion, `%s` restarts nothing.", c.connectCommand(connectable...))
+		c.env.Say("To restart nothing, type `%s` instead.", c.connectCommand(connectable...))
 	}
 	return restarts
 }

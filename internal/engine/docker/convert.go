@@ -47,13 +47,13 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	result, err := env.ConvertDocker(ctx, cl, call)
 	switch {
 	case ctx.Err() != nil:
-		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
+		env.Say("The agent completes a change of addresses that it has begun, and starts the containers again.")
 		return result, engine.ErrInterrupted
 	case api.CodeOf(err) == api.CodeUnreachable:
 		// The networks may be half converted, so `up` must stop. Return CodeInternal, because `up` would continue after
 		// CodeUnreachable.
-		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was converting Docker's networks").
-			WithHint("when the agent runs again, it completes the conversion and starts the containers; then repeat this command")
+		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was changing the addresses of Docker's networks").
+			WithHint("when the agent runs again, it completes the change and starts the containers; then repeat this command")
 	}
 	return result, err
 }
@@ -75,7 +75,7 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joi
 			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(n.BlockedHint)
 		}
 		if _, isPlanned := j.causes[n.Name]; !n.Managed && !isPlanned {
-			j.connect(n.Name, cmp.Or(n.Obstacle, "its conversion has failed"))
+			j.connect(n.Name, cmp.Or(n.Obstacle, "the change of its addresses has failed"))
 		}
 		c.sayOutcome(n)
 	}

@@ -106,7 +106,7 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 			}
 			return nil, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(hint)
 		case mustNotRestart:
-			c.env.Say("Network %s stays as it is. `stellar compose up -d` converts it, and restarts %s.", n.Name, containerNames(n.Restarts))
+			c.env.Say("Network %s stays as it is. `stellar compose up -d` gives it new addresses, and restarts %s.", n.Name, containerNames(n.Restarts))
 			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Name)
 		default:
 			j.outcomes = append(j.outcomes, n)

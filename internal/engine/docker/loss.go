@@ -35,7 +35,7 @@ func (c *Compose) readStakes(ctx context.Context, plan api.DockerConversionResul
 	}
 	slices.Sort(names)
 	if s.restarted, err = inspectContainers(ctx, c.path, slices.Compact(names)); err != nil {
-		return s, fmt.Errorf("inspect the containers that a conversion would restart: %w", err)
+		return s, fmt.Errorf("inspect the containers that new addresses would restart: %w", err)
 	}
 	if slices.ContainsFunc(plan.Networks, c.convertsPlainNetwork) {
 		_ = c.readWhole(ctx) // An error in an unused profile must not fail the command.
@@ -69,7 +69,7 @@ var hookKeys = []string{"post_start", "pre_stop"}
 func (s stakes) reasonNotToConvert(n api.DockerNetworkOutcome) string {
 	for _, restarted := range n.Restarts {
 		if restarted.Project != s.project.Name {
-			return "a conversion would restart the container " + restarted.Name + ", which does not belong to this project"
+			return "new addresses would restart the container " + restarted.Name + ", which does not belong to this project"
 		}
 	}
 	for _, k := range s.restarted {
@@ -78,11 +78,11 @@ func (s stakes) reasonNotToConvert(n api.DockerNetworkOutcome) string {
 		}
 		for _, hook := range hookKeys {
 			if s.project.Services[k.service()].Keys[hook] != nil {
-				return "a conversion would skip the " + hook + " hook of the service " + k.service()
+				return "new addresses would skip the " + hook + " hook of the service " + k.service()
 			}
 		}
 		if dir, err := filepath.EvalSymlinks(k.Config.Labels[workingDirLabel]); err == nil && slices.Contains(s.attached, dir) {
-			return "a conversion would end the `docker compose up` that runs the project in the foreground"
+			return "new addresses would end the `docker compose up` that runs the project in the foreground"
 		}
 	}
 	for _, setting := range s.settings {

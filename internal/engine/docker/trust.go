@@ -51,7 +51,7 @@ func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
 			continue
 		}
 		if offered = isShared && operatorMayCreate(j.networks, spec.Network); offered {
-			c.env.Say("To keep the shared network %s within 172.16.0.0/12, type this on a server before the conversion: %s", spec.Name, command)
+			c.env.Say("To keep the shared network %s within 172.16.0.0/12, first type this on a server: %s", spec.Name, command)
 		}
 	}
 	return breaks

@@ -199,7 +199,7 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 		case !created.exists() || created.ID == r.From.ID:
 			continue
 		case !created.isManaged() && r.mustRemove(h):
-			r.abandon("another program has created it during the conversion")
+			r.abandon("another program has created it in the meantime")
 		case usesDefault && created.isManaged() && created.hasIPv6():
 			// dockerd has enabled IPv6 by default, but Stellar-managed networks do not support IPv6. Give up, so that
 			// compose creates an ordinary Docker network instead.

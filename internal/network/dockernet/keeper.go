@@ -146,7 +146,7 @@ func submit[T any](ctx context.Context, k *Keeper, progress func(string), job fu
 		})
 	}
 	if k.converting.Load() != nil {
-		progress("wait for an earlier conversion of Docker's networks")
+		progress("wait for an earlier change of Docker's networks")
 	}
 	select {
 	case k.jobs <- run:
@@ -238,7 +238,7 @@ func (k *Keeper) announce(c *conversion) {
 		names = append(names, r.From.Name)
 	}
 	if len(c.Members) > 0 {
-		k.converting.Store(new("the agent is converting Docker's networks (" + strings.Join(names, ", ") +
+		k.converting.Store(new("the agent is changing the addresses of Docker's networks (" + strings.Join(names, ", ") +
 			"), and starts their containers again afterwards; " + restartHint()))
 	}
 }

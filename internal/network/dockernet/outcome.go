@@ -60,7 +60,7 @@ func (c *conversion) failureMessages(before, after host) (messages []string) {
 		isGone := after.container(m.ID).id == ""
 		switch {
 		case isGone && before.container(m.ID).running:
-			messages = append(messages, "the container "+m.Name+" ran before the conversion, and another program has removed it; "+
+			messages = append(messages, "the container "+m.Name+" ran before its network got new addresses, and another program has removed it; "+
 				"start it again in your usual way, such as by its systemd unit")
 		case m.Failure != "":
 			messages = append(messages, m.failureText())

@@ -93,7 +93,7 @@ func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, 
 }
 
 func (m *member) failureText() string {
-	return fmt.Sprintf("after the conversion of a network, %s; fix the cause, and type `docker start %s`", m.Failure, m.Name)
+	return fmt.Sprintf("after a network got new addresses, %s; fix the cause, and type `docker start %s`", m.Failure, m.Name)
 }
 
 // dueRequests returns a request for each Docker network that differs from the wanted state. Release requests come

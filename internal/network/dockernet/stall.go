@@ -44,7 +44,7 @@ func (c *conversion) replaces(name string) bool {
 func (s *stall) includes(name string) bool { return s != nil && s.rest.replaces(name) }
 
 func (s *stall) problem() string {
-	return "the agent keeps retrying an earlier conversion, because " + s.reason
+	return "the agent keeps retrying an earlier change of Docker's networks, because " + s.reason
 }
 
 // refuse returns an error if the named network must not be changed while an earlier conversion is stuck. The argument r

@@ -127,7 +127,7 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 		out.to = netip.AddrPortFrom(out.delivery.Addr, f.TargetPort)
 	}
 	if !out.to.IsValid() {
-		return fail("on node "+m.Name+": stellar endpoint ls", "the agent has not found an interface of %s yet", f.Target)
+		return fail("on node "+m.Name+": stellar ps", "the agent has not found an interface of %s yet", f.Target)
 	}
 	var peer monitor.Peer
 	if m.ID != p.Self && p.Monitor != nil {

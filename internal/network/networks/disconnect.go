@@ -142,7 +142,7 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 		return fmt.Sprintf("this machine keeps its subnet in the Stellar network %s (%v); when `stellar status` shows a leader, type `stellar docker disconnect %s` again",
 			n.Name, err, runline.Quote(o.Name))
 	case len(down.Kept) > 0:
-		return fmt.Sprintf("this machine stays in the Stellar network %s, where containers still have addresses; see `stellar endpoint ls`", n.Name)
+		return fmt.Sprintf("this machine stays in the Stellar network %s, where containers still have addresses; see `stellar ps`", n.Name)
 	}
 	return ""
 }

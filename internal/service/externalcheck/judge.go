@@ -25,7 +25,7 @@ func (f facts) detached(problem error) cause.Finding {
 	if refusal, ok := errors.AsType[*api.Error](problem); ok && refusal.Hint != "" {
 		fix = refusal.Hint
 	}
-	return f.finding(cause.Endpoint, fix, "it has no endpoint: %v", problem)
+	return f.finding(cause.Endpoint, fix, "it has no address: %v", problem)
 }
 
 // isListed reports whether the service passes all ports of the range.

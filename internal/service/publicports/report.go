@@ -168,7 +168,7 @@ func (s *scan) withTarget(port api.PublicPort, target forwards.Container) api.Pu
 			return port
 		}
 	}
-	s.addGap(cause.Endpoint, "stellar endpoint ls", "node %s cannot inspect %s, so its host names may be missing", s.backend.Name, port.Target)
+	s.addGap(cause.Endpoint, "stellar ps", "node %s cannot inspect %s, so its host names may be missing", s.backend.Name, port.Target)
 	return port
 }
 

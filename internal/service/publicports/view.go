@@ -44,7 +44,7 @@ func Unseen() []string {
 		"programs of the hosts, such as sshd and Stellar's own port, and containers in host mode",
 		"ports that a router or a tunnel service forwards, and ports of plain nerdctl, podman or Swarm",
 		"routes in a proxy's own files or from Traefik's other providers, and the sites of proxies that do not route by labels",
-		"where a socket proxy or a tcp:// or ssh:// endpoint leads, so the list assumes the Docker of the proxy's machine",
+		"where a socket proxy or a tcp:// or ssh:// address leads, so the list assumes the Docker of the proxy's machine",
 	}
 }
 
