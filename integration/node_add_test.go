@@ -180,5 +180,5 @@ func TestNodeAdd(t *testing.T) {
 	home.host.Run(t, "nft", "delete table ip test")
 	join.ends(0, "Joining the cluster at 192.0.2.1:9640", "Role:     node", "Path:     tunnel to a")
 	a.awaitNoValidToken()
-	home.startWithSSH(sshdB, "node", "add", "root@remote").ends(8, "node home may not add nodes (hint: type the command on node a")
+	home.startWithSSH(sshdB, "node", "add", "root@remote").ends(8, "node "+home.name+" may not add nodes (hint: type the command on node a or b;")
 }

@@ -91,11 +91,11 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	return b.withWarnings(p, out, true), nil
 }
 
-// refuseRole returns an error if the named node may not add ports. The leader would refuse too, but only after the user
-// has confirmed the port, or has followed a hint to free it on the wrong machine.
+// refuseRole returns an error if the named node may not add or remove ports. The leader would refuse too, but only
+// after the user has confirmed the port, or has followed another hint on the wrong machine.
 func refuseRole(state *ipam.State, node string) error {
 	if n, _ := state.NodeByName(node); n.Role == ipam.RoleNode {
-		return api.Errorf(api.CodeDenied, "node %s may not forward ports", node).WithHint(hint.ServersOnly)
+		return api.Errorf(api.CodeDenied, "node %s may not change forwarded ports", node).WithHint(hint.ServersOnly)
 	}
 	return nil
 }
@@ -248,7 +248,10 @@ func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api
 		return api.PortForward{}, err
 	}
 	var all []ipam.PortForward
-	p.View(func(s *ipam.State) { all = s.PortForwards() })
+	p.View(func(s *ipam.State) { all, err = s.PortForwards(), refuseRole(s, b.Name) })
+	if err != nil {
+		return api.PortForward{}, err
+	}
 	f, err := Find(all, cmp.Or(node, b.Name), port)
 	if err != nil {
 		return api.PortForward{}, err
