@@ -41,7 +41,9 @@ func (a *app) clientAddCommand() *cobra.Command {
 			"and published ports of every machine. The command lists them on standard error.\n\n" +
 			"AllowedIPs lists the cluster's range and the existing networks outside it. If you later\n" +
 			"create a network outside that range, add its prefix to AllowedIPs.\n\n" +
-			"On Linux, wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line.",
+			"On Linux, wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line:\n" +
+			"addresses still work, and `dig @ADDRESS NAME.default.stellar.internal` resolves names, with the\n" +
+			"address from the deleted line.",
 		Example: "  stellar client add laptop >wg.conf  # on the laptop: wg-quick up ./wg.conf\n" +
 			"  stellar client add phone --qr",
 	}
@@ -76,8 +78,7 @@ func (c *clientAdd) run(ctx context.Context, cl *client.Client, args []string, s
 	fmt.Fprintf(stderr, "Client %s has address %s and connects to node %s at %s (UDP).\n", access.Name, access.Address, access.Via, at)
 	printClientReach(ctx, cl, access.Name, stderr)
 	if access.DNS.IsValid() && !c.qr {
-		fmt.Fprintf(stderr, "On Linux, wg-quick needs resolvconf for the DNS line (package openresolv or systemd-resolved).\n"+
-			"Without resolvconf, delete that line: addresses still work, and `dig @%s NAME.default.stellar.internal` resolves names.\n", access.DNS)
+		fmt.Fprintln(stderr, "On Linux, wg-quick needs resolvconf for the DNS line (package openresolv or systemd-resolved).")
 	}
 	if c.endpoint == "" && access.Endpoint.Addr().IsPrivate() {
 		fmt.Fprintln(stderr, "That is a private address. To connect from elsewhere, forward a UDP port to it and pass --endpoint HOST:PORT.")

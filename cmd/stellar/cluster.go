@@ -69,10 +69,11 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		if closed := closedPortWarning(ctx, cl); closed != "" {
 			a.warn("%s", closed)
 		}
-		return printObject(a, stdout, "Cluster", got, got.Cluster, withField([]field{
-			{"Cluster", got.Cluster}, {"Node", got.Node}, {"Network", got.Network.String()}, {"Subnet", prefixCell(got.Subnet)},
-			{"Allow from", string(got.AllowFrom)},
-		}, "IPv6 prefix", prefixCell(got.IPv6Prefix)))
+		fields := []field{{"Cluster", got.Cluster}, {"Node", got.Node}, {"Network", got.Network.String()}, {"Subnet", prefixCell(got.Subnet)}}
+		if f.Changed("allow-from") || a.output != formatTable {
+			fields = append(fields, field{"Allow from", string(got.AllowFrom)})
+		}
+		return printObject(a, stdout, "Cluster", got, got.Cluster, withField(fields, "IPv6 prefix", prefixCell(got.IPv6Prefix)))
 	})
 }
 

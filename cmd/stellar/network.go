@@ -83,13 +83,18 @@ func (a *app) networkCreateCommand() *cobra.Command {
 
 // printNetworkChange prints a changed network, and the nodes that have not applied the change yet.
 func printNetworkChange(a *app, stdout, stderr io.Writer, d api.NetworkDetail) error {
+	printNetworkNotices(stderr, d)
+	return printNetwork(a, stdout, d)
+}
+
+// printNetworkNotices prints the agent's notice about a change, and names the nodes that have not applied it yet.
+func printNetworkNotices(stderr io.Writer, d api.NetworkDetail) {
 	for line := range strings.Lines(d.Notice) {
 		fmt.Fprintln(stderr, printable(strings.TrimSuffix(line, "\n")))
 	}
 	if late := d.Late(); len(late) > 0 {
 		fmt.Fprintf(stderr, "Not there yet: %s. These nodes will apply the change automatically; `stellar network inspect %s` shows why they are late.\n", printable(strings.Join(late, ", ")), d.Name)
 	}
-	return printNetwork(a, stdout, d)
 }
 
 func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {

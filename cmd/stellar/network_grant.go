@@ -41,7 +41,11 @@ func (a *app) grantCommand(change func(*client.Client, context.Context, api.Netw
 		if err != nil {
 			return err
 		}
-		return printNetworkChange(a, stdout, stderr, d)
+		if a.output != formatTable {
+			return printNetworkChange(a, stdout, stderr, d)
+		}
+		printNetworkNotices(stderr, d)
+		return printObject(a, stdout, "Network", d, d.Name, []field{{"Name", d.Name}, {"Reached by", grantsText(d, false)}})
 	})
 }
 
