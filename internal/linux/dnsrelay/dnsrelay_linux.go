@@ -88,15 +88,16 @@ func WriteRules(namespace *os.File, f Failover) error {
 	keeper := rules.New(int(namespace.Fd()))
 	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
 	section := keeper.Section(Table, func() {}, rules.IPv4)
+	section.UpdateInPlace() // The sets stay, and so do the heartbeats in them.
 	var table []rules.Table
 	if f.To.IsValid() {
 		table = f.table()
 	} else {
 		table = diversionFor(keeper).table()
 	}
-	missing, elements, err := section.Missing(table)
+	missing, _, err := section.Missing(table)
 	if err == nil && len(missing) > 0 {
-		err = section.Sync(table, rules.Elements{aliveSet: elements[aliveSet]})
+		err = section.Sync(table, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("nftables table %s: %w", Table, err)

@@ -1,7 +1,6 @@
 package dnsrelay
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -101,7 +100,7 @@ func isAnsweredBy(want string, server netip.Addr) error {
 	return err
 }
 
-// TestWriteRulesKeepsHeartbeat: an upgrade adds the rules for TCP, and meanwhile sends no query to Docker.
+// TestWriteRulesKeepsHeartbeat: an upgrade replaces the rules, and meanwhile sends no query to Docker.
 func TestWriteRulesKeepsHeartbeat(t *testing.T) {
 	t.Parallel()
 	ns := testx.NewNetNS(t)
@@ -110,14 +109,19 @@ func TestWriteRulesKeepsHeartbeat(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	wait.Until(t, "the new table has the heartbeat", func() error { // on a busy machine it may expire before it is listed
-		ns.Run(t, "nft", "flush ruleset; table ip stellar-dns { set alive { type ipv4_addr; elements = { 127.0.0.11 }; }; }")
-		if err := WriteRules(file, Failover{}); err != nil {
-			t.Fatal(err)
-		}
-		if got := ns.Run(t, "nft", "list ruleset"); !strings.Contains(got, "TCP queries") || strings.Count(got, "127.0.0.11 expires") != 1 {
-			return errors.New(got)
-		}
-		return nil
-	})
+	// The heartbeat's own timeout keeps it from expiring on a busy machine.
+	ns.Run(t, "nft", `table ip stellar-dns {
+		set alive { type ipv4_addr; flags dynamic,timeout; timeout 950ms; elements = { 127.0.0.11 timeout 1h }; }
+		chain output { type filter hook output priority raw; udp dport 147 update @alive { ip daddr } drop comment "heartbeats"; }
+	}`)
+	if err := WriteRules(file, Failover{}); err != nil {
+		t.Fatal(err)
+	}
+	got := ns.Run(t, "nft", "list ruleset")
+	if !strings.Contains(got, "@alive-tcp") || strings.Contains(got, `"heartbeats"`) {
+		t.Errorf("the earlier rules were not replaced:\n%s", got)
+	}
+	if !strings.Contains(got, "127.0.0.11 timeout 1h") {
+		t.Errorf("the heartbeat was lost:\n%s", got)
+	}
 }

@@ -48,12 +48,12 @@ func diversionFor(keeper *rules.Keeper) diversion {
 func byRewriting() diversion {
 	return diversion{
 		queries: []rules.Rule{
-			rules.NewRule("TCP queries", tcpQuery(), rules.SetDestPort(unix.IPPROTO_TCP, Port)),
-			rules.NewRule("queries", udpQuery(), rules.SetDestPort(unix.IPPROTO_UDP, Port)),
+			rules.NewRule("redirect TCP queries to Stellar while it sends heartbeats", tcpQuery(), rules.SetDestPort(unix.IPPROTO_TCP, Port)),
+			rules.NewRule("redirect UDP queries to Stellar while it sends heartbeats", udpQuery(), rules.SetDestPort(unix.IPPROTO_UDP, Port)),
 		},
 		chains: []rules.Chain{{Name: "input", Type: rules.Filter, Hook: rules.Input, Priority: afterFilters, Rules: []rules.Rule{
-			rules.NewRule("answers", fromRelay(unix.IPPROTO_UDP), rules.SetSourcePort(unix.IPPROTO_UDP, dnsPort)),
-			rules.NewRule("TCP answers", fromRelay(unix.IPPROTO_TCP), rules.SetSourcePort(unix.IPPROTO_TCP, dnsPort)),
+			rules.NewRule("give UDP answers the source port 53", fromRelay(unix.IPPROTO_UDP), rules.SetSourcePort(unix.IPPROTO_UDP, dnsPort)),
+			rules.NewRule("give TCP answers the source port 53", fromRelay(unix.IPPROTO_TCP), rules.SetSourcePort(unix.IPPROTO_TCP, dnsPort)),
 		}}},
 	}
 }
@@ -67,14 +67,14 @@ func byRewriting() diversion {
 func byNAT() diversion {
 	toRelay := rules.SendToAddrPort(netip.AddrPortFrom(address, Port))
 	return diversion{
-		queries: []rules.Rule{rules.NewRule("queries", udpQuery(), rules.SetZone(relayZone))},
+		queries: []rules.Rule{rules.NewRule("track UDP queries in Stellar's zone while it sends heartbeats", udpQuery(), rules.SetZone(relayZone))},
 		chains: []rules.Chain{
 			{Name: "answers", Type: rules.Filter, Hook: rules.Output, Priority: beforeConntrack + 1, Rules: []rules.Rule{
-				rules.NewRule("answers", fromRelay(unix.IPPROTO_UDP), rules.SetZone(relayZone)),
+				rules.NewRule("track UDP answers in Stellar's zone", fromRelay(unix.IPPROTO_UDP), rules.SetZone(relayZone)),
 			}},
 			{Name: "translate", Type: rules.NAT, Hook: rules.Output, Priority: beforeDNAT, Rules: []rules.Rule{
-				rules.NewRule("TCP queries", tcpQuery(), toRelay),
-				rules.NewRule("queries", toPort(unix.IPPROTO_UDP, dnsPort), rules.InZone(relayZone), toRelay),
+				rules.NewRule("translate TCP queries to Stellar while it sends heartbeats", tcpQuery(), toRelay),
+				rules.NewRule("translate the UDP queries in Stellar's zone", toPort(unix.IPPROTO_UDP, dnsPort), rules.InZone(relayZone), toRelay),
 			}},
 		},
 	}
@@ -84,8 +84,8 @@ func byNAT() diversion {
 func (d diversion) table() []rules.Table {
 	heartbeat := toPort(unix.IPPROTO_UDP, Port)
 	output := outputChain(slices.Concat([]rules.Rule{
-		rules.NewRule("heartbeats for TCP", rules.Source.Is(TCPSource.AsSlice()...), heartbeat, rules.Refresh(aliveTCPSet, rules.Destination)),
-		rules.NewRule("heartbeats", heartbeat, rules.SourcePort.Is(port(Port)...), rules.Refresh(aliveSet, rules.Destination), rules.Drop()),
+		rules.NewRule("record Stellar's heartbeat for TCP", rules.Source.Is(TCPSource.AsSlice()...), heartbeat, rules.Refresh(aliveTCPSet, rules.Destination)),
+		rules.NewRule("record Stellar's heartbeat and drop it", heartbeat, rules.SourcePort.Is(port(Port)...), rules.Refresh(aliveSet, rules.Destination), rules.Drop()),
 	}, d.queries)...)
 	return tableOf(append(d.chains, output), aliveSet, aliveTCPSet)
 }
@@ -100,10 +100,10 @@ func (f Failover) table() []rules.Table {
 	source := rules.Chain{Name: "source", Type: rules.NAT, Hook: rules.Postrouting, Priority: beforeSNAT}
 	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		query := toPort(protocol, dnsPort)
-		failover.Rules = append(failover.Rules, rules.NewRule("without heartbeats", rules.Destination.Is(f.From.AsSlice()...), query, rules.NotIn(aliveSet, rules.Destination), rules.SendToAddr(f.To)))
-		source.Rules = append(source.Rules, rules.NewRule("failed over", rules.Destination.Is(f.To.AsSlice()...), query, rules.ConnStatus.Has(rules.StatusTranslated), rules.Masquerade()))
+		failover.Rules = append(failover.Rules, rules.NewRule("translate queries to the fallback server while Stellar sends no heartbeat", rules.Destination.Is(f.From.AsSlice()...), query, rules.NotIn(aliveSet, rules.Destination), rules.SendToAddr(f.To)))
+		source.Rules = append(source.Rules, rules.NewRule("masquerade queries to the fallback server", rules.Destination.Is(f.To.AsSlice()...), query, rules.ConnStatus.Has(rules.StatusTranslated), rules.Masquerade()))
 	}
-	output := outputChain(rules.NewRule("heartbeats", toPort(unix.IPPROTO_UDP, Port), rules.Refresh(aliveSet, rules.Constant(f.From)), rules.Drop()))
+	output := outputChain(rules.NewRule("record Stellar's heartbeat and drop it", toPort(unix.IPPROTO_UDP, Port), rules.Refresh(aliveSet, rules.Constant(f.From)), rules.Drop()))
 	return tableOf([]rules.Chain{failover, source, output}, aliveSet)
 }
 
@@ -117,7 +117,7 @@ func tableOf(chains []rules.Chain, heartbeatSets ...string) []rules.Table {
 
 // outputChain applies rules to the packets for Docker's DNS address.
 func outputChain(list ...rules.Rule) rules.Chain {
-	others := rules.NewRule("other addresses", rules.Destination.Not(address.AsSlice()...), rules.Accept())
+	others := rules.NewRule("accept packets that are not for Docker's DNS address", rules.Destination.Not(address.AsSlice()...), rules.Accept())
 	return rules.Chain{Name: "output", Type: rules.Filter, Hook: rules.Output, Priority: beforeConntrack, Rules: slices.Insert(list, 0, others)}
 }
 
