@@ -223,13 +223,13 @@ func (b *exitBed) typeExit(network, node string) (string, error) {
 	return b.server.host.Output("env", b.server.addressEnv(), binary, "network", "set", network, "--exit", node)
 }
 
-// awaitSending waits until each routed sender has sent more datagrams, for about a second. So a count of zero at the
+// awaitSending waits until each sender has sent more datagrams, for about a second. So a count of zero at the
 // recipient does not come from a stalled or dead sender.
-func (b *exitBed) awaitSending() {
+func (b *exitBed) awaitSending(senders []sender) {
 	b.t.Helper()
 	const datagrams = 100
 	goals := map[int]float64{}
-	for _, s := range b.routed {
+	for _, s := range senders {
 		pid := b.pidOf(s)
 		goals[pid] = b.datagramsSent(pid) + datagrams
 	}
@@ -306,7 +306,12 @@ func (b *exitBed) newLeaks() (leaks []string) {
 // wantNoLeak lets the senders send, and fails if a packet has bypassed the exit since the previous check.
 func (b *exitBed) wantNoLeak(step string) {
 	b.t.Helper()
-	b.awaitSending()
+	b.awaitSending(b.routed)
+	b.wantNoNewLeaks(step)
+}
+
+func (b *exitBed) wantNoNewLeaks(step string) {
+	b.t.Helper()
 	if leaks := b.newLeaks(); len(leaks) > 0 {
 		b.t.Errorf("%s: packets have bypassed the exit:\n%s", step, strings.Join(leaks, "\n"))
 	}

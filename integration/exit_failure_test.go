@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"slices"
 	"syscall"
 )
 
@@ -90,6 +91,7 @@ func (b *exitBed) deleteLocks() {
 func (b *exitBed) rebootMachines() {
 	b.rebootHome()
 	b.wantExit("the home machine has rebooted")
+	b.rebootHomeWithFailingAgent()
 
 	b.server.powerOff()
 	b.wantNoLeak("the server is off")
@@ -101,6 +103,33 @@ func (b *exitBed) rebootMachines() {
 }
 
 func (b *exitBed) rebootHome() {
+	b.powerOffHome()
+	b.home.bootInSystemdOrder()
+}
+
+// rebootHomeWithFailingAgent reboots the home machine with a configuration that the agent cannot read. systemd starts
+// dockerd once the agent has failed.
+func (b *exitBed) rebootHomeWithFailingAgent() {
+	b.powerOffHome()
+	m := b.home.machine
+	if err := m.containerd.Start(); err != nil {
+		b.t.Fatal(err)
+	}
+	m.wire()
+	m.launch("--config", writeConfig(b.t, "this is not TOML"))
+	if err := m.stopAgent(syscall.Signal(0)); err == nil { // Signal 0 has no effect, so this call only waits.
+		b.t.Fatal("the agent has accepted the broken configuration")
+	}
+	b.home.daemon.start(b.home.node)
+
+	// A labelled container has no interface without the agent, so only Docker's containers can send.
+	b.awaitSending(slices.DeleteFunc(slices.Clone(b.routed), func(s sender) bool { return !s.docker }))
+	b.wantNoNewLeaks("the agent has failed at boot")
+	m.boot()
+	b.wantExit("the agent has started with a correct configuration")
+}
+
+func (b *exitBed) powerOffHome() {
 	// The power failure kills containerd first, which then cannot end the labelled containers.
 	m := b.home.machine
 	labelled := m.containers
@@ -112,5 +141,4 @@ func (b *exitBed) rebootHome() {
 	m.containers = nil
 	b.home.powerOff()
 	m.containers = labelled
-	b.home.bootInSystemdOrder()
 }

@@ -10,10 +10,12 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -56,8 +58,30 @@ func TestExitNeverLeaks(t *testing.T) {
 			b.awaitHomeAddresses("after --exit none", b.routed...)
 			wantOtherPaths("after --exit none")
 			b.wantRecipientSees(homePublic, b.routed...)
+			b.wantCleanupRemovesLocks()
 		})
 	}
+}
+
+// wantCleanupRemovesLocks removes Stellar from the home machine while the exit is set. The connected network is Docker's
+// own, so its containers must reach the internet again.
+func (b *exitBed) wantCleanupRemovesLocks() {
+	b.setExit(b.server.name)
+	b.checked = b.counter.read()
+	b.wantExit("the exit is set again")
+	if err := b.home.stopAgent(syscall.SIGTERM); err != nil {
+		b.t.Fatal(err)
+	}
+	const listLocks = "nft list tables | sed -n /stellar/p; for family in -4 -6; do ip $family rule | sed -n '/proto 147/p'; done"
+	if locks := b.home.host.Run(b.t, "sh", "-ec", listLocks); !strings.Contains(locks, "table ") || !strings.Contains(locks, "lookup ") {
+		b.t.Fatalf("want tables and routing rules before the cleanup, got:\n%s", locks)
+	}
+	b.home.host.Run(b.t, binary, "agent", "cleanup", "--yes", "--data-dir", filepath.Join(b.home.dir, "data"), "--run-dir", filepath.Join(b.home.dir, "run"))
+	if left := b.home.host.Run(b.t, "sh", "-ec", listLocks); strings.TrimSpace(left) != "" {
+		b.t.Errorf("the cleanup has left:\n%s", left)
+	}
+	connected := b.routed[0]
+	b.awaitHomeAddresses("after the cleanup", connected)
 }
 
 // switchToExit sets the exit while connections are open. From the command's return on, each packet

@@ -4,6 +4,7 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -130,7 +131,9 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	home.awaitNoFindings()
 
 	t.Log("The exit outlives the project's network.")
-	managed.compose("down")
+	if down := managed.compose("down"); !strings.Contains(down.stderr, "start the project with `stellar compose up`") {
+		t.Errorf("`down` does not say how the exit is kept: %s", down)
+	}
 	managed.plain("up", "-d")
 	if f := home.awaitFinding(cause.ExitBypassed, "managed_default is not connected to Stellar"); f.Severity != api.SeverityError {
 		t.Errorf("a leak has the severity %s", f.Severity)

@@ -224,6 +224,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar ps`", strings.Join(kept, ", "))
 	}
+	c.warnOfExits(existing, left)
 	// An error from cl.Networks is safe to ignore: only the warnings are lost.
 	if remaining, _, err := cl.Networks(ctx); err == nil {
 		for _, warning := range c.endedSettings(existing, remaining, grants) {
@@ -231,6 +232,16 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 		}
 	}
 	return left
+}
+
+// warnOfExits warns of each network with an exit that this node has left. Without Stellar, the engine would create an
+// ordinary network in its place, whose containers use this machine's address.
+func (c *Cluster) warnOfExits(networks []api.Network, left []string) {
+	for _, n := range networks {
+		if n.Exit != "" && slices.Contains(left, n.Name) {
+			c.Env.Warn("network %s keeps its exit %s only if you start the project with `stellar compose up`", n.Name, n.Exit)
+		}
+	}
 }
 
 // endedSettings returns a warning for each setting that was lost because its network was deleted. It covers access
