@@ -293,7 +293,7 @@ func refusesPorts(server, home *machine) {
 	}
 	server.refuses(2, "IPv4", "port", "add", "[::]:8200", "far")
 	home.refuses(8, "type the command on node "+server.name, "port", "add", "8200", "far")
-	home.refuses(8, "add --node "+home.name+" there", "port", "add", "8200", "far", "--dry-run")
+	home.refuses(8, "listen on "+home.name+", add --node "+home.name, "port", "add", "8200", "far", "--dry-run")
 	home.refuses(8, "type the command on node "+server.name, "port", "rm", "8000")
 	server.runContainer(testx.Run{ID: "late", Labels: networked("publish", "8001:80")})
 	server.await("late", "rejected")

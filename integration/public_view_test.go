@@ -102,7 +102,7 @@ func (b publicBed) startHomeTraefik() {
 
 func (b publicBed) asksBeforeForwarding() {
 	const add, question = "stellar port add 8080 edge:80", "Really forward port 8080/tcp to edge?"
-	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "own files become public too"}
+	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "own files. They become public too"}
 	b.server.awaitOutput("8080", "port", "add", "8080", "edge:80", "--dry-run")
 	b.server.awaitOutput("2222", "port", "add", "2222", "nas:80", "--dry-run")
 	b.server.says("/", add+" --dry-run", 0, notice...)

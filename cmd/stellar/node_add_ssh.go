@@ -44,7 +44,7 @@ type sshJoin struct {
 func (j *sshJoin) addFlags(cmd *cobra.Command, sshOnly string) {
 	f := cmd.Flags()
 	f.StringVar(&j.replace, "replace", "", "name of the member that the joining node replaces")
-	f.BoolVar(&j.follow, "follow", false, "only receive the cluster's state, and never vote on changes; needs the role node")
+	f.BoolVar(&j.follow, "follow", false, "keep the new node outside Raft, like a node behind a NAT; needs the role node")
 	f.StringVar(&j.role, "role", "", sshOnly+"server (may change the whole cluster) or node (default server; node with --follow)")
 	f.StringArrayVar(&j.options, "ssh-option", nil, sshOnly+"KEY=VALUE for ssh -o, such as IdentityFile=key.pem; repeatable")
 }

@@ -55,7 +55,7 @@ func printPortNotice(w io.Writer, p api.PublicPort) {
 	case p.Proxy != nil:
 		fmt.Fprintln(w, printable(proxyText(p)+" serves these host names there, whether or not they have a public DNS record:"))
 		printRoutes(w, p.Proxy.Routes)
-		fmt.Fprintln(w, "Routes in the proxy's own files become public too, and so do the routes that you add later.")
+		fmt.Fprintln(w, "This list omits the routes in the proxy's own files. They become public too, and so do the routes that you add later.")
 	case isWebPort:
 		fmt.Fprintln(w, printable("If "+p.Target+" is a reverse proxy, that includes each of its sites, whether or not it has a public DNS record."))
 	}

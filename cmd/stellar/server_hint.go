@@ -29,7 +29,7 @@ func withServerNames(cmd *cobra.Command, cl *client.Client, err error) error {
 	}
 	where := "type the command on " + serversText(nodes)
 	if cmd.Parent().Name() == "port" && !cmd.Flags().Changed("node") {
-		where += "; for a port of this machine, add --node " + nodes[self].Name + " there"
+		where += "; if the port is to listen on " + nodes[self].Name + ", add --node " + nodes[self].Name
 	}
 	if error(refusal) != err { // The surrounding text says which part of the command has failed.
 		return api.Errorf(refusal.Code, "%w", err).WithHint(where)

@@ -69,7 +69,7 @@ func additionQuestion(plan api.ExternalServiceChange) string {
 	if plan.Replaced != nil {
 		return fmt.Sprintf("change %s from %s to %s", plan.Name, externalSettings(*plan.Replaced), externalSettings(plan.ExternalService))
 	}
-	return fmt.Sprintf("open %s of %s to network %s on all machines", strings.Join(plan.Ports, ","), plan.Target, plan.Network)
+	return fmt.Sprintf("open %s of %s to the containers of network %s on all machines", strings.Join(plan.Ports, ","), plan.Target, plan.Network)
 }
 
 func externalSettings(s api.ExternalService) string {

@@ -239,7 +239,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 func (c *Cluster) warnOfExits(networks []api.Network, left []string) {
 	for _, n := range networks {
 		if n.Exit != "" && slices.Contains(left, n.Name) {
-			c.Env.Warn("network %s keeps its exit %s only if you start the project with `stellar compose up`", n.Name, n.Exit)
+			c.Env.Warn("network %s reaches the internet through node %s, but a plain `up` would now bypass that node; start the project with `stellar compose up`", n.Name, n.Exit)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 	result, err := env.ConvertDocker(ctx, cl, call)
 	switch {
 	case ctx.Err() != nil:
-		env.Say("The agent completes a change of addresses that it has begun, and starts the containers again.")
+		env.Say("If the agent has begun to change addresses, it finishes that change and starts the containers again.")
 		return result, engine.ErrInterrupted
 	case api.CodeOf(err) == api.CodeUnreachable:
 		// The networks may be half converted, so `up` must stop. Return CodeInternal, because `up` would continue after

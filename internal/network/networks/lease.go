@@ -119,7 +119,7 @@ func (m *Manager) usable(network string) (*allocator, Network, error) {
 	case a != nil:
 		return a, n, nil
 	case project.IsPlaceholder(n.Project.Name):
-		return nil, n, fmt.Errorf("this node has not joined network %s (see `stellar docker connect %[1]s`): %w", n.Name, ipam.ErrNoAvailableSubnets)
+		return nil, n, fmt.Errorf("this node has not joined network %s (type `stellar docker connect %[1]s`): %w", n.Name, ipam.ErrNoAvailableSubnets)
 	case n.Project.Name != "":
 		return nil, n, fmt.Errorf("network %s belongs to compose project %s, which this node has not joined (see `stellar compose up --join`): %w",
 			n.Name, n.Project.Name, ipam.ErrNoAvailableSubnets)
