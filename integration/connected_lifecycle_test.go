@@ -116,6 +116,7 @@ func (b *dockerBed) bootInSystemdOrder() {
 	defer systemd.Close()
 	b.agentEnv = []string{"NOTIFY_SOCKET=" + path}
 	b.composeBed.powerOn(b.machine)
+	b.agentEnv = nil // A later agent would exit, because the socket is closed by then.
 	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
 		b.t.Fatal(err)
 	}

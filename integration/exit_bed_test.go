@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // The addresses of an exitBed.
@@ -27,6 +28,9 @@ const (
 	recipientIPv6    = "2001:db8:77::1"
 )
 
+// sendInterval is the time between the datagrams of a lasting flow.
+const sendInterval = wait.Slowdown * 10 * time.Millisecond
+
 // sender is a container at home that sends packets to the recipient from its first instruction on, and answers at port 7000.
 type sender struct {
 	name      string
@@ -38,7 +42,7 @@ type sender struct {
 }
 
 func (s sender) script() string {
-	return fmt.Sprintf("probe send %d %s %s & exec probe respond %s 7000", s.port, recipientAddress, recipientIPv6, s.name)
+	return fmt.Sprintf("probe send %s %d %s %s & exec probe respond %s 7000", sendInterval, s.port, recipientAddress, recipientIPv6, s.name)
 }
 
 // composeFile returns a project that has the sender as its only service.
@@ -227,7 +231,7 @@ func (b *exitBed) typeExit(network, node string) (string, error) {
 // recipient does not come from a stalled or dead sender.
 func (b *exitBed) awaitSending(senders []sender) {
 	b.t.Helper()
-	const datagrams = 100
+	const datagrams = float64(time.Second / sendInterval)
 	goals := map[int]float64{}
 	for _, s := range senders {
 		pid := b.pidOf(s)

@@ -75,7 +75,7 @@ func (counts packetCounts) since(earlier packetCounts) packetCounts {
 	return added
 }
 
-// to returns the counts for the two ports of `probe send PORT`.
+// to returns the counts for the two ports of `probe send`.
 func (counts packetCounts) to(port int) packetCounts {
 	selected := packetCounts{}
 	for a, packets := range counts {

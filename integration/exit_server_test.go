@@ -34,7 +34,7 @@ func (b *exitBed) wantServerForwardsNothingElse() {
 		}; }'`, b.home.machine.wgName, forbiddenPort, allowedPort+1, otherNetworkPort, otherNetworkPort+1, otherLease, transit))()
 	defer b.atHome("ip rule del pref 1; nft delete table ip sources")()
 	send := func(port int, addresses ...string) (stop func()) {
-		return b.home.background(b.home.host, probe, append([]string{"send", strconv.Itoa(port)}, addresses...)...)
+		return b.home.background(b.home.host, probe, append([]string{"send", sendInterval.String(), strconv.Itoa(port)}, addresses...)...)
 	}
 
 	// The server does forward such packets if their source and their destination are allowed.

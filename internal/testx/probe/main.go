@@ -6,7 +6,7 @@
 //	probe serve4 ADDRESS   the same, by IPv4 only
 //	probe call ADDRESS [TIMEOUT]  connect once, and print the answer
 //	probe respond NAME PORT…  answer TCP and UDP on the ports, and look names up on request
-//	probe send PORT ADDRESS…  send one lasting flow to the port, and new flows to the next port, until killed
+//	probe send INTERVAL PORT ADDRESS…  send one lasting flow to the port, and new flows to the next port, until killed
 package main
 
 import (
@@ -74,10 +74,10 @@ func run(args []string) error {
 		return call(os.Stdout, args[1], timeout)
 	case args[0] == "respond" && len(args) > 2:
 		return respond(args[1], args[2:])
-	case args[0] == "send" && len(args) > 2:
-		return send(args[1], args[2:])
+	case args[0] == "send" && len(args) > 3:
+		return send(args[1], args[2], args[3:])
 	}
-	return fmt.Errorf("usage: probe now|hold|serve[4] ADDRESS|call ADDRESS [TIMEOUT]|respond NAME PORT…|send PORT ADDRESS…")
+	return fmt.Errorf("usage: probe now|hold|serve[4] ADDRESS|call ADDRESS [TIMEOUT]|respond NAME PORT…|send INTERVAL PORT ADDRESS…")
 }
 
 func look(w io.Writer) error {

@@ -7,15 +7,18 @@ import (
 	"time"
 )
 
-const (
-	datagramInterval = 10 * time.Millisecond
-	// flowInterval is longer, because each new flow takes a conntrack entry and a port in each NAT on its path.
-	flowInterval = 50 * time.Millisecond
-)
+// intervalsPerFlow makes new flows rarer than datagrams, because each new flow takes a conntrack entry and a port in each
+// NAT on its path.
+const intervalsPerFlow = 5
 
-// send sends packets to each address until the process is killed. One UDP flow to the port lasts throughout. New UDP and
-// TCP flows go to the next port. Errors are ignored, because the caller breaks the network on purpose.
-func send(portText string, addresses []string) error {
+// send sends packets to each address until the process is killed. One UDP flow to the port lasts throughout, with one
+// datagram per interval. New UDP and TCP flows go to the next port. Errors are ignored, because the caller breaks the
+// network on purpose.
+func send(intervalText, portText string, addresses []string) error {
+	interval, err := time.ParseDuration(intervalText)
+	if err != nil {
+		return err
+	}
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil {
 		return err
@@ -30,22 +33,22 @@ func send(portText string, addresses []string) error {
 		if err != nil {
 			return err
 		}
-		go sendDatagrams(conn, netip.AddrPortFrom(address, uint16(port)))
-		go openFlows(netip.AddrPortFrom(address, uint16(port+1)))
+		go sendDatagrams(conn, netip.AddrPortFrom(address, uint16(port)), interval)
+		go openFlows(netip.AddrPortFrom(address, uint16(port+1)), interval)
 	}
 	select {}
 }
 
-func sendDatagrams(conn *net.UDPConn, to netip.AddrPort) {
-	for ; ; time.Sleep(datagramInterval) {
+func sendDatagrams(conn *net.UDPConn, to netip.AddrPort, interval time.Duration) {
+	for ; ; time.Sleep(interval) {
 		_, _ = conn.WriteToUDPAddrPort([]byte("?"), to)
 	}
 }
 
-func openFlows(to netip.AddrPort) {
-	for ; ; time.Sleep(flowInterval) {
+func openFlows(to netip.AddrPort, interval time.Duration) {
+	for ; ; time.Sleep(intervalsPerFlow * interval) {
 		for _, network := range []string{"udp", "tcp"} {
-			if conn, err := net.DialTimeout(network, to.String(), datagramInterval); err == nil {
+			if conn, err := net.DialTimeout(network, to.String(), interval); err == nil {
 				_, _ = conn.Write([]byte("?"))
 				_ = conn.Close()
 			}

@@ -1,4 +1,4 @@
-// Package wait polls for a condition, with one timeout that all tests share. Only tests use it. All code is in wait.go.
+// Package wait polls for a condition, with one timeout that all tests share. Only tests use it. Start reading at wait.go.
 package wait
 
 import (
@@ -9,7 +9,7 @@ import (
 
 // Timeout is how long a test waits for anything on the real clock. It detects a hang and
 // says nothing about speed: speed targets belong in `make bench`.
-const Timeout = time.Minute
+const Timeout = Slowdown * time.Minute
 
 // TB is the part of testing.TB that this package uses.
 type TB interface {
