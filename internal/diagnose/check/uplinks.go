@@ -48,10 +48,12 @@ func (f Facts) forwarders() []string {
 }
 
 // sourceTable returns the routing table that a policy rule selects for packets from a.Addr. It considers only tables
-// that have a default route through a.Link, the uplink on which connections arrive.
+// that have a default route through a.Link, the uplink on which connections arrive. It ignores Stellar's own rules, such
+// as an exit's.
 func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
 	for _, r := range f.Rules {
-		if r.Lookup && r.Src.Contains(a.Addr) && slices.ContainsFunc(f.Tables, func(t nlx.TableRoute) bool {
+		selectsAddress := r.Protocol != uplinks.Protocol && r.Lookup && r.Src.Contains(a.Addr)
+		if selectsAddress && slices.ContainsFunc(f.Tables, func(t nlx.TableRoute) bool {
 			return t.Table == r.Table && t.Default() && t.Index == a.Link.Index
 		}) {
 			return r.Table, true

@@ -10,6 +10,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/ipam"
@@ -77,4 +79,22 @@ func TestSecondUplink(t *testing.T) {
 	sh("ip rule add fwmark 1 lookup 9; sysctl net.ipv4.conf.all.rp_filter=1")
 	ensure()
 	fix(cause.RPFilter)
+}
+
+// TestExitRuleIsNoSourceRouting: an exit of the default network has a rule for a subnet that contains the node's own
+// address. That rule must not count as the host's source routing, which would cause a warning for each published port.
+func TestExitRuleIsNoSourceRouting(t *testing.T) {
+	t.Parallel()
+	var tunnel nlx.Link
+	tunnel.Index = 7
+	arrival := uplinks.Arrival{Link: tunnel, Addr: netip.MustParseAddr("172.16.8.1")}
+	defaultRoute := nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: tunnel.Index}
+	for protocol, want := range map[uint8]bool{uplinks.Protocol: false, 0: true} {
+		var f Facts
+		f.Rules = []nlx.PolicyRule{{Protocol: protocol, Src: netip.MustParsePrefix("172.16.8.0/22"), Lookup: true, Table: uplinks.FirstExitTable}}
+		f.Tables = []nlx.TableRoute{{Route: defaultRoute, Table: uplinks.FirstExitTable}}
+		if _, got := f.sourceTable(arrival); got != want {
+			t.Errorf("a rule with the protocol %d counts as source routing: %t, want %t", protocol, got, want)
+		}
+	}
 }
