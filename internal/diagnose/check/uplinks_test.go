@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
@@ -88,7 +90,7 @@ func TestExitRuleIsNoSourceRouting(t *testing.T) {
 	var tunnel nlx.Link
 	tunnel.Index = 7
 	arrival := uplinks.Arrival{Link: tunnel, Addr: netip.MustParseAddr("172.16.8.1")}
-	defaultRoute := nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: tunnel.Index}
+	defaultRoute := nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Type: unix.RTN_UNICAST, Index: tunnel.Index}
 	for protocol, want := range map[uint8]bool{uplinks.Protocol: false, 0: true} {
 		var f Facts
 		f.Rules = []nlx.PolicyRule{{Protocol: protocol, Src: netip.MustParsePrefix("172.16.8.0/22"), Lookup: true, Table: uplinks.FirstExitTable}}
