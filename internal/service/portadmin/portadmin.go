@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
@@ -68,7 +69,8 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		p.View(func(state *ipam.State) { err = refuseOlderMembers(state) })
 	}
 	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
-	if err == nil {
+	// A forwarded request is another node's dry run for a port that is to listen here; see checkListener.
+	if _, forwarded := server.Forwarded(ctx); err == nil && !forwarded {
 		p.View(func(state *ipam.State) { err = refuseRole(state, b.Name) })
 	}
 	if err == nil && !exists {
