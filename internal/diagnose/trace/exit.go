@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // WhatExit is the kind of the hops that concern a network's exit.
@@ -77,7 +78,7 @@ type ExitRole struct {
 // Hops evaluates the path of a packet from the tunnel to the internet. In f, the tunnel takes the place of the bridge, and
 // the client's transit address takes the place of the container's address. Hops is pure.
 func (r ExitRole) Hops(f *Facts) []api.TraceHop {
-	p := &path{f: f}
+	p := &path{f: f, label: layout.ExitClientLabel}
 	switch {
 	case r.Err != nil:
 		p.add(WhatExit, f.Node, broken(cause.Exit, cause.FixRestart(), "the kernel has refused the rules: %v", r.Err))

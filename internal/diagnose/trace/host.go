@@ -56,7 +56,7 @@ func (p *path) reply(in, out string) firewall.Packet {
 // except adds what is known of the interfaces, and what a command that mends a firewall
 // lets through.
 func (p *path) except(pkt firewall.Packet) firewall.Packet {
-	pkt.Groups = p.f.Host.Groups
+	pkt.Groups, pkt.Label = p.f.Host.Groups, p.label
 	pkt.Cluster = []netip.Prefix{p.f.Network, p.f.Subnet, p.f.PeerSubnet}
 	return pkt
 }

@@ -88,6 +88,8 @@ func worst(vs ...verdict) verdict {
 type path struct {
 	f    *Facts
 	hops []api.TraceHop
+	// label is the conntrack label that Stellar's rules give the connection, or 0.
+	label int
 }
 
 func (p *path) add(what, subject string, v verdict) {

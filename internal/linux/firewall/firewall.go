@@ -49,7 +49,7 @@ type Packet struct {
 	Published bool
 	// HostPorts are the published ports; it came to the first.
 	HostPorts PortRange
-	// Label is the conntrack label of a connection to a forwarded port; 0: it has none.
+	// Label is the conntrack label of a connection to a forwarded port or through an exit; 0: it has none.
 	Label int
 }
 

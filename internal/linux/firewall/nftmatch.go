@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 func nftMatch(body json.RawMessage) match {
@@ -41,10 +42,11 @@ func nftMatch(body json.RawMessage) match {
 	return out
 }
 
-// isForeignLabel reports whether v is a conntrack label other than Stellar's two port forwarding labels. A match on
-// such a label cannot be evaluated, because this package does not know which packets carry it.
+// isForeignLabel reports whether v is a conntrack label other than Stellar's labels for forwarded ports and exits. A
+// match on such a label cannot be evaluated, because this package does not know which packets carry it.
 func isForeignLabel(v value) bool {
-	return v.word != strconv.Itoa(publish.ListenerLabel) && v.word != strconv.Itoa(publish.TargetLabel)
+	known := []int{publish.ListenerLabel, publish.TargetLabel, layout.ExitClientLabel}
+	return !slices.ContainsFunc(known, func(label int) bool { return v.word == strconv.Itoa(label) })
 }
 
 // keyed parses the left side of an nftables match, which selects a field of the packet.
