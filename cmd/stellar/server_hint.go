@@ -31,7 +31,7 @@ func withServerNames(cmd *cobra.Command, cl *client.Client, err error) error {
 	if cmd.Parent().Name() == "port" && !cmd.Flags().Changed("node") {
 		where += "; if the port is to listen on " + nodes[self].Name + ", add --node " + nodes[self].Name
 	}
-	if error(refusal) != err { // The surrounding text says which part of the command has failed.
+	if err.Error() != refusal.Error() { // The surrounding text says which part of the command has failed.
 		return api.Errorf(refusal.Code, "%w", err).WithHint(where)
 	}
 	return api.Errorf(refusal.Code, "node %s may not do this", nodes[self].Name).WithHint(where)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -56,7 +57,11 @@ func serveInfo(t *testing.T, socket, info string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, info) })}
-	go server.Serve(listener)
-	t.Cleanup(func() { server.Close() })
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(out, info) // The client reports a short answer.
+	}))
+	_ = server.Listener.Close() // The socket replaces the default TCP listener.
+	server.Listener = listener
+	server.Start()
+	t.Cleanup(server.Close)
 }
