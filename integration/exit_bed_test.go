@@ -199,9 +199,15 @@ func (b *exitBed) pidOf(s sender) int {
 // enter calls use with the network namespace of a sender.
 func (b *exitBed) enter(s sender, use func(*testx.NetNS)) {
 	b.t.Helper()
-	file, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", b.pidOf(s)))
+	inNetNSOf(b.t, b.pidOf(s), use)
+}
+
+// inNetNSOf calls use with the network namespace of a process.
+func inNetNSOf(t *testing.T, pid int, use func(*testx.NetNS)) {
+	t.Helper()
+	file, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
-		b.t.Fatal(err)
+		t.Fatal(err)
 	}
 	defer file.Close()
 	use(&testx.NetNS{Path: file.Name(), FD: int(file.Fd())})

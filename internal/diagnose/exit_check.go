@@ -21,7 +21,7 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 	r.Add(state.Problems...)
 	b.checkPlainNetworks(ctx, p, &r)
 	if len(state.Clients) > 0 { // All clients share their rules.
-		remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(p, state.Spec)}
+		remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(state.Spec)}
 		side, err := b.forwardingSide(ctx, p, state.Clients[0], remote)
 		r.AddHops(side.Leave)
 		r.AddError(err)
@@ -33,7 +33,7 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 	r.AddError(err)
 	r.Add(bypasses(state, members)...)
 	for _, m := range members {
-		f, err := misroutedExit(state.Spec, m.network, m.routes, internetSample(p, state.Spec))
+		f, err := misroutedExit(state.Spec, m.network, m.routes)
 		r.Add(f)
 		r.AddError(err)
 	}
@@ -65,7 +65,7 @@ func (b *Backend) checkExitNode(ctx context.Context, p *parts, state exits.State
 	r.Add(f)
 	r.AddError(err)
 	local := api.TraceEnd{Kind: api.TraceHost, Node: b.id.Name, Address: state.Transit}
-	remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(p, state.Spec)}
+	remote := api.TraceEnd{Kind: api.TraceOutside, Address: internetSample(state.Spec)}
 	hops, err := b.askExitNode(ctx, p, n.Exit, api.TraceSideSpec{Local: local, Remote: remote})
 	r.AddHops(hops)
 	if !isSilence(err) { // A silent agent gets a separate finding.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"stellar.io/stellar/internal/base/cause"
@@ -25,12 +24,9 @@ const (
 
 // internetSample returns an address that stands for the internet. It is reserved for documentation (RFC 5737), and is
 // not on one of this host's links.
-func internetSample(p *parts, spec exitroute.Spec) (sample netip.Addr) {
-	links := p.Net.PortForwards().Host.LAN
+func internetSample(spec exitroute.Spec) (sample netip.Addr) {
 	for _, text := range []string{"198.51.100.77", "203.0.113.77", "192.0.2.77"} {
-		sample = netip.MustParseAddr(text)
-		isOnLink := slices.ContainsFunc(links, func(link netip.Prefix) bool { return link.Contains(sample) })
-		if !isOnLink && !spec.IsLocal(sample) {
+		if sample = netip.MustParseAddr(text); !spec.IsLocal(sample) {
 			break
 		}
 	}
@@ -54,11 +50,10 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 	if err != nil {
 		return cause.Finding{}, err
 	}
-	sample := internetSample(p, spec)
-	if f, err := misroutedExit(spec, n, routes, sample); f.Code != "" || err != nil {
+	if f, err := misroutedExit(spec, n, routes); f.Code != "" || err != nil {
 		return f, err
 	}
-	problem, err := expireAtNextNode(ctx, ns, sample)
+	problem, err := expireAtNextNode(ctx, ns, internetSample(spec))
 	if problem == "" || err != nil {
 		return cause.Finding{}, err
 	}
@@ -69,12 +64,12 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 }
 
 // misroutedExit returns a finding if the kernel does not route a container's packets into the tunnel, although it should.
-func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute, sample netip.Addr) (cause.Finding, error) {
+func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute) (cause.Finding, error) {
 	for _, r := range routes {
 		if r.IPv6 || r.Ingress == "" || spec.Treatment(r.Ingress, r.Addr) != exitroute.Routed {
 			continue
 		}
-		link, err := egress.ForwardingLink(r.Ingress, r.Addr, sample)
+		link, err := egress.ForwardingLink(r.Ingress, r.Addr, internetSample(spec))
 		if err != nil || link == spec.Tunnel {
 			return cause.Finding{}, err
 		}

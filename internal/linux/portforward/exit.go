@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
@@ -25,6 +26,14 @@ type Exit struct {
 // Equal reports whether e and other need the same rules.
 func (e Exit) Equal(other Exit) bool {
 	return e.PolicyRouted == other.PolicyRouted && e.Gateway == other.Gateway && slices.Equal(e.Clients, other.Clients)
+}
+
+// ExitSources is Host.OutsideSources for a node that has an exit. It also covers the host's public subnets, because their
+// other addresses belong to the internet, and their replies come through the exit. The nftables rules admit nothing but
+// replies from those addresses.
+func ExitSources(h Host) []netip.Prefix {
+	h.LAN = slices.DeleteFunc(slices.Clone(h.LAN), func(p netip.Prefix) bool { return p.Addr().IsGlobalUnicast() && !publish.IsPrivate(p.Addr()) })
+	return h.OutsideSources()
 }
 
 // stale reports whether a connection belongs to a former client, or began before this node masqueraded its client.

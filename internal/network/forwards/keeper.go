@@ -277,7 +277,10 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 //
 // Pass the state that is already applied to the kernel. The results are meant for reach.Config.Outside.
 func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []netip.Prefix) {
-	if listener = state.Spec.TunnelListener(); listener.IsValid() {
+	switch listener = state.Spec.TunnelListener(); {
+	case state.Spec.Exit.Gateway.IsValid():
+		sources = portforward.ExitSources(state.Host)
+	case listener.IsValid():
 		sources = state.Host.OutsideSources()
 	}
 	return listener, sources
