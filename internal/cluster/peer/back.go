@@ -37,6 +37,8 @@ type back struct {
 	mu    sync.Mutex // guards what follows
 	conns map[ipam.NodeID][]*conn
 	due   map[ipam.NodeID]time.Time // when the wait for a node's next connection began
+	// waiting holds the node of each dial that ends when that node offers a connection, by the dial's cancel function.
+	waiting map[*context.CancelCauseFunc]ipam.NodeID
 }
 
 // expect records that a node is about to offer a connection. For the next refillTimeout, await waits for that
@@ -52,6 +54,7 @@ func (b *back) expect(id ipam.NodeID) {
 func (b *back) init() {
 	if b.conns == nil {
 		b.conns, b.due = map[ipam.NodeID][]*conn{}, map[ipam.NodeID]time.Time{}
+		b.waiting = map[*context.CancelCauseFunc]ipam.NodeID{}
 	}
 }
 
@@ -67,6 +70,27 @@ func (b *back) put(c *conn) {
 		list = list[1:]
 	}
 	b.conns[c.peer.Node] = list
+	for cancel, id := range b.waiting {
+		if id == c.peer.Node {
+			(*cancel)(errOffered)
+		}
+	}
+}
+
+// cancelOnOffer returns a context that ends with the cause errOffered when the node offers a connection. The caller
+// must call stop.
+func (b *back) cancelOnOffer(ctx context.Context, id ipam.NodeID) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.init()
+	b.waiting[&cancel] = id
+	return ctx, func() {
+		cancel(nil)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		delete(b.waiting, &cancel)
+	}
 }
 
 // take removes and returns the node's newest open connection, or nil if there is none.

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -92,4 +93,36 @@ func TestBackAfterServerMoved(t *testing.T) {
 		t.Errorf("the server did not wait for the follower's connection: %v", err)
 	}
 	waitFor(t, "the hidden node answers the restored server", func() bool { return ask() == nil })
+}
+
+// TestBackDuringDial starts a dial before the hidden node has offered a connection, as happens just after a join. The
+// node's address is silent, so the dial must switch to the offered connection.
+func TestBackDuringDial(t *testing.T) {
+	t.Parallel()
+	ca := newCA(clusterA)
+	follower := member(2)
+	follower.Role, follower.Raft = pki.RoleNode, false
+	server := start(t, Config{TLS: newStore(t, ca, member(1))})
+	hidden := start(t, Config{TLS: newStore(t, ca, follower)})
+	serveAll(server)
+	serveAll(hidden)
+	silent := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer silent.Close()
+
+	answered := make(chan error, 1)
+	go func() {
+		_, err := get(server.HTTPClient(follower.Node), silent.Addr().String())
+		answered <- err
+	}()
+	pending := must(silent.Accept())
+	defer pending.Close()
+
+	ctx, stop := context.WithCancel(t.Context())
+	var offering sync.WaitGroup
+	defer offering.Wait()
+	defer stop()
+	offering.Go(func() { hidden.Offer(ctx, member(1).Node, func() string { return server.Advertise().String() }) })
+	if err := <-answered; err != nil {
+		t.Errorf("the dial has ignored the offered connection: %v", err)
+	}
 }

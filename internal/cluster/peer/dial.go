@@ -37,13 +37,30 @@ func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect 
 	if expect == "" || p.isSelf(expect) {
 		return p.dialExactly(ctx, address, t)
 	}
-	route := p.cfg.Route(expect)
+	if proto == Back || p.back.offers(expect) {
+		return p.race(ctx, p.paths(t, address))
+	}
+	// A node that has just joined or restarted may offer its first connection while its addresses are being tried.
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
+	defer cancel()
+	untilOffer, stop := p.back.cancelOnOffer(ctx, expect)
+	defer stop()
+	c, err := p.race(untilOffer, p.paths(t, address))
+	if err != nil && errors.Is(context.Cause(untilOffer), errOffered) {
+		return p.race(ctx, p.paths(t, address))
+	}
+	return c, err
+}
+
+// paths returns an attempt for each path to the target's node, in the order in which dial tries them.
+func (p *Port) paths(t target, address string) []candidates.Attempt {
+	route := p.cfg.Route(t.node)
 	direct := p.direct(t, address, route.Listed)
 	var offered, relayed []candidates.Attempt
-	if proto != Back && p.back.offers(expect) {
+	if t.proto != Back && p.back.offers(t.node) {
 		offered = append(offered, func(ctx context.Context, connected func()) (net.Conn, error) { return p.dialBack(ctx, t, connected) })
 	}
-	if proto == API {
+	if t.proto == API {
 		for _, server := range route.Relays {
 			relayed = append(relayed, func(ctx context.Context, connected func()) (net.Conn, error) {
 				return p.dialThrough(ctx, server, t, connected)
@@ -51,9 +68,9 @@ func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect 
 		}
 	}
 	if route.Hidden {
-		return p.race(ctx, slices.Concat(offered, relayed, direct))
+		return slices.Concat(offered, relayed, direct)
 	}
-	return p.race(ctx, slices.Concat(offered, direct, relayed))
+	return slices.Concat(offered, direct, relayed)
 }
 
 // dialExactly connects to the given address. Unlike dial, it never falls back to the node's other addresses, its spare

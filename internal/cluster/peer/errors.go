@@ -30,6 +30,7 @@ var (
 	ErrRefused = errors.New("connection refused by the peer")
 
 	errNoAddress   = errors.New("no more addresses to try for the node")
+	errOffered     = errors.New("the node has offered a connection")
 	errNotAdmitted = errors.New("not admitted here")
 )
 
