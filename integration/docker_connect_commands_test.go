@@ -88,7 +88,7 @@ func (c dockerConsole) refusesToConnect(server dockerConsole) {
 	c.types("stellar docker connect a_b a-b", 7, "would both belong")
 	c.types("DOCKER_HOST=unix://"+server.daemon.socket()+" stellar docker connect proxy", 2, "another Docker daemon")
 	c.types("stellar docker connect proxy", 7, "nothing was connected", "typo")
-	c.types("docker rm -f typo; stellar docker connect proxy --dry-run", 0, "would be connected to the Stellar network proxy (containers: app).")
+	c.types("docker rm -f typo; stellar docker connect proxy --dry-run", 0, "would be connected to the cluster (containers: app).")
 	c.types(`test "$(stellar network ls -o name)" = default`, 0)
 	c.wantInterfaces("app", 1)
 

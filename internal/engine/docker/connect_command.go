@@ -151,22 +151,31 @@ func (r ConnectionReport) Describe(say func(format string, args ...any)) {
 		verb = "would be"
 	}
 	for _, n := range r.Networks {
-		containers := runningSuffix(n.DockerNetwork)
+		alias, containers := clusterNameSuffix(n.DockerNetwork), runningSuffix(n.DockerNetwork)
 		switch connected := n.State == api.DockerConnected; {
 		case n.Created:
-			say("Network %s %s created in Docker, and connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
+			say("Network %s %s created in Docker, and connected to the cluster%s%s.", n.Name, verb, alias, containers)
 		case connected && n.Changed:
-			say("Network %s %s connected to the Stellar network %s%s.", n.Name, verb, n.Network, containers)
+			say("Network %s %s connected to the cluster%s%s.", n.Name, verb, alias, containers)
 		case connected:
-			say("Network %s is already connected to the Stellar network %s.", n.Name, n.Network)
+			say("Network %s is already connected to the cluster%s.", n.Name, alias)
 		case n.Changed:
-			say("Network %s %s disconnected from the Stellar network %s%s.", n.Name, verb, n.Network, containers)
+			say("Network %s %s disconnected from the cluster%s.", n.Name, verb, containers)
 		case n.Missing:
 			say("Network %s is not connected, and Docker has no network with that name.", n.Name)
 		default:
 			say("Network %s is not connected.", n.Name)
 		}
 	}
+}
+
+// clusterNameSuffix gives the name that a Docker network has in the cluster, for a message. It returns "" if both names
+// are the same.
+func clusterNameSuffix(n api.DockerNetwork) string {
+	if n.Network == n.Name {
+		return ""
+	}
+	return " under the name " + n.Network
 }
 
 // runningSuffix lists a network's running containers in parentheses, for a message. It returns "" if there are none.
