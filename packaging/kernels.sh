@@ -241,7 +241,7 @@ exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestForwardedPort(OpensNot
 # An exit through the kernel's WireGuard, with Docker at home.
 job[exit]='modprobe br_netfilter
 cd integration
-exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestExitNeverLeaks$/^host$" -test.timeout 58m'
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestExitNeverLeaks$/^host$" -test.timeout 88m'
 # These tests unload each module that Stellar needs. The boot parameter below permits that.
 job[modules]='cd integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestModules" -test.timeout 20m'
@@ -261,7 +261,7 @@ tests_with() { sed -n "s/^ *--- $1: \([^ ]*\) .*/\1/p" "$work/output" | paste -s
 run() {
   local name began status took parts arch=$arch root=$root limit=$limit
   [ "$2" != arm64 ] || arch=arm64 root=$cache/root-arm64 limit=3600
-  [ "$2" != exit ] || limit=3600 # The job starts dockerd four times.
+  [ "$2" != exit ] || limit=5400 # The job starts dockerd four times.
   fetch "$1"
   [ -z "$root" ] || fetch_root
   began=$SECONDS
