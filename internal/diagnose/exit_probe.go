@@ -22,8 +22,8 @@ const (
 	exitProbes, exitProbeInterval, exitProbeWait = 8, 400 * time.Millisecond, 1500 * time.Millisecond
 )
 
-// internetSample returns an address that stands for the internet. It is reserved for documentation (RFC 5737), and is
-// not on one of this host's links.
+// internetSample returns an address that stands for the internet. It is reserved for documentation (RFC 5737), and lies
+// outside the destinations that bypass the exit.
 func internetSample(spec exitroute.Spec) (sample netip.Addr) {
 	for _, text := range []string{"198.51.100.77", "203.0.113.77", "192.0.2.77"} {
 		if sample = netip.MustParseAddr(text); !spec.IsLocal(sample) {
