@@ -67,7 +67,7 @@ func (s *flowSample) running() bool { return time.Now().Before(s.end) }
 
 // measure returns one sample. It repeats a sample in which nothing has arrived, because a WireGuard device in user
 // space can stall for longer than flowTime.
-func (f flow) measure(b *testing.B, m flowMeasure) float64 {
+func (f flow) measure(b testing.TB, m flowMeasure) float64 {
 	b.Helper()
 	const attempts = 5
 	for range attempts {
@@ -80,7 +80,7 @@ func (f flow) measure(b *testing.B, m flowMeasure) float64 {
 }
 
 // rate returns what the server has counted per second, during one sample.
-func (f flow) rate(b *testing.B, m flowMeasure) float64 {
+func (f flow) rate(b testing.TB, m flowMeasure) float64 {
 	b.Helper()
 	s := &flowSample{family: unix.AF_INET6, server: &unix.SockaddrInet6{Addr: f.addr.As16(), Port: flowPort}}
 	var local unix.Sockaddr = &unix.SockaddrInet6{Port: flowPort}
@@ -247,9 +247,16 @@ func (s *flowSample) flood(fd, size int) error {
 
 // sendPackets waits for the answer to its first packet. Connection tracking then takes the flow
 // for established, as it does a real one.
+//
+// A tunnel drops the first packet if the previous sample's packets still fill its queue. The sample
+// then counts nothing, so measure repeats it.
 func sendPackets(s *flowSample) error {
 	return s.dial(unix.SOCK_DGRAM, func(fd int) error {
-		if err := request(fd, make([]byte, 1)); err != nil {
+		err := request(fd, make([]byte, 1))
+		if errors.Is(err, unix.EAGAIN) {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		return s.flood(fd, smallPacket)
