@@ -26,8 +26,7 @@ func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan con
 			for lease := range s.Leases(subnet.SubnetKey) {
 				identity, names := describeLease(s, lease)
 				for _, c := range r.containers {
-					own := identityOf(self, c)
-					if splits.AreReplicas(own, identity) || splits.InOneProject(own, identity) {
+					if splits.SharesNames(identityOf(self, c), identity) {
 						continue
 					}
 					for _, name := range c.Names[candidate.Network] {
@@ -57,7 +56,5 @@ func describeLease(s *ipam.State, lease ipam.Lease) (project.Identity, []string)
 	}
 	names, service := s.LeaseNames(lease), s.Service(lease).Name
 	all := strings.Join([]string{cmp.Or(names.Primary, lease.Hostname), names.Secondary, names.Aliases, service}, ",")
-	// The lease does not say whether its service's name comes from compose or from a label.
-	identity := project.Identity{Node: lease.Node, Project: names.Project, Service: service, ServiceLabel: service}
-	return identity, ipam.SplitNames(strings.ToLower(all))
+	return project.ReplicatedIdentity(lease.Node, names.Project, service), ipam.SplitNames(strings.ToLower(all))
 }

@@ -81,8 +81,6 @@ func (c *container) isConfigured() bool {
 // they would on one Docker host. Replicas do so, and so do all services of a split project.
 func (n Network) shareNames(first, second []project.Identity) bool {
 	return slices.ContainsFunc(first, func(a project.Identity) bool {
-		return slices.ContainsFunc(second, func(b project.Identity) bool {
-			return n.Splits.AreReplicas(a, b) || n.Splits.InOneProject(a, b)
-		})
+		return slices.ContainsFunc(second, func(b project.Identity) bool { return n.Splits.SharesNames(a, b) })
 	})
 }

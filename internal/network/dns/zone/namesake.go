@@ -33,8 +33,6 @@ type bearer struct {
 	names    []string // all its names in the network; names that replicas share come first
 	stopped  bool
 	identity project.Identity
-	// mayHaveLabel is true if identity.Service may also be the value of the label stellar.io/service.
-	mayHaveLabel bool
 }
 
 // bearersIn indexes the containers of a network by their names. It includes this node's stopped containers if the network
@@ -45,11 +43,7 @@ func (in Inventory) bearersIn(network string) map[string][]*bearer {
 		if h.Network != network {
 			continue
 		}
-		b := &bearer{id: h.containerID(), name: h.Name, names: addNames(h.sharedNames(), h.ownNames()), identity: h.identity()}
-		if h.Project != "" {
-			b.identity.ServiceLabel, b.mayHaveLabel = "", true
-		}
-		all = append(all, b)
+		all = append(all, &bearer{id: h.containerID(), name: h.Name, names: addNames(h.sharedNames(), h.ownNames()), identity: h.Identity()})
 	}
 	for i := range in.local.Containers {
 		c := &in.local.Containers[i]
@@ -57,7 +51,7 @@ func (in Inventory) bearersIn(network string) map[string][]*bearer {
 		names := slices.IndexFunc(c.Networks, func(n LocalNames) bool { return n.Network == network })
 		switch {
 		case attached >= 0:
-			all[attached].identity, all[attached].mayHaveLabel = in.local.identity(c), false
+			all[attached].identity = in.local.identity(c)
 		case names >= 0 && c.Stopped:
 			all = append(all, &bearer{id: c.ID, name: c.Name, names: c.Networks[names].Names, stopped: true, identity: in.local.identity(c)})
 		}
@@ -73,18 +67,8 @@ func (in Inventory) bearersIn(network string) map[string][]*bearer {
 
 // related reports whether two containers are meant to share their names.
 func (in Inventory) related(a, b *bearer) bool {
-	x, y := a.identity, b.identity
-	if x.Node == y.Node && a.id == b.id {
-		return true
-	}
-	// A label that is certain decides, as it does in DNS.
-	if a.mayHaveLabel && !b.mayHaveLabel {
-		x.ServiceLabel = x.Service
-	}
-	if b.mayHaveLabel && !a.mayHaveLabel {
-		y.ServiceLabel = y.Service
-	}
-	return sharesNames(in.splits, x, y)
+	isSameContainer := a.identity.Node == b.identity.Node && a.id == b.id
+	return isSameContainer || in.splits.SharesNames(a.identity, b.identity)
 }
 
 // unrelated returns one container for each group of related containers, and prefers a running one.

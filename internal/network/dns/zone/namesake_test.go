@@ -32,7 +32,7 @@ func connectedInventory(running []Host, stopped ...Host) Inventory {
 		if h.Node == nodeA {
 			names := LocalNames{DockerNetwork: "apps", Network: "apps", Names: addNames(h.ownNames(), h.sharedNames())}
 			local.Containers = append(local.Containers, LocalContainer{
-				ID: h.containerID(), Name: h.Name, Project: h.Project, Service: h.identity().Service, Stopped: i >= len(running), Networks: []LocalNames{names},
+				ID: h.containerID(), Name: h.Name, Project: h.Project, Service: h.Identity().Service, Stopped: i >= len(running), Networks: []LocalNames{names},
 			})
 		}
 		if i < len(running) {

@@ -90,24 +90,16 @@ func (r *reservation) admits(h Host) bool {
 	if h.Node == local.Node || r.inProject && r.isProjectOn(h.Node) {
 		return true
 	}
-	return slices.ContainsFunc(r.owners, func(c *LocalContainer) bool { return sharesNames(r.zone.splits, local.identity(c), h.identity()) })
+	return slices.ContainsFunc(r.owners, func(c *LocalContainer) bool { return r.zone.splits.SharesNames(local.identity(c), h.Identity()) })
 }
 
-// sharesNames reports whether a name that both containers have leads to both. That holds for replicas. It also holds
-// within a split project, where two services with one alias must behave as on one host.
-func sharesNames(splits project.Splits, a, b project.Identity) bool {
-	return splits.AreReplicas(a, b) || splits.InOneProject(a, b)
-}
-
-// identity returns what the replicated state tells about a container. That state has one field for the label
-// stellar.io/service and for the compose service, so the result offers the name as both. In a comparison with a local
-// container, whose labels are known, the local container's label then decides.
-func (h Host) identity() project.Identity {
-	id := project.Identity{Node: h.Node, Project: h.Project}
+// Identity returns what the replicated state tells about the host's container.
+func (h Host) Identity() project.Identity {
+	var service string
 	if len(h.Services) > 0 {
-		id.Service, id.ServiceLabel = h.Services[0], h.Services[0]
+		service = h.Services[0]
 	}
-	return id
+	return project.ReplicatedIdentity(h.Node, h.Project, service)
 }
 
 // isProjectOn reports whether a project on the given node that is named like the client's project is that project.
