@@ -2,8 +2,8 @@
 # Installs what a fresh Debian or Ubuntu lacks for building, demo and tests, and
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
-#   deps.sh test     what `make test` needs: Debian's packages alone
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, unpacks Docker 28, Traefik, ufw and firewalld, and loads kernel modules
+#   deps.sh test     what `make test` needs: Debian's packages and Traefik
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, unpacks Docker 28, ufw and firewalld, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -104,7 +104,9 @@ if [[ $what != bench && $what != kernels ]]; then
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
-[[ $what != test && $what != kernels ]] || exit 0
+[ "$what" != kernels ] || exit 0
+./internal/testx/fetch-traefik.sh .cache/traefik
+[ "$what" != test ] || exit 0
 
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
@@ -112,7 +114,6 @@ fi
 ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-docker-new.sh .cache/newdocker
-./internal/testx/fetch-traefik.sh .cache/traefik
 if [ "$what" = bench ]; then
   # What leases are compared with.
   taken etcd etcd-server
