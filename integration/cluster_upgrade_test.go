@@ -67,6 +67,7 @@ var (
 	level5Release = release{"d321ce5a", 5}
 	releases      = []release{
 		{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, level5Release, {"2efd1585", 5},
+		{"a5a7b7d8", 6},
 	}
 )
 
@@ -319,6 +320,10 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	if from.level >= 5 {
 		checkLevel5 = useLevel5(t, nodes)
 	}
+	checkLevel6 := func() {}
+	if from.level >= 6 {
+		checkLevel6 = useLevel6(t, nodes)
+	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -353,10 +358,12 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		} else if i+1 < len(nodes) {
 			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
 		}
-		if from.level >= 4 && i+1 < len(nodes) {
+		forwardsWithoutAllowLists := from.level == 4 || from.level == 5
+		if forwardsWithoutAllowLists && i+1 < len(nodes) {
 			wantAllowListRefused(from, n, nodes[i+1], eps[i].Container)
 		}
 		checkLevel5()
+		checkLevel6()
 	}
 	started := stop()
 	for _, f := range lost {
