@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/project"
+	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
@@ -97,13 +98,29 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 		if f.Node != d.node.Name {
 			continue
 		}
-		successor := "no other node forwards it"
-		if i := slices.IndexFunc(in.ports, func(other api.PortForward) bool { return isSuccessor(other, f) }); i >= 0 {
-			successor = fmt.Sprintf("port %s of node %s stays", in.ports[i].Listen(), in.ports[i].Node)
-		}
-		lines = append(lines, fmt.Sprintf("the forwarded port %s to %s in network %s; %s", f.Listen(), f.Destination(), f.Network, successor))
+		lines = append(lines, fmt.Sprintf("the forwarded port %s to %s in network %s; %s", f.Listen(), f.Destination(), f.Network, successorText(in.ports, f)))
 	}
 	return lines
+}
+
+// successorText says whether a port of another node can replace f. A port with a different allow-list cannot, so the
+// text then has the command that gives it f's list.
+func successorText(ports []api.PortForward, f api.PortForward) string {
+	alike := slices.DeleteFunc(slices.Clone(ports), func(other api.PortForward) bool { return !isAlike(other, f) })
+	if len(alike) == 0 {
+		return "no other node forwards it"
+	}
+	if i := slices.IndexFunc(alike, func(other api.PortForward) bool { return other.AllowFrom == f.AllowFrom }); i >= 0 {
+		return fmt.Sprintf("port %s of node %s stays", alike[i].Listen(), alike[i].Node)
+	}
+	other := alike[0]
+	difference := "has no allow-list"
+	if other.AllowFrom != "" {
+		difference = "has the allow-list " + string(other.AllowFrom)
+	}
+	other.AllowFrom = cmp.Or(f.AllowFrom, ipam.AllowAny)
+	return fmt.Sprintf("no other node forwards it for the same clients, because port %s of node %s %s; to change that, type `%s`",
+		other.Listen(), other.Node, difference, portadmin.AddCommand(other))
 }
 
 // lostExits describes the networks that leave through the node. Their setting stays, so that their traffic stops.
@@ -116,12 +133,11 @@ func (d departure) lostExits(in inventory) (lines []string) {
 	return lines
 }
 
-// isSuccessor reports whether the first forwarded port can replace the second. The two ports must listen on different
-// nodes, admit the same clients and lead to the same target.
-func isSuccessor(other, f api.PortForward) bool {
+// isAlike reports whether two forwarded ports of different nodes have the same target, protocol and reach.
+func isAlike(other, f api.PortForward) bool {
 	sameTarget := other.Network == f.Network && other.Destination() == f.Destination()
-	sameClients := other.Protocol == f.Protocol && other.Reach == f.Reach
-	return other.Node != f.Node && sameTarget && sameClients
+	sameKind := other.Protocol == f.Protocol && other.Reach == f.Reach
+	return other.Node != f.Node && sameTarget && sameKind
 }
 
 func (d departure) lostServices(in inventory) (lines []string) {

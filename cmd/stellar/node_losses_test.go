@@ -52,6 +52,27 @@ func TestLosses(t *testing.T) {
 	}
 }
 
+func TestSuccessorHasTheSameAllowList(t *testing.T) {
+	t.Parallel()
+	port := func(node string, list ipam.AllowFrom) api.PortForward {
+		listen := api.PublishedPort{Protocol: "tcp", HostPort: 2222, ContainerPort: 22, Count: 1, Reach: "anyone"}
+		return api.PortForward{Node: node, Network: "code", Target: "git", PublishedPort: listen, AllowFrom: list}
+	}
+	const differs = "no other node forwards it for the same clients, because port 2222/tcp of node new "
+	const fix = "; to change that, type `stellar port add 2222/tcp git:22 --network code --node new --allow-from "
+	for want, ports := range map[string][]api.PortForward{
+		differs + "has no allow-list" + fix + "private`":                 {port("old", "private"), port("new", "")},
+		differs + "has the allow-list 203.0.113.0/24" + fix + "private`": {port("old", "private"), port("new", "203.0.113.0/24")},
+		differs + "has the allow-list private" + fix + "any`":            {port("old", ""), port("new", "private")},
+		"port 2222/tcp of node spare stays":                              {port("old", "private"), port("new", ""), port("spare", "private")},
+	} {
+		got := departure{node: api.Node{Name: "old"}}.lostPorts(inventory{ports: ports})
+		if diff := cmp.Diff([]string{"the forwarded port 2222/tcp to git:22 in network code; " + want}, got); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+}
+
 func TestLossesHidePlaceholderProject(t *testing.T) {
 	t.Parallel()
 	in := inventory{

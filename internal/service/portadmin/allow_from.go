@@ -72,8 +72,8 @@ func takenHint(other api.PortForward, given ipam.AllowFrom) string {
 	return fmt.Sprintf("choose another port, or first `%s`; that deletes its allow-list, so then add it with --allow-from %s", removal, other.AllowFrom)
 }
 
-// addCommand returns the `port add` that creates f with its allow-list.
-func addCommand(f api.PortForward) string {
+// AddCommand returns the `port add` that creates f with its allow-list.
+func AddCommand(f api.PortForward) string {
 	command := fmt.Sprintf("stellar port add %s %s --network %s --node %s", f.Listen(), f.Destination(), f.Network, f.Node)
 	if f.AllowFrom != "" {
 		command += " --allow-from " + string(f.AllowFrom)
@@ -113,7 +113,7 @@ func reopenCommand(f ipam.PortForward, client netip.Addr) string {
 		open.AllowFrom = cmp.Or(f.AllowFrom, ipam.AllowPrivate)
 	}
 	open.AllowFrom = withClient(open.AllowFrom, client)
-	return forwards.RemovalCommand(f) + " && " + addCommand(Describe(open))
+	return forwards.RemovalCommand(f) + " && " + AddCommand(Describe(open))
 }
 
 // withClient returns the value of --allow-from that adds a client to a list.
@@ -131,7 +131,7 @@ func unlistedFinding(f api.PortForward, client netip.Addr) cause.Finding {
 	}
 	wider := f
 	wider.AllowFrom = withClient(f.AllowFrom, client)
-	return finding(cause.AllowFrom, addCommand(wider), "the port is not open to %s: its --allow-from is %s", client, f.AllowFrom)
+	return finding(cause.AllowFrom, AddCommand(wider), "the port is not open to %s: its --allow-from is %s", client, f.AllowFrom)
 }
 
 // listedClient returns an address that the list admits: usual if possible, or else an address of the first

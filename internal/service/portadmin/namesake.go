@@ -39,7 +39,7 @@ func namesakeFinding(f api.PortForward, all []zone.Namesake, added bool) cause.F
 			unique.Target = strings.ToLower(n.Container + "-" + n.Node)
 			fix = fmt.Sprintf("for %s, recreate it with the label stellar.io/aliases=%s, and type", n, unique.Target)
 		}
-		command := addCommand(unique)
+		command := AddCommand(unique)
 		if added {
 			command = fmt.Sprintf("stellar port rm %s --node %s && %s", f.Listen(), f.Node, command)
 		}
