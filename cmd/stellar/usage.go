@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/ipam"
 )
 
 // familiarCommands maps commands that users know from other tools to the equivalent Stellar commands.
@@ -30,7 +34,20 @@ func (a *app) usage(cmd *cobra.Command, err error) error {
 	case typed:
 		return err
 	}
-	return api.Errorf(api.CodeInvalid, "%w", err).WithHint("run `" + cmd.CommandPath() + " --help` for usage")
+	return api.Errorf(api.CodeInvalid, "%w", withReasonFirst(err)).WithHint("run `" + cmd.CommandPath() + " --help` for usage")
+}
+
+// withReasonFirst rewords the refusal of a flag's value, which pflag begins with the whole value. It returns other errors
+// unchanged.
+func withReasonFirst(err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if !ok {
+		return err
+	}
+	value := invalid.GetValue()
+	reason := strings.TrimPrefix(invalid.Unwrap().Error(), ipam.ErrInvalid.Error()+": ")
+	reason = strings.ReplaceAll(reason, strconv.Quote(value), input.Quote(value)) // The standard parsers repeat the value.
+	return fmt.Errorf("invalid --%s: %s", invalid.GetFlag().Name, reason)
 }
 
 // wantsAll reports whether args contain --all, or -a without a value, as in `docker ps -a`.

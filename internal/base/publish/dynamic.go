@@ -41,7 +41,7 @@ func (p Port) dynamicString() string {
 
 // expandDynamic returns one dynamic port for each of the container's ports.
 func (p Port) expandDynamic(container string) ([]Port, error) {
-	first, last, err := parseRange(container)
+	first, last, err := ParseRange(container)
 	if err != nil {
 		return nil, err
 	}

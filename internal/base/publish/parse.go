@@ -181,11 +181,11 @@ func (p Port) expand(host, container string) ([]Port, error) {
 	if host == "" || host == "0" {
 		return p.expandDynamic(container)
 	}
-	first, last, err := parseRange(host)
+	first, last, err := ParseRange(host)
 	if err != nil {
 		return nil, err
 	}
-	to, end, err := parseRange(container)
+	to, end, err := ParseRange(container)
 	if err != nil {
 		return nil, err
 	}
@@ -207,8 +207,8 @@ func (p Port) expand(host, container string) ([]Port, error) {
 	return ports, nil
 }
 
-// parseRange reads 80, or 8000-8010.
-func parseRange(text string) (first, last int, err error) {
+// ParseRange reads 80, or 8000-8010.
+func ParseRange(text string) (first, last int, err error) {
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
 		to = from

@@ -2,10 +2,12 @@ package portadmin
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -39,8 +41,11 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 	if !hasPort {
 		targetPorts = hostPorts
 	}
-	if f.Target, err = zone.ParseName(name); err != nil || strings.Contains(targetPorts, ":") {
-		return invalid("invalid target %.80q: type NAME or NAME:PORT", target)
+	if name == "" || strings.Contains(targetPorts, ":") {
+		return invalid("invalid target: type NAME or NAME:PORT, not %s", input.Quote(target))
+	}
+	if f.Target, err = zone.ParseName(name); err != nil {
+		return invalid("%w", err)
 	}
 	if _, err := netip.ParseAddr(f.Target); err == nil {
 		return f, api.Errorf(api.CodeInvalid, "the target %s is an address: type the name of a container or a service", f.Target).WithHint(hintExternal)
@@ -48,9 +53,17 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 	if strings.Contains(listen+targetPorts+protocol+targetProtocol, ",") {
 		return invalid("add one port or range at a time")
 	}
-	ports, err := publish.ParseUnreserved(listen + ":" + targetPorts + "/" + cmp.Or(protocol, targetProtocol, "tcp"))
-	if err != nil || ports[0].Dynamic() {
-		return invalid("cannot forward %.48q to %.48q: type a port or a range such as 8000-8010, with an optional address and /udp, and as many ports for the target", port, target)
+	protocol = cmp.Or(protocol, targetProtocol, "tcp")
+	if protocol != "tcp" && protocol != "udp" {
+		return invalid("cannot forward this protocol: type tcp or udp, not %s", input.Quote(protocol))
+	}
+	if err := checkRanges(hostPorts, targetPorts); err != nil {
+		return invalid("%w", err)
+	}
+	ports, err := publish.ParseUnreserved(listen + ":" + targetPorts + "/" + protocol)
+	if err != nil { // Everything but the address is checked above.
+		address := strings.TrimSuffix(listen, ":"+hostPorts)
+		return invalid("invalid address before the port: type an IPv4 address of the node or the word private, not %s", input.Quote(address))
 	}
 	first := ports[0]
 	if !first.ServesIPv4() {
@@ -59,6 +72,25 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 	f.ListenPort = ipam.ListenPort{Node: node, Protocol: first.Protocol, Address: first.Host, Private: first.Private, Port: first.HostPort, Count: uint16(len(ports))}
 	f.TargetPort = first.Container
 	return f, nil
+}
+
+// checkRanges returns an error unless both texts are ports or ranges, and the listening range maps onto the target's.
+func checkRanges(hostPorts, targetPorts string) error {
+	var sizes []int
+	for _, text := range []string{hostPorts, targetPorts} {
+		first, last, err := publish.ParseRange(text)
+		if err != nil {
+			return fmt.Errorf("cannot forward this port: type a number from 1 to 65535 or a range such as 8000-8010, not %s", input.Quote(text))
+		}
+		sizes = append(sizes, last-first+1)
+	}
+	switch {
+	case sizes[0] > publish.MaxPorts:
+		return fmt.Errorf("cannot forward so many ports in one range: %d (maximum %d)", sizes[0], publish.MaxPorts)
+	case sizes[0] != sizes[1]:
+		return fmt.Errorf("the target needs as many ports as the node: %d, not %d", sizes[0], sizes[1])
+	}
+	return nil
 }
 
 // refuseReserved rejects ports that the operator or the cluster needs in order to reach the node.

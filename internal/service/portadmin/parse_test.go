@@ -43,6 +43,27 @@ func TestParseForward(t *testing.T) {
 	}
 }
 
+func TestRefusalBeginsWithReasonAndLimit(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("a", 5000)
+	for _, tt := range []struct{ port, target, want string }{
+		{"1-2000", "web", "cannot forward so many ports in one range: 2000 (maximum 1024)"},
+		{"8000-8001", "web:80", "the target needs as many ports as the node: 2, not 1"},
+		{"70000", "web", "cannot forward this port: type a number from 1 to 65535"},
+		{"80", "web:" + long, "cannot forward this port: type a number from 1 to 65535"},
+		{"80/" + long, "web", "cannot forward this protocol: type tcp or udp"},
+		{long + ":80", "web", "invalid address before the port: type an IPv4 address"},
+		{"80", long, "the DNS name is too long: 5000 characters (maximum 173)"},
+		{"80", long[:64], "a label of the DNS name is too long: 64 characters (maximum 63)"},
+		{"80", long + ":1:2", "invalid target: type NAME or NAME:PORT"},
+	} {
+		_, err := parseForward("a", tt.port, tt.target)
+		if err == nil || !strings.HasPrefix(err.Error(), tt.want) || strings.Contains(err.Error(), long[:50]) {
+			t.Errorf("%.20q to %.20q: got %.200v, want %q", tt.port, tt.target, err, tt.want)
+		}
+	}
+}
+
 // TestFindOtherProtocol: the refusal of a port without its protocol must not read as if that port were closed.
 func TestFindOtherProtocol(t *testing.T) {
 	t.Parallel()

@@ -17,7 +17,10 @@ const (
 
 	maxLabel = 63  // RFC 1035
 	maxName  = 253 // without the last dot
-	shortID  = 12  // of a long id, as nerdctl and docker show it
+
+	// maxShortName is the maximum length of a name that leaves room for a network's name and Domain.
+	maxShortName = maxName - maxLabel - len(Domain)
+	shortID      = 12 // of a long id, as nerdctl and docker show it
 
 	// MaxServers is how many resolvers every libc uses.
 	MaxServers = 3
@@ -187,7 +190,7 @@ func NameOf(hostname, id string) string {
 // ValidName reports whether a name can stand below a network's. Underscores may: containers have
 // them. Not at a beginning: such names are those of services' ports.
 func ValidName(name string) bool {
-	if name == "" || len(name) > maxName-maxLabel-len(Domain) {
+	if name == "" || len(name) > maxShortName {
 		return false
 	}
 	for label := range strings.SplitSeq(name, ".") {

@@ -1,10 +1,12 @@
 package zone
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
 
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/ipam"
 )
 
@@ -51,9 +53,22 @@ func ParseName(typed string) (string, error) {
 	name := strings.TrimSuffix(canonicalName(typed), "."+Domain)
 	name = strings.TrimSuffix(name, ".")
 	if !ValidName(name) {
-		return "", fmt.Errorf("invalid DNS name %q: use labels of a-z, 0-9, - and _, separated by dots", typed)
+		return "", cmp.Or(checkLength(name), fmt.Errorf("invalid DNS name: use labels of a-z, 0-9, - and _, separated by dots, not %s", input.Quote(typed)))
 	}
 	return name, nil
+}
+
+// checkLength returns an error that names the limit if a name or one of its labels is too long for ValidName.
+func checkLength(name string) error {
+	if len(name) > maxShortName {
+		return fmt.Errorf("the DNS name is too long: %d characters (maximum %d)", len(name), maxShortName)
+	}
+	for label := range strings.SplitSeq(name, ".") {
+		if len(label) > maxLabel {
+			return fmt.Errorf("a label of the DNS name is too long: %d characters (maximum %d)", len(label), maxLabel)
+		}
+	}
+	return nil
 }
 
 // canonicalName returns a typed name in lower case, with the last dot.
@@ -70,11 +85,11 @@ func ParseRecordName(typed string) (string, error) {
 	domain, isWildcard := strings.CutPrefix(name, wildcardPrefix)
 	switch {
 	case !isWildcard || !ValidName(domain):
-		return "", fmt.Errorf("invalid wildcard %q: write * as the first label, as in *.home.example.com", typed)
+		return "", cmp.Or(checkLength(domain), fmt.Errorf("invalid wildcard: write * as the first label, as in *.home.example.com, not %s", input.Quote(typed)))
 	case !strings.Contains(domain, "."):
-		return "", fmt.Errorf("the wildcard %q would cover a top-level domain: use your own domain, as in *.home.example.com", typed)
+		return "", fmt.Errorf("the wildcard would cover a top-level domain: use your own domain, as in *.home.example.com, not %s", input.Quote(typed))
 	case InZone(domain + "."):
-		return "", fmt.Errorf("the wildcard %q would cover the cluster's names: use your own domain, as in *.home.example.com", typed)
+		return "", fmt.Errorf("the wildcard would cover the cluster's names: use your own domain, as in *.home.example.com, not %s", input.Quote(typed))
 	}
 	return name, nil
 }
@@ -93,7 +108,7 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
 			r.Target = v + "."
 		} else {
-			return nil, fmt.Errorf("%q is not an IP address, and a target name must be the only value", v)
+			return nil, cmp.Or(checkLength(v), fmt.Errorf("invalid value: type IP addresses or one target name, not %s", input.Quote(v)))
 		}
 		if r.Target == r.Name {
 			return nil, fmt.Errorf("%s cannot point to itself", name)
