@@ -23,7 +23,8 @@ type PortForward struct {
 	Path       string     `json:"path"` // "direct" or "tunnel", or empty if the container is on Node
 	// Problem explains why the port does not answer. It is nil if no problem is known.
 	Problem *CheckFinding `json:"problem,omitempty"`
-	// Warning is set when a port is added whose target's name belongs to unrelated containers.
+	// Warning is set when a port is added or removed, and the result may differ from what the user expects. For example,
+	// unrelated containers have the target's name, or the port stays open for the other protocol.
 	Warning *CheckFinding `json:"warning,omitempty"`
 }
 

@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 func (a *app) portCommand() *cobra.Command {
@@ -56,10 +57,19 @@ func (a *app) portAddCommand() *cobra.Command {
 		a.warnOfPort(stderr, "the port is added, but ", f.Problem)
 		a.warnOfPort(stderr, "", f.Warning)
 		fields := []field{
-			{"Node", f.Node}, {"Port", f.Listen() + " (" + f.Reach + ", IPv4 only)"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
+			{"Node", f.Node}, {"Port", f.Listen() + " (" + portLimits(f) + ")"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
 		}
 		return printObject(a, stdout, "PortForward", f, f.Listen(), withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom))))
 	})
+}
+
+// portLimits describes what restricts a forwarded port, besides its allow-list. It never says that anyone reaches the
+// port, which also depends on the list and on the node's address.
+func portLimits(f api.PortForward) string {
+	if f.Reach == publish.Anyone {
+		return "IPv4 only"
+	}
+	return f.Reach + ", IPv4 only"
 }
 
 func (a *app) warnOfPort(stderr io.Writer, prefix string, f *api.CheckFinding) {
@@ -123,7 +133,7 @@ func (a *app) portLsCommand() *cobra.Command {
 func (a *app) portRmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm PORT", Aliases: aliases("rm"), Short: "Remove a forwarded port and cut its open connections", Args: cobra.ExactArgs(1),
-		Long:    "Any port of a range removes the whole range.",
+		Long:    "Any port of a range removes the whole range. TCP and UDP are separate: the command warns if the\nsame port stays forwarded for the other protocol.",
 		Example: "  stellar port rm 2222\n  stellar port rm 27015-27020/udp",
 	}
 	node := cmd.Flags().String("node", "", "node that listens (default: this one)")
@@ -133,6 +143,7 @@ func (a *app) portRmCommand() *cobra.Command {
 			return err
 		}
 		a.warnOfPort(stderr, "", f.Problem)
+		a.warnOfPort(stderr, "", f.Warning)
 		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Removed", f.Listen()}, {"Node", f.Node}, {"Target", f.Destination()}})
 	})
 }

@@ -80,7 +80,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return Describe(f), err
 	}
 	if s.DryRun {
-		return b.withWarnings(p, Describe(f), exists), nil
+		return b.withWarnings(p, f, Describe(f), exists), nil
 	}
 	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
 	if err := p.Propose(ctx, add); err != nil {
@@ -90,7 +90,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if exists && s.AllowFrom != "" {
 		noteUnconfirmedList(out)
 	}
-	return b.withWarnings(p, out, true), nil
+	return b.withWarnings(p, f, out, true), nil
 }
 
 // refuseRole returns an error if the named node may not add or remove ports. The leader would refuse too, but only
@@ -163,7 +163,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, network string, err error) {
 	if given != "" {
 		if _, exists := s.Network(given); !exists {
-			return "", "", api.Errorf(api.CodeNotFound, "no network %.64q", given).WithHint("`stellar network ls` lists the networks")
+			return "", "", api.Errorf(api.CodeNotFound, "no network %s", input.Quote(given)).WithHint("`stellar network ls` lists the networks")
 		}
 		return strings.TrimSuffix(typed, "."+given), given, nil
 	}
@@ -261,7 +261,7 @@ func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api
 	if err := p.Propose(ctx, ipam.RemovePortForward{ListenPort: f.ListenPort}); err != nil {
 		return api.PortForward{}, err
 	}
-	out := describe(forwards.Route{PortForward: f})
+	out := withWarning(Describe(f), remainingFinding(all, f))
 	if _, err := b.ask(ctx, p, f.Node, api.PortForwardQuery{Index: indexOf(p)}); err != nil {
 		out.Problem = problem(out, f.Node, cause.Finding{
 			Code: cause.AgentDown, Mend: cause.FixPeerAgent(f.Node),

@@ -57,7 +57,7 @@ func refuseUnknownNode(s *ipam.State, name string) error {
 			names = append(names, n.Name)
 		}
 	}
-	return api.Errorf(api.CodeNotFound, "no node %.64q", name).WithHint(input.Suggest(name, names, "`stellar node ls` lists the nodes"))
+	return api.Errorf(api.CodeNotFound, "no node %s", input.Quote(name)).WithHint(input.Suggest(name, names, "`stellar node ls` lists the nodes"))
 }
 
 // externalName returns the name of the external service that a lease's owner, written as NAMESPACE/ID, stands for.
@@ -65,11 +65,14 @@ func externalName(owner string) (name string, isExternal bool) {
 	return strings.CutPrefix(owner, external.Namespace+"/")
 }
 
-// withWarnings sets f.Warning for a port that is being added. added says whether the port is stored.
-func (b *Backend) withWarnings(p *service.Parts, f api.PortForward, added bool) api.PortForward {
+// withWarnings sets the Warning of status, which describes the port f that is being added. added says whether the port
+// is stored.
+func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, added bool) api.PortForward {
 	var hosts []zone.Host
-	p.View(func(s *ipam.State) { hosts = feeder.HostsOf(s) })
-	return withExternalWarning(b.withNamesakes(p, f, added), hosts)
+	var all []ipam.PortForward
+	p.View(func(s *ipam.State) { hosts, all = feeder.HostsOf(s), s.PortForwards() })
+	status = withExternalWarning(b.withNamesakes(p, status, added), hosts)
+	return withWarning(status, widerFinding(all, f))
 }
 
 // withExternalWarning extends f.Warning if f leads to an external service, which does not see its clients' addresses.
@@ -82,12 +85,6 @@ func withExternalWarning(f api.PortForward, hosts []zone.Host) api.PortForward {
 		return f
 	}
 	message := fmt.Sprintf("%s sees a local address in place of each client's, and so takes every visitor for a neighbour", f.Target)
-	if f.Warning != nil {
-		f.Warning.Message += "; " + message
-		return f
-	}
 	fix := "in " + f.Target + ", switch off each setting that trusts local addresses; --allow-from limits the port's clients"
-	f.Warning = problem(f, f.Node, cause.Finding{Code: cause.Masquerade, Message: message, Mend: fix})
-	f.Warning.Severity = api.SeverityWarning
-	return f
+	return withWarning(f, cause.Finding{Code: cause.Masquerade, Message: message, Mend: fix})
 }
