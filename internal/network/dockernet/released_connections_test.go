@@ -29,3 +29,20 @@ func TestReleasedConnections(t *testing.T) {
 		t.Errorf("connections (-want +got):\n%s", diff)
 	}
 }
+
+// TestReleasedDisconnections checks that a network that was disconnected under release a5a7b7d8 stays disconnected.
+func TestReleasedDisconnections(t *testing.T) {
+	t.Parallel()
+	stored := connectionStore{path: filepath.Join("../../../testdata/raft/a5a7b7d8/b", ConnectionFile)}
+	if err := stored.load(); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"spare": true, "shop_default": false} {
+		if got := stored.mayBeDisconnected(name); got != want {
+			t.Errorf("mayBeDisconnected(%q) = %t, want %t", name, got, want)
+		}
+	}
+	if all := stored.all(); len(all) != 1 || all["shop_default"].Network != "shop-default" {
+		t.Errorf("connections = %+v, want only shop_default", all)
+	}
+}
