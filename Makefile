@@ -20,6 +20,8 @@ FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics,grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
 # The tag `release` adds the tests of all tiers (CONTRIBUTING.md).
 ALL_TIERS := -tags=hashicorpmetrics,grpcnotrace,release
+# The tag `faults` adds the tagged tests that CI runs.
+CI_TIERS := -tags=hashicorpmetrics,grpcnotrace,faults
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
 test-mutations test-mutations-whole: export CGO_ENABLED := 1
@@ -122,7 +124,7 @@ demo-down: ## Remove everything that `make demo` made
 SUITE ?= bookworm
 
 .PHONY: test-fresh
-test-fresh: root ## The demo as newcomers run it, on a bare Debian that is gone afterwards; SUITE=trixie: Debian 13
+test-fresh: root ## Nightly: the demo as newcomers run it, on a bare Debian that is gone afterwards; SUITE=trixie: Debian 13
 	@./packaging/fresh.sh $(SUITE)
 
 .PHONY: root
@@ -148,25 +150,13 @@ test-deps: root
 ci-deps: root
 	@./packaging/deps.sh ci
 
-.PHONY: test-packages test-with-race test-without-race
-test-packages: root ## One half of `make test`: each package's own tests
-ifdef CI
-# In CI, `make test` adds the race detector where it can find something, and containerd 2. It caches no result.
-TEST_PARTS := test-with-race test-nodes test-without-race
-test-packages: test-with-race test-without-race
-else
-TEST_PARTS := test-packages test-nodes
+# What a target does not install, its tests must not use, even where it happens to be present.
 test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
-test-packages:
-	@$(TESTPLAN) $(SELECTION) $(PACKAGES) -- $(TEST_PACKAGES)
-endif
+test-packages test-nodes test-rest test-faults: export STELLAR_TEST_NO_CONTAINERD_2 := 1
 
-# What the tests build themselves shares the build cache of the programs, which have no cgo.
-test-with-race: root
-	@$(TESTPLAN) race $(PACKAGES) -- env CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 -race -exec 'env CGO_ENABLED=0'
-
-test-without-race: root
-	@$(TESTPLAN) no-race $(PACKAGES) -- $(TEST_PACKAGES) -count 1
+.PHONY: test-packages
+test-packages: root ## One half of `make test`: each package's own tests
+	@$(TESTPLAN) $(SELECTION) $(PACKAGES) -- $(TEST_PACKAGES) $(if $(CI),-count 1)
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes on the distribution's containerd, in namespaces that they make
@@ -174,30 +164,46 @@ test-nodes: root ## The other half: whole nodes on the distribution's containerd
 
 # Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
 .PHONY: test
-test: test-deps ## What every change must pass: each package that a change reaches, and one whole-node test per feature (needs root); ALL=1: every package
+test: test-deps ## What every change must pass: each package that a change reaches, and the whole-node tests of the main features (needs root); ALL=1: every package
 	@echo "make test: this takes some minutes, and the first run also compiles"
-	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 $(TEST_PARTS) || status=$$?; $(GIVE_CACHE); \
+	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
 	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
 .PHONY: test-rest
-test-rest: ci-deps ## What CI adds first: all other whole-node tests without a build tag, with nerdctl and containerd 2
+test-rest: ci-deps ## What CI adds first: all other whole-node tests without a build tag, with nerdctl and Docker 28
 	@./packaging/gotest.sh testname -count 1 -parallel $$((3 * $$(nproc))) -skip '$(FEATURES)' ./integration
 
 .PHONY: test-faults
-test-faults: ci-deps ## What CI adds then: fault tests, an upgrade and three random clusters (testdata/README.md); MODE=routed or mixed: in that mode
+test-faults: ci-deps ## What CI adds then: three random clusters, an upgrade, the firewall recipes and the fast fault tests (testdata/README.md); MODE=routed or mixed: in that mode
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
-.PHONY: test-release
-test-release: root ## All tests that CI leaves out; takes hours
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 test-long test-race test-fresh test-kernels test-mutations
+# .github/workflows/nightly.yml runs these targets as parallel jobs.
+NIGHTLY := test-race-packages test-race test-containerds test-long test-fresh test-mutations
 
-.PHONY: test-long
-test-long: root deps build ## The tests with the tag release: long simulations, all broken set-ups, other faults, packages, Docker, podman, the browser
-	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier release -at-once $$(nproc)
+.PHONY: test-nightly
+test-nightly: root ## What CI leaves out, except virtual machines: the race detector, containerd 2, the tag release, a fresh Debian, mutations; takes hours
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 $(NIGHTLY)
+
+.PHONY: test-release
+test-release: root ## All tests that CI leaves out: `make test-nightly` and `make test-kernels`
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 test-nightly test-kernels
+
+# What the tests build themselves shares the build cache of the programs, which have no cgo.
+.PHONY: test-race-packages
+test-race-packages: root deps ## Nightly: the packages' tests of CI with the race detector, on both containerds
+	@CGO_ENABLED=1 $(TEST_PACKAGES) $(CI_TIERS) -count 1 -race -exec 'env CGO_ENABLED=0' $(PACKAGES)
 
 .PHONY: test-race
-test-race: ci-deps ## The whole nodes of `make test` and `make test-rest`, with the race detector in their agents
-	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -count 1 -parallel $$(nproc) ./integration
+test-race: root deps ## Nightly: the whole nodes of `make test` and `make test-rest`, with the race detector in their agents
+	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -count 1 -timeout 3h -parallel $$(nproc) ./integration
+
+.PHONY: test-containerds
+test-containerds: root deps ## Nightly: the whole-node tests of CI with containerd 2
+	@./packaging/gotest.sh testname $(CI_TIERS) -count 1 -timeout 3h ./integration
+
+.PHONY: test-long
+test-long: root deps build ## Nightly: the tests with the tag release, such as the slower fault tests, the guides and the packages; SHARD=1/6: a part of them
+	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -race -at-once $$(nproc) -tier release $(SHARD:%=-shard %)
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=
@@ -221,12 +227,12 @@ endif
 	./packaging/kernels.sh $(RELEASE)
 
 .PHONY: test-faults-long
-test-faults-long: ci-deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
+test-faults-long: root deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
 	@[ -n "$(SHARD)" ] || { echo "which part? SHARD=1/24 is the first of twenty-four" >&2; exit 2; }
-	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -shard $(SHARD)
+	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -race -shard $(SHARD)
 
 .PHONY: test-mutations
-test-mutations: root deps ## Break each promise of testdata/mutations in a copy, and see its test fail
+test-mutations: root deps ## Nightly: break each promise of testdata/mutations in a copy, and see its test fail
 	./packaging/mutations.sh
 
 .PHONY: test-mutations-whole

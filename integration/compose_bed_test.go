@@ -35,7 +35,7 @@ const composeServer = `x-server: &server
 func withCompose(t testing.TB, o nodeOptions) nodeOptions {
 	t.Helper()
 	need.Programs(t, "unshare", "nsenter")
-	o.version, o.through = testx.V2, []string{"unshare", "-m", "sh", "-c", ownFolders, t.TempDir()}
+	o.version, o.through = testx.VersionForNerdctl(), []string{"unshare", "-m", "sh", "-c", ownFolders, t.TempDir()}
 	return o
 }
 

@@ -45,7 +45,7 @@ const (
 	upstreamPlugins = "/opt/cni/bin"
 )
 
-// nerdctlBed is a node whose containers nerdctl makes, with containerd 2.x.
+// nerdctlBed is a node whose containers nerdctl makes.
 type nerdctlBed struct {
 	*node
 	dir     string // of ownFolders
@@ -61,7 +61,7 @@ func newNerdctlBed(t *testing.T, pluginFolders ...string) *nerdctlBed {
 // newNerdctlBedInMode is newNerdctlBed with nodeOptions.mode.
 func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *nerdctlBed {
 	t.Helper()
-	testx.NeedContainerd(t, testx.V2)
+	testx.NeedContainerd(t, testx.VersionForNerdctl())
 	need.Programs(t, "unshare", "iptables", debianPlugins+"/host-local")
 	nerdctl := testx.Nerdctl(t)
 	if err := cniPlugins(); err != nil {
@@ -71,7 +71,7 @@ func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *ne
 	if err := placePlugins(dir, pluginFolders); err != nil {
 		t.Fatal(err)
 	}
-	n := startNode(t, nodeOptions{mode: mode, version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}, noAgent: true})
+	n := startNode(t, nodeOptions{mode: mode, version: testx.VersionForNerdctl(), through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}, noAgent: true})
 	// Without state-dir, the first container can start before the hold has found its bundle.
 	n.flags = []string{"--config", n.holdConfig(true)}
 	n.startAgent("--init")

@@ -76,7 +76,7 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 	}
 	if n.Nerdctl {
 		m.nerdctl = &nerdctlBed{nerdctl: testx.Nerdctl(c.t)}
-		o.version, o.through = testx.V2, holdOwnFolders(c.t)
+		o.version, o.through = testx.VersionForNerdctl(), holdOwnFolders(c.t)
 	}
 	if n.Docker {
 		m.docker = newDockerd(c.t)

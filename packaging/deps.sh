@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs what a fresh Debian or Ubuntu lacks for building, demo and tests, and
 # says so. What is there already is left alone; a second run does nothing.
-#   deps.sh          what any test needs
+#   deps.sh          what any test needs, with a build of containerd 2
 #   deps.sh test     what `make test` needs: Debian's packages and Traefik
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, unpacks Docker 28, ufw and firewalld, and loads kernel modules
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7, Docker 28, ufw and firewalld, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -110,8 +110,8 @@ fi
 
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
-# Tests and benchmarks run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
-./internal/testx/build-containerd.sh .cache/containerd-2.4.2
+# The nightly tests and the benchmarks also run on a containerd 2.x, which Debian 12 lacks.
+[ "$what" = ci ] || ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-docker-new.sh .cache/newdocker
 if [ "$what" = bench ]; then
@@ -123,6 +123,9 @@ if [ "$what" = bench ]; then
 fi
 
 ./packaging/modules.sh
+
+# In CI, nerdctl runs on this containerd, because Debian 12's lacks most restart policies.
+./internal/testx/unpack-debian.sh .cache/containerd-1.7 trixie containerd
 
 # Installed, these would filter this machine's packets.
 ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables

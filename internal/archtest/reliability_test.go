@@ -18,18 +18,26 @@ var (
 )
 
 // TestReliabilityIsHonest: every promise of docs/reliability.md has its row in
-// testdata/README.md, which names tests and mutations that exist, and CI runs one of the tests.
+// testdata/README.md, which names tests and mutations that exist, and says truly whether CI runs one of the tests.
 func TestReliabilityIsHonest(t *testing.T) {
 	tests := testTiers(t)
 	promises := rowsBelow(t, "docs/reliability.md", "| no. |", 3)
 	proofs := rowsBelow(t, "testdata/README.md", "| promise |", 3)
+	nightlyOnly := nightlyPromises(t)
 	for number, cells := range proofs {
 		if promises[number] == nil {
 			t.Errorf("testdata/README.md proves %s, which docs/reliability.md does not promise", number)
 		}
 		named := quotedIn(cells[1], isTest)
-		if !slices.ContainsFunc(named, func(name string) bool { return tests[name] == tiers.Default || tests[name] == tiers.Faults }) {
+		inCI := slices.ContainsFunc(named, func(name string) bool { return tests[name].RunsInCI() })
+		atNight := slices.ContainsFunc(named, func(name string) bool { return tests[name] == tiers.Release })
+		switch listed := slices.Contains(nightlyOnly, number); {
+		case !inCI && !atNight:
+			t.Errorf("no workflow runs a test of %s: it has %v", number, named)
+		case !inCI && !listed:
 			t.Errorf("CI runs no test of %s: it has %v", number, named)
+		case inCI && listed:
+			t.Errorf("testdata/README.md lists %s as an exception, but CI runs one of its tests", number)
 		}
 		for _, name := range named {
 			if tests[name] == "" {
@@ -54,6 +62,14 @@ func TestReliabilityIsHonest(t *testing.T) {
 	if len(promises) < 10 {
 		t.Errorf("%d promises: the table is not read", len(promises))
 	}
+}
+
+// nightlyPromises returns the promises of which testdata/README.md says that only the nightly run tests them.
+func nightlyPromises(t *testing.T) []string {
+	t.Helper()
+	text := strings.Join(readDocument(t, "testdata/README.md").lines, " ")
+	exceptions := regexp.MustCompile(`CI runs at least one test of each row, except [^.]*`).FindString(text)
+	return regexp.MustCompile(`\b[A-Z]\d+\b`).FindAllString(exceptions, -1)
 }
 
 // TestMutationsAreNamed: each patch belongs to a promise. Other bugs get a test, not a patch.

@@ -53,10 +53,8 @@ func Open(log Logger, dir string) (*Containerd, error) {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	c := &Containerd{Dir: dir, Version: n.Version, NetNS: n.NetNS, log: log}
-	if c.Version == V2 {
-		if c.bin, err = findV2(); err != nil {
-			log.Logf("%v", err) // still good for Close
-		}
+	if c.bin, err = findBinaries(c.Version); err != nil {
+		log.Logf("%v", err) // still good for Close
 	}
 	c.locate()
 	c.proc, err = loadProcess(c.path("containerd.pid"))

@@ -15,22 +15,22 @@ const (
 	dirNerdctl = ".cache/nerdctl-2.4.2"
 )
 
-// envPackagedOnly, set by `make test` outside CI, limits tests to the distribution's programs.
+// envPackagedOnly, set by `make test`, limits tests to the programs that it installs.
 const envPackagedOnly = "STELLAR_TEST_PACKAGED_ONLY"
 
-// needSourceBuild fails a test of `make test` that needs a program built from source. It would
-// pass where that program happens to be built, and skip on a new machine.
-func needSourceBuild(t TB, program string) {
+// needCIProgram fails a test of `make test` that needs a program of `make ci-deps`. It would
+// pass where that program happens to be present, and skip on a new machine.
+func needCIProgram(t TB, program string) {
 	t.Helper()
 	if os.Getenv(envPackagedOnly) != "" {
-		t.Fatalf("`make test` does not build %s: leave this test to CI (CONTRIBUTING.md)", program)
+		t.Fatalf("`make test` does not install %s: leave this test to CI (CONTRIBUTING.md)", program)
 	}
 }
 
 // Nerdctl returns the path of nerdctl, as `make deps` builds it, or skips the test.
 func Nerdctl(t TB) string {
 	t.Helper()
-	needSourceBuild(t, "nerdctl")
+	needCIProgram(t, "nerdctl")
 	path := cached(t, envNerdctl, filepath.Join(dirNerdctl, "nerdctl"))
 	need.Programs(t, path)
 	return path
@@ -40,7 +40,7 @@ func Nerdctl(t TB) string {
 // and firewall, and of cnitool, as `make deps` builds them, or skips the test.
 func CNITools(t TB) string {
 	t.Helper()
-	needSourceBuild(t, "the CNI plugins")
+	needCIProgram(t, "the CNI plugins")
 	dir := cached(t, envCNI, dirCNI)
 	for _, name := range []string{"bridge", "ptp", "host-local", "portmap", "firewall", "cnitool"} {
 		need.Programs(t, filepath.Join(dir, name))

@@ -51,7 +51,7 @@ func (c *Containerd) Create(r Run) error {
 	i := slices.Index(args, "run")
 	args = slices.Replace(args, i, i+1, "containers", "create")
 	drop := []string{"--cgroup"} // belongs to ctr run alone
-	if c.Version == V1 {
+	if c.Version != V2 {
 		drop = append(drop, "--runc-root")
 	}
 	for _, flag := range drop {

@@ -24,6 +24,8 @@ const (
 	// EnvRace, when it is not empty, has the agents of whole nodes built with the race
 	// detector. They need several times the processors' time.
 	EnvRace = "STELLAR_TEST_RACE"
+	// EnvNoContainerd2, if set, keeps tests from using containerd 2. The targets that CI runs set it.
+	EnvNoContainerd2 = "STELLAR_TEST_NO_CONTAINERD_2"
 )
 
 // Bed says on what a row was measured.
@@ -83,7 +85,7 @@ func Replay(test, pkg string, seed uint64, long bool) string {
 	if long {
 		extra = " " + EnvLong + "=1"
 	}
-	for _, name := range []string{EnvMode, EnvRace} {
+	for _, name := range []string{EnvMode, EnvRace, EnvNoContainerd2} {
 		if is := os.Getenv(name); is != "" {
 			extra += " " + name + "=" + is
 		}

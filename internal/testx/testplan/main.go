@@ -1,12 +1,10 @@
 // Command testplan selects the tests of `make test`. It appends its selection to COMMAND, which takes the arguments of
 // `go test`, and runs COMMAND unless the selection is empty. It must be started in the module's root.
 //
-//	testplan race PACKAGE... -- COMMAND     the tests in which the race detector can find something
-//	testplan no-race PACKAGE... -- COMMAND  all other tests
 //	testplan changed PACKAGE... -- COMMAND  the packages whose inputs differ from their last pass
 //	testplan all PACKAGE... -- COMMAND      all packages; like changed, it records their passes
 //
-// concurrency.go decides where the race detector is needed, and inputs.go lists the files that can change a result.
+// inputs.go lists the files that can change a result.
 package main
 
 import (
@@ -17,7 +15,7 @@ import (
 	"slices"
 )
 
-var errUsage = errors.New("usage: testplan race|no-race|changed|all PACKAGE... -- COMMAND")
+var errUsage = errors.New("usage: testplan changed|all PACKAGE... -- COMMAND")
 
 func main() {
 	if err := run(".", os.Args[1:], os.Stdout); err != nil {
@@ -49,12 +47,6 @@ func run(root string, args []string, out io.Writer) error {
 		return runChanged(m, packages, command, out)
 	case "changed":
 		return runChanged(m, packages, command, out)
-	case "race", "no-race":
-		selection := selectByRace(m, packages, verb == "race")
-		if len(selection) == 0 {
-			return nil
-		}
-		return m.command(out, slices.Concat(command, selection)...).Run()
 	}
 	return errUsage
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"stellar.io/stellar/internal/testx/need"
 )
 
@@ -31,49 +29,6 @@ func writeFile(t *testing.T, root, path, content string) {
 	}
 	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// TestRaceSelection checks both selections, which must have every test between them.
-func TestRaceSelection(t *testing.T) {
-	t.Parallel()
-	root := writeModule(t, map[string]string{
-		"pool/pool.go": `package pool
-			type Pool struct{}
-			func New() any { return &Pool{} }
-			func (*Pool) Start(f func()) { go f() }
-			func Size() int { return 2 }`,
-		"pool/pool_test.go": `package pool; func TestSize() { Size() }; func TestTaken() {}`,
-		"user/user.go":      `package user; import workers "m/pool"; func Run() { workers.New() }`,
-		"user/user_test.go": `package user; func TestRun() {}`,
-		"pure/pure.go":      `package pure; import ("m/pool"; "sync"); var size = sync.OnceValue(pool.Size)`,
-		"pure/pure_test.go": `package pure; func TestPure() { t.Parallel() }`,
-		"mixed/mixed_test.go": `package mixed_test
-			import ("m/pool"; "net/http/httptest"; "sync")
-			func start() { pool.New() }
-			func TestDrivesPool() { start() }
-			func TestServer() { httptest.NewServer(nil) }
-			func TestGroup() { var wg sync.WaitGroup }
-			func TestRecorder() { httptest.NewRecorder() }
-			func FuzzParse() {}
-			func TestTaken() {}`,
-		"setup/setup_test.go":  `package setup; func TestMain() { go serve() }; func TestClient() {}`,
-		"untested/untested.go": `package untested; func Run() { go Run() }`,
-	})
-	for verb, want := range map[string]string{
-		"race":    "-skip=^(FuzzParse|TestRecorder)$ m/mixed m/pool m/setup m/user\n",
-		"no-race": "-skip=^(TestDrivesPool|TestGroup|TestServer)$ m/mixed m/pure\n",
-	} {
-		var out strings.Builder
-		if err := run(root, []string{verb, "./...", "--", "echo"}, &out); err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(want, out.String()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", verb, diff)
-		}
-	}
-	if err := run(root, []string{"race", "./...", "--", "false"}, &strings.Builder{}); err == nil {
-		t.Error("a failed command is no error")
 	}
 }
 

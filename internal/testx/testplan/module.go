@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -107,23 +106,4 @@ func (m *module) goList(args ...string) ([]byte, error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 	return out.Bytes(), nil
-}
-
-// testName matches the functions that `go test` runs by default.
-var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
-
-// testNames returns the names of p's tests, fuzz targets and examples.
-func (p *pkg) testNames() (names []string) {
-	for _, file := range p.tests {
-		for _, decl := range file.Decls {
-			f, ok := decl.(*ast.FuncDecl)
-			if !ok || f.Recv != nil {
-				continue
-			}
-			if name := f.Name.Name; testName.MatchString(name) && name != "TestMain" {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
 }

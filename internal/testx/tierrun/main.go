@@ -1,9 +1,10 @@
 // Command tierrun runs the tests that a build tag adds, each once and in a process of its
 // own, and prints what they measured as one table. A skipped test fails the run.
 //
-//	tierrun -tier faults    one fault test per promise: `make test-faults`
-//	tierrun -tier release   all other tagged tests: `make test-long`
-//	tierrun -shard 1/16     a part of the long run of all TestFault…: `make test-faults-long SHARD=1/16`
+//	tierrun -tier faults               the tagged tests of CI: `make test-faults`
+//	tierrun -tier release              all other tagged tests: `make test-long`
+//	tierrun -tier release -shard 1/6   a part of them: `make test-long SHARD=1/6`
+//	tierrun -shard 1/16                a part of the long run of all TestFault…: `make test-faults-long SHARD=1/16`
 //
 // The long run is made of units, each a test with a seed or in its long form. A
 // finished unit is noted under .cache/faults for the commit it ran on and not run
@@ -27,21 +28,22 @@ import (
 
 func main() {
 	tier := flag.String("tier", "", "run the tests that the build `TAG` adds: faults or release")
-	shard := flag.String("shard", "", "`I/N`: run the I-th of N parts of the long figures")
+	shard := flag.String("shard", "", "`I/N`: run the I-th of N parts of the tier, or without -tier of the long figures")
+	race := flag.Bool("race", false, "use the race detector for the packages that gain from it")
 	list := flag.Bool("list", false, "list the units and run nothing")
 	atOnce := flag.Int("at-once", 2*runtime.NumCPU(), "run `N` tests at a time: they mostly wait")
 	flag.Parse()
-	if *atOnce < 1 || (*tier == "") == (*shard == "") {
-		fmt.Fprintln(os.Stderr, "tierrun: give either -tier or -shard; -at-once must be 1 or more")
+	if *atOnce < 1 || *tier == "" && *shard == "" {
+		fmt.Fprintln(os.Stderr, "tierrun: give -tier, -shard or both; -at-once must be 1 or more")
 		os.Exit(2)
 	}
-	if err := run(tiers.Tier(*tier), *shard, *atOnce, *list); err != nil {
+	if err := run(tiers.Tier(*tier), *shard, options{atOnce: *atOnce, race: *race}, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "tierrun:", err)
 		os.Exit(1)
 	}
 }
 
-func run(tier tiers.Tier, shard string, atOnce int, list bool) error {
+func run(tier tiers.Tier, shard string, opts options, list bool) error {
 	tests, err := find(".", tier)
 	if err != nil {
 		return err
@@ -51,11 +53,14 @@ func run(tier tiers.Tier, shard string, atOnce int, list bool) error {
 	}
 	units := short(tests)
 	l := &ledger{}
-	if shard != "" {
-		if units, err = part(long(tests), shard); err != nil {
+	if isLongRun := tier == ""; isLongRun {
+		units = long(tests)
+		if l, err = openLedger(filepath.Join(".cache", "faults", os.Getenv(faults.EnvMode))); err != nil {
 			return err
 		}
-		if l, err = openLedger(filepath.Join(".cache", "faults", os.Getenv(faults.EnvMode))); err != nil {
+	}
+	if shard != "" {
+		if units, err = part(units, shard); err != nil {
 			return err
 		}
 	}
@@ -65,7 +70,7 @@ func run(tier tiers.Tier, shard string, atOnce int, list bool) error {
 		}
 		return nil
 	}
-	return runAll(units, l, atOnce, os.Stdout)
+	return runAll(units, l, opts, os.Stdout)
 }
 
 // test is one of the suite.
@@ -78,7 +83,9 @@ type test struct {
 func find(root string, tier tiers.Tier) (tests []test, err error) {
 	all, err := tiers.Find(root)
 	for _, t := range all {
-		if t.Tier == tier || tier == "" && t.Tier != tiers.Default && strings.HasPrefix(t.Name, "TestFault") {
+		isTagged := t.Tier == tiers.Faults || t.Tier == tiers.Release
+		inLongRun := isTagged && strings.HasPrefix(t.Name, "TestFault")
+		if t.Tier == tier || tier == "" && inLongRun {
 			tests = append(tests, test{t.Package, t.Name})
 		}
 	}

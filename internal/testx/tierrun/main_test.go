@@ -89,7 +89,6 @@ func TestRun(t *testing.T) {
 // one that failed is not noted.
 func TestRunAll(t *testing.T) {
 	need.Programs(t, "go")
-	withoutRace = append(withoutRace, "./p") // the detector needs a C compiler
 	root := t.TempDir()
 	t.Chdir(root)
 	if err := os.MkdirAll("p", 0o755); err != nil {
@@ -119,7 +118,7 @@ FUNC TestFaultC(t *testing.T) { t.Log("c") }
 	}
 	l := &ledger{t.TempDir()}
 	var out strings.Builder
-	if err := runAll(short(tests), l, 2, &out); err == nil || !strings.Contains(err.Error(), "1 tests failed") {
+	if err := runAll(short(tests), l, options{atOnce: 2}, &out); err == nil || !strings.Contains(err.Error(), "1 tests failed") {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 	text := out.String()[strings.LastIndex(out.String(), "TEST "):]
@@ -128,7 +127,7 @@ FUNC TestFaultC(t *testing.T) { t.Log("c") }
 		t.Errorf("table:\n%s", text)
 	}
 	out.Reset()
-	_ = runAll(short(tests), l, 2, &out)
+	_ = runAll(short(tests), l, options{atOnce: 2}, &out)
 	if !strings.Contains(out.String(), "1 tests, 1 failed, 0 left, 2 finished before") {
 		t.Errorf("again:\n%s", out.String())
 	}

@@ -48,22 +48,28 @@ func (o outcome) result() string {
 // said finds what a test logged in a line of its output.
 var said = regexp.MustCompile(`^ +[a-z0-9_]+_test\.go:\d+: (.*)`)
 
-// runAll runs units, atOnce of them at a time: most of their time they wait. Each has
+// options say how units run.
+type options struct {
+	atOnce int
+	race   bool // The race detector is used for each package that is not in withoutRace.
+}
+
+// runAll runs units, opts.atOnce of them at a time: most of their time they wait. Each has
 // processes, namespaces and directories of its own. It prints the table.
-func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
+func runAll(units []unit, l *ledger, opts options, out io.Writer) error {
 	dir, err := os.MkdirTemp("", "tierrun-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	s := suite{units: units, ledger: l, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
+	s := suite{units: units, ledger: l, race: opts.race, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
 	if slices.ContainsFunc(units, func(u unit) bool { return u.pkg == "./integration" }) {
 		if err := sharePrograms(dir); err != nil {
 			return err
 		}
 	}
 	var workers sync.WaitGroup
-	for range atOnce {
+	for range opts.atOnce {
 		workers.Go(s.work)
 	}
 	workers.Wait()
@@ -102,6 +108,7 @@ func sharePrograms(dir string) error {
 type suite struct {
 	units  []unit
 	ledger *ledger
+	race   bool
 	dir    string // of the test binaries
 	began  time.Time
 
@@ -139,7 +146,7 @@ func (s *suite) take() (place int, bin string, ok bool) {
 			continue
 		}
 		if s.built[u.pkg] == "" {
-			if s.built[u.pkg], s.err = build(s.dir, u.pkg); s.err != nil {
+			if s.built[u.pkg], s.err = build(s.dir, u.pkg, s.race); s.err != nil {
 				break
 			}
 		}
@@ -183,11 +190,11 @@ func (s *suite) finish(o outcome, log string) {
 var withoutRace = []string{"./integration", "./packaging", "./internal/observe/web", "./agent"}
 
 // build compiles the tests of a package, of all tiers.
-func build(dir, pkg string) (string, error) {
+func build(dir, pkg string, race bool) (string, error) {
 	bin := filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(pkg, "./"), "/", "-")+".test")
 	cmd := exec.Command("go", "test", "-tags", tiers.BuildTags+",release", "-vet=off", "-c", "-o", bin, pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if !slices.Contains(withoutRace, pkg) {
+	if race && !slices.Contains(withoutRace, pkg) {
 		cmd.Args = slices.Insert(cmd.Args, 2, "-race")
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
 	}

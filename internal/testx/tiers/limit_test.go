@@ -13,7 +13,7 @@ func TestWholeNodeTestsAreLimited(t *testing.T) {
 	}
 	inCI := 0
 	for _, test := range tests {
-		if test.Tier != Release {
+		if test.Tier.RunsInCI() {
 			inCI++
 		}
 	}

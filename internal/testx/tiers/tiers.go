@@ -19,15 +19,22 @@ const BuildTags = "hashicorpmetrics,grpcnotrace"
 // Tier says which command runs a test.
 type Tier string
 
-// The tiers. Faults and Release are also the names of their build tags.
+// The tiers. Faults, Release and Kernels are also the names of their build tags.
 const (
 	// Default tests have no tag and run in `go test ./...`, and in `make test` or `make test-rest`.
 	Default Tier = "default"
 	// Faults tests have `//go:build faults || release` and run in `make test-faults`.
 	Faults Tier = "faults"
-	// Release tests have `//go:build release` and run in `make test-release`.
+	// Release tests have `//go:build release` and run in `make test-long`, a part of `make test-nightly`.
 	Release Tier = "release"
+	// Kernels tests need the tag kernels, and run in the virtual machines of `make test-kernels`.
+	Kernels Tier = "kernels"
+	// Unassigned tests have build tags that no tier sets, so nothing runs them.
+	Unassigned Tier = "unassigned"
 )
+
+// RunsInCI reports whether CI runs the tier for each change.
+func (t Tier) RunsInCI() bool { return t == Default || t == Faults }
 
 // Test is a top-level test function.
 type Test struct {
@@ -51,7 +58,7 @@ func Find(root string) ([]Test, error) {
 			return nil
 		}
 		tier, err := tierOf(path)
-		if err != nil || tier == "" {
+		if err != nil {
 			return err
 		}
 		text, err := os.ReadFile(path)
@@ -67,11 +74,13 @@ func Find(root string) ([]Test, error) {
 	return tests, err
 }
 
-// tierOf returns the first tier that builds the file, or "" if none does on this platform.
+// tierOf returns the first tier that builds the file on this platform.
 func tierOf(path string) (Tier, error) {
-	for _, tier := range []Tier{Default, Faults, Release} {
-		ctx := build.Default
-		ctx.BuildTags = append(strings.Split(BuildTags, ","), string(tier))
+	ctx := build.Default
+	ctx.BuildTags = strings.Split(BuildTags, ",")
+	for _, tier := range []Tier{Default, Faults, Release, Kernels} {
+		// Each tier also builds the files of the tiers before it.
+		ctx.BuildTags = append(ctx.BuildTags, string(tier))
 		match, err := ctx.MatchFile(filepath.Split(path))
 		if err != nil {
 			return "", fmt.Errorf("read build tags of %s: %w", path, err)
@@ -80,5 +89,5 @@ func tierOf(path string) (Tier, error) {
 			return tier, nil
 		}
 	}
-	return "", nil
+	return Unassigned, nil
 }

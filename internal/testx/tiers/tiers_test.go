@@ -18,6 +18,7 @@ func TestFind(t *testing.T) {
 		"p/b_test.go":          file("//go:build faults || release", "TestPromise"),
 		"p/q/c_test.go":        file("//go:build release", "TestLong"),
 		"p/d_test.go":          file("//go:build ignore", "TestIgnored"),
+		"p/q/d_test.go":        file("//go:build release && kernels", "TestInMachine"),
 		"p/e.go":               file("", "TestNotInTestFile"),
 		"p/testdata/f_test.go": file("", "TestData"),
 		".cache/g_test.go":     file("", "TestCopy"),
@@ -29,7 +30,10 @@ func TestFind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []Test{{"./p", "TestFaultUntagged", Default}, {"./p", "TestPromise", Faults}, {"./p/q", "TestLong", Release}}
+	want := []Test{
+		{"./p", "TestFaultUntagged", Default}, {"./p", "TestPromise", Faults}, {"./p", "TestIgnored", Unassigned},
+		{"./p/q", "TestLong", Release}, {"./p/q", "TestInMachine", Kernels},
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
