@@ -108,7 +108,7 @@ func (g NetworkGrant) Grant() (ipam.Grant, error) {
 	port, err := strconv.ParseUint(number, 10, 16)
 	protocol, known := protocols[name]
 	if !known || err != nil || port == 0 {
-		return out, Errorf(CodeInvalid, "invalid port %q: use a form like tcp/5432 or udp/53", g.Port)
+		return out, Errorf(CodeInvalid, "invalid port: use a form like tcp/5432 or udp/53, not %.48q", g.Port)
 	}
 	out.Protocol, out.Port = protocol, uint16(port)
 	return out, nil

@@ -85,7 +85,7 @@ func parseSource(word string) (netip.Prefix, error) {
 	}
 	switch {
 	case err != nil:
-		return p, fmt.Errorf("%w: source %.50q: use none, private, any or IPv4 prefixes such as 192.0.2.0/24", ErrInvalid, word)
+		return p, fmt.Errorf("%w: use none, private, any or IPv4 prefixes such as 192.0.2.0/24 as a source, not %.48q", ErrInvalid, word)
 	case !p.Addr().Is4():
 		return p, fmt.Errorf("%w: source %s is IPv6: outside hosts reach containers over IPv4 only, so give an IPv4 prefix", ErrInvalid, p)
 	case p != p.Masked():

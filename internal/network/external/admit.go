@@ -91,7 +91,7 @@ func (v View) admitNetwork(name string) error {
 		for _, n := range v.Networks {
 			names = append(names, n.Name)
 		}
-		return api.Errorf(api.CodeNotFound, "network %.80q does not exist", name).WithHint(input.Suggest(name, names, "`stellar network ls` lists the networks"))
+		return api.Errorf(api.CodeNotFound, "no network %s", input.Quote(name)).WithHint(input.Suggest(name, names, "`stellar network ls` lists the networks"))
 	}
 	if n.Internal {
 		return api.Errorf(api.CodeConflict, "network %s is internal, so it reaches nothing outside the cluster", name).

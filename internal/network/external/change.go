@@ -89,7 +89,7 @@ func (k *Keeper) Find(name string) (Service, error) {
 	for _, s := range k.Services() {
 		names = append(names, s.Name)
 	}
-	return Service{}, api.Errorf(api.CodeNotFound, "this node has no external service %.80q", name).
+	return Service{}, api.Errorf(api.CodeNotFound, "this node has no external service %s", input.Quote(name)).
 		WithHint(input.Suggest(name, names, "`stellar service ls` shows each external service with its node; remove it there"))
 }
 

@@ -156,7 +156,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 			"nas 10.17.0.2 default 81":     "Docker's bridge docker0",
 			"nas 192.168.1.51 backend 81":  "is internal",
 			"nas host backend 81":          "is internal",
-			"nas 192.168.1.51 absent 81":   "does not exist",
+			"nas 192.168.1.51 absent 81":   `no network "absent"`,
 			"new 192.168.1.51 other 81":    "no address is free",
 		} {
 			if err := b.keeper.Add(b.t.Context(), mustParse(b.t, text)); !strings.Contains(fmt.Sprint(err), want) {

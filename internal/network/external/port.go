@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // maxRanges limits the port ranges of one service. Each range costs a rule and a probe.
@@ -70,7 +71,7 @@ func ParsePorts(list []string) (Ports, error) {
 
 func parsePortRange(text string) (PortRange, error) {
 	invalid := func(reason string) (PortRange, error) {
-		return PortRange{}, api.Errorf(api.CodeInvalid, "invalid port %.40q: %s", text, reason).WithHint(hintPorts)
+		return PortRange{}, api.Errorf(api.CodeInvalid, "invalid port: %s: %s", reason, input.Quote(text)).WithHint(hintPorts)
 	}
 	span, protocol, hasProtocol := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "/")
 	r := PortRange{Protocol: unix.IPPROTO_TCP}

@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/ipam"
 )
@@ -84,11 +85,11 @@ func parseName(text string) (string, error) {
 		return "", api.Errorf(api.CodeInvalid, "the name %s is an address", name).WithHint("type the name first: `stellar service add NAME ADDRESS`")
 	}
 	if strings.Contains(name, ".") || !ident.Hostname(name) {
-		return "", api.Errorf(api.CodeInvalid, "invalid service name %.80q: use up to 63 letters, digits and inner hyphens", text)
+		return "", api.Errorf(api.CodeInvalid, "invalid service name: use up to 63 letters, digits and inner hyphens, not %s", input.Quote(text))
 	}
 	// Resolvers answer "localhost" themselves, and read a number as an address.
 	if name == "localhost" || strings.Trim(name, "0123456789") == "" {
-		return "", api.Errorf(api.CodeInvalid, "invalid service name %q: programs do not look it up in DNS", text)
+		return "", api.Errorf(api.CodeInvalid, "invalid service name: programs do not look it up in DNS: %s", input.Quote(text))
 	}
 	return name, nil
 }
@@ -99,11 +100,11 @@ func parseTarget(text string) (netip.Addr, error) {
 		return netip.Addr{}, nil
 	}
 	if withPort, err := netip.ParseAddrPort(text); err == nil && withPort.Addr().Is4() {
-		return netip.Addr{}, api.Errorf(api.CodeInvalid, "the address %s has a port", text).WithHint("type the address alone, and the port after --port")
+		return netip.Addr{}, api.Errorf(api.CodeInvalid, "the address %s has a port", withPort).WithHint("type the address alone, and the port after --port")
 	}
 	device, err := netip.ParseAddr(text)
 	if err != nil || !device.Is4() {
-		return netip.Addr{}, api.Errorf(api.CodeInvalid, "invalid address %.80q: type one IPv4 address, or host for a program of this machine", text)
+		return netip.Addr{}, api.Errorf(api.CodeInvalid, "invalid address: type one IPv4 address, or host for a program of this machine, not %s", input.Quote(text))
 	}
 	switch {
 	case device.IsLoopback():

@@ -38,6 +38,21 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestRefusalBeginsWithReasonAndLimit(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", 200)
+	for text, want := range map[string]string{
+		long + " host n 80":   "invalid service name: use up to 63 letters",
+		"x " + long + " n 80": "invalid address: type one IPv4 address",
+		"x host n " + long:    "invalid port: a port is a number from 1 to 65535",
+	} {
+		_, err := Parse(spec(text))
+		if err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), long[:50]) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestParseRefusesBadInput(t *testing.T) {
 	t.Parallel()
 	var many []string

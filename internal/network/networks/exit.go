@@ -82,7 +82,7 @@ func (r exitRequest) refuseUnknownNode() error {
 	if _, isMember := r.state.NodeByName(r.Node); isMember {
 		return api.Errorf(api.CodeConflict, "node %s runs no containers, so it cannot be an exit", r.Node).WithHint(hint)
 	}
-	return api.Errorf(api.CodeNotFound, "no node %.64q", r.Node).WithHint(hint)
+	return api.Errorf(api.CodeNotFound, "no node %s", input.Quote(r.Node)).WithHint(hint)
 }
 
 // refuseOlderMembers returns an error if a member does not know exits. Unlike Raft's own check, it also covers a member

@@ -122,6 +122,24 @@ func TestRefusedWildcards(t *testing.T) {
 	}
 }
 
+func TestRefusalBeginsWithReasonAndLimit(t *testing.T) {
+	t.Parallel()
+	c, long := newTestCluster(t), strings.Repeat("a", 200)
+	for _, tt := range []struct{ name, value, want string }{
+		{long, "192.0.2.7", "the DNS name is too long: 200 characters (maximum 173)"},
+		{"*." + long[:64] + ".com", "192.0.2.7", "a label of the DNS name is too long: 64 characters (maximum 63)"},
+		{long[:60] + "!", "192.0.2.7", "invalid DNS name: use labels of"},
+		{long[:60] + ".*.com", "192.0.2.7", "invalid wildcard: write * as the first label"},
+		{"printer", long, "the DNS name is too long: 200 characters (maximum 173)"},
+		{"printer", strings.Repeat("192.0.2.7,", 30), "invalid value: type IP addresses separated by spaces, or one target name"},
+	} {
+		err := c.set(tt.name, tt.value)
+		if err == nil || !strings.HasPrefix(err.Error(), tt.want) || len(err.Error()) > 140 {
+			t.Errorf("got %v, want %q", err, tt.want)
+		}
+	}
+}
+
 func TestRecordWithOlderMember(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)

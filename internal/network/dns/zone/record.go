@@ -108,7 +108,7 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
 			r.Target = v + "."
 		} else {
-			return nil, cmp.Or(checkLength(v), fmt.Errorf("invalid value: type IP addresses or one target name, not %s", input.Quote(v)))
+			return nil, refuseValue(v)
 		}
 		if r.Target == r.Name {
 			return nil, fmt.Errorf("%s cannot point to itself", name)
@@ -116,4 +116,13 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		out = append(out, r)
 	}
 	return out, nil
+}
+
+// refuseValue returns the error for a record's value that is neither an address nor its only target.
+func refuseValue(value string) error {
+	isList := strings.ContainsAny(value, ", ")
+	if err := checkLength(value); err != nil && !isList {
+		return err
+	}
+	return fmt.Errorf("invalid value: type IP addresses separated by spaces, or one target name, not %s", input.Quote(value))
 }
