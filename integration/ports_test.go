@@ -44,7 +44,7 @@ func TestPublishedPort(t *testing.T) {
 	if seen := n.answers(n.outside, at); seen != "192.0.2.254" {
 		t.Errorf("the container sees %s, want the client's own address", seen)
 	}
-	if out := n.cli("endpoint", "ls", "-o", "wide"); !strings.Contains(out, "8080:7000/tcp (anyone)") {
+	if out := n.cli("endpoint", "ls", "-o", "wide"); !strings.Contains(out, "8080:7000/tcp") || strings.Contains(out, "anyone") {
 		t.Errorf("endpoint ls:\n%s", out)
 	}
 	n.publisher("second", "8080:7000")

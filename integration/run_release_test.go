@@ -240,7 +240,7 @@ func TestRunPrintsCtr(t *testing.T) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}
-			if events := n.cli("events"); !strings.Contains(events, "8080:80/tcp (anyone), 61000:80/tcp") {
+			if events := n.cli("events"); !strings.Contains(events, "8080:80/tcp, 61000:80/tcp") {
 				t.Errorf("the ports are not published:\n%s", events)
 			}
 			if out := printed("--rm", "--name", unique("ctr"), "-u", "7", "--entrypoint", "id", testx.BusyboxName); !strings.Contains(out, "uid=7") && (version == testx.V2 || out != "") {

@@ -161,7 +161,7 @@ func TestWebCluster(t *testing.T) {
 	p.shows("tbody tr", "default, private, proxy on server, web-2 on shed", "monitoring, 192.168.1.0/24, grafana on pi",
 		"shop-back, internal, none, shop-db-1 on home, shop-app-1 on home", "default, shop-front, tcp/80", "monitoring, default, all")
 	p.open("ports")
-	p.shows("tbody tr", "443/tcp, server, proxy, anyone", "8080/tcp, home, NAT, shop-app-1, shop-front", "3000/tcp, pi, grafana, private", "8081/tcp, shed, "+second.Address+":80")
+	p.shows("tbody tr", "443/tcp, server, proxy, unrestricted", "8080/tcp, home, NAT, shop-app-1, shop-front", "3000/tcp, pi, grafana, private", "8081/tcp, shed, "+second.Address+":80")
 	p.open("names")
 	p.shows("tbody tr", "web.default.stellar.internal, service, 2 of 2 replicas, web-1 on pi, "+first.Address, "db.shop-back, shop-db-1 on home",
 		"printer, record, 192.168.1.7", "proxy.default, container", "home.node.stellar.internal")

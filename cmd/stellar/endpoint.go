@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 func (a *app) endpointCommand() *cobra.Command {
@@ -84,11 +85,12 @@ func sortByName(items []api.Endpoint) {
 	})
 }
 
-// portsCell lists the published ports, with who can reach each.
+// portsCell lists the published ports, and marks those that are private or only for the host. It does not say that anyone
+// reaches the others, because a NAT or a provider's firewall may be in front of the node.
 func portsCell(ports []api.PublishedPort) string {
 	var list []string
 	for _, p := range ports {
-		list = append(list, p.String())
+		list = append(list, strings.TrimSuffix(p.String(), " ("+publish.Anyone+")"))
 	}
 	return strings.Join(list, ", ")
 }

@@ -102,11 +102,15 @@ func Warnings(mappings []string, ipv6 bool) (warnings []string) {
 	return warnings
 }
 
-// Describe lists the ports for people, with who can reach each.
+// Describe lists the ports for people, and marks those that are private or only for the host.
 func Describe(ports []Port) string {
 	var list []string
 	for _, r := range Ranges(ports) {
-		list = append(list, strings.TrimPrefix(r.String(), Private+":")+" ("+r.Reach()+")")
+		text := strings.TrimPrefix(r.String(), Private+":")
+		if r.Reach() != Anyone {
+			text += " (" + r.Reach() + ")"
+		}
+		list = append(list, text)
 	}
 	return strings.Join(list, ", ")
 }

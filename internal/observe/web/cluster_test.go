@@ -184,6 +184,27 @@ func TestForwardedPorts(t *testing.T) {
 	}
 }
 
+// The page must not say that anyone reaches a port, which a NAT or an allow-list would make false.
+func TestPortClients(t *testing.T) {
+	t.Parallel()
+	port := func(number int, reach string) api.PublishedPort {
+		return api.PublishedPort{Protocol: "tcp", HostPort: number, Reach: reach}
+	}
+	f := cluster(2, 0)
+	f.forwards = []api.PortForward{
+		{Node: "alpha", PublishedPort: port(443, "anyone")},
+		{Node: "alpha", PublishedPort: port(2222, "anyone"), AllowFrom: "203.0.113.7/32"},
+		{Node: "alpha", PublishedPort: port(5432, "private")},
+	}
+	h := handler(t, f)
+	if got := get[portPage](t, h, "/api/ports").column("clients"); strings.Join(got, " ") != "unrestricted allow-list private" {
+		t.Errorf("the page lists %q", got)
+	}
+	if got := get[portPage](t, h, "/api/ports?state=allow-list").column("allowFrom"); strings.Join(got, " ") != "203.0.113.7/32" {
+		t.Errorf("the filter leaves %q", got)
+	}
+}
+
 func TestPortsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/ipam"
 )
 
 // portRow is a published or forwarded port, or a range of them.
@@ -20,8 +22,23 @@ type portRow struct {
 	Namespace string     `json:"namespace"`
 	Network   string     `json:"network"`
 	Address   netip.Addr `json:"address"` // the container's address
+	// Clients says how Stellar restricts the port; see clientsOf.
+	Clients   string         `json:"clients"`
+	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"`
 	// Target is set only for a forwarded port. Container then holds the name of the forward's target.
 	Target *forwardTarget `json:"target,omitempty"`
+}
+
+// clientsOf returns "private", "host", "allow-list" or "unrestricted". An unrestricted port is not open to anyone if its
+// node is behind a NAT or a firewall.
+func clientsOf(p api.PublishedPort, list ipam.AllowFrom) string {
+	switch {
+	case p.Reach != publish.Anyone:
+		return p.Reach
+	case list != "":
+		return "allow-list"
+	}
+	return "unrestricted"
 }
 
 // forwardTarget holds the target node of a forwarded port, and the port's problem, if any.
@@ -57,6 +74,7 @@ func (s *Server) ports(ctx context.Context, query url.Values) (portPage, error) 
 			}
 			rows = append(rows, portRow{
 				PublishedPort: p, Node: e.Node, NAT: nat[e.Node], Container: containerName(e), Namespace: e.Namespace, Network: e.Network, Address: target,
+				Clients: clientsOf(p, ""),
 			})
 		}
 	}
@@ -67,7 +85,7 @@ func (s *Server) ports(ctx context.Context, query url.Values) (portPage, error) 
 	for _, f := range forwarded {
 		rows = append(rows, portRow{
 			PublishedPort: f.PublishedPort, Node: f.Node, NAT: nat[f.Node], Container: f.Target, Network: f.Network, Address: f.Address,
-			Target: &forwardTarget{f.TargetNode, f.Problem},
+			Clients: clientsOf(f.PublishedPort, f.AllowFrom), AllowFrom: f.AllowFrom, Target: &forwardTarget{f.TargetNode, f.Problem},
 		})
 	}
 	p, err := portListing.of(rows, query)
@@ -76,9 +94,9 @@ func (s *Server) ports(ctx context.Context, query url.Values) (portPage, error) 
 
 var portListing = listing[portRow]{
 	text: func(r portRow) []string {
-		return []string{r.String(), strconv.Itoa(r.HostPort) + "/" + r.Protocol, r.Node, r.Container, r.Namespace, r.Network, addrText(r.Address)}
+		return []string{r.String(), r.Clients, string(r.AllowFrom), strconv.Itoa(r.HostPort) + "/" + r.Protocol, r.Node, r.Container, r.Namespace, r.Network, addrText(r.Address)}
 	},
-	state: func(r portRow) string { return r.Reach },
+	state: func(r portRow) string { return r.Clients },
 	node:  func(r portRow) string { return r.Node },
 	first: "port",
 	less: map[string]func(a, b portRow) int{
@@ -86,7 +104,7 @@ var portListing = listing[portRow]{
 			return cmp.Or(cmp.Compare(a.HostPort, b.HostPort), strings.Compare(a.Protocol, b.Protocol), natural(a.Node, b.Node), a.HostAddress.Compare(b.HostAddress))
 		},
 		"node":      func(a, b portRow) int { return natural(a.Node, b.Node) },
-		"reach":     byKey(func(r portRow) string { return r.Reach }),
+		"reach":     byKey(func(r portRow) string { return r.Clients }),
 		"container": func(a, b portRow) int { return natural(a.Container, b.Container) },
 		"target":    func(a, b portRow) int { return a.Address.Compare(b.Address) },
 		"network":   byKey(func(r portRow) string { return r.Network }),

@@ -7,9 +7,9 @@ const join = (address, ports) => (address ? `${address.includes(':') ? `[${addre
 export const hostPort = (p) => join(p.hostAddress, range(p.hostPort, p.count));
 
 // mapping is a published port as the command line prints it.
-export const mapping = (p) => `${hostPort(p)}:${range(p.containerPort, p.count)}/${p.protocol} (${p.reach})`;
+export const mapping = (p) => `${hostPort(p)}:${range(p.containerPort, p.count)}/${p.protocol}${p.reach === 'anyone' ? '' : ` (${p.reach})`}`;
 
-const REACH = 'Reach: anyone who reaches the node, clients with private addresses, or programs on the host. Behind a NAT, the router must forward the port too.';
+const REACH = 'Reach: unrestricted by Stellar, an allow-list, clients with private addresses, or programs on the host. Behind a NAT, the internet reaches a port only if the router forwards it too.';
 
 // container names the machine of a forwarded port's container, and says why the port does not answer.
 function container({ container: name, target }) {
@@ -40,7 +40,7 @@ export function portsView(_, params) {
       { name: 'container', title: 'Container', cell: container },
       { name: 'target', title: 'Forwards to', cell: (p) => h('span', { class: 'address' }, join(p.address, range(p.containerPort, p.count))) },
       { name: 'network', title: 'Network', cell: (p) => p.network },
-      { name: 'reach', title: 'Reach', cell: (p) => p.reach },
+      { name: 'reach', title: 'Reach', cell: (p) => [text(p.clients), p.allowFrom ? h('span', { class: 'sub' }, text(p.allowFrom.replaceAll(',', ', '))) : null] },
     ],
   });
   return { title: 'Ports', el: card('ports', 'Published and forwarded ports', filter.el, gaps, table.el, hint), refresh: () => table.refresh(), leave: () => table.leave() };
