@@ -26,4 +26,6 @@ type Setting struct {
 	// Override is true for a DNS record that overrides the public record of its name. The agent decides that from the
 	// name, so a change ignores the field.
 	Override bool `json:"override,omitempty"`
+	// Warning is set for a DNS record whose target is the name of several unrelated containers. A change ignores the field.
+	Warning *CheckFinding `json:"warning,omitempty"`
 }

@@ -26,6 +26,7 @@ func TestConnectedNamesKeepTheirMeaning(t *testing.T) {
 		s.keepsNames()
 		s.explainsNames()
 		s.forwardsToUniqueName()
+		s.pointsRecordToUniqueName()
 
 		s.t.Log("without the agent")
 		if err := s.home.stopAgent(syscall.SIGTERM); err != nil {
@@ -136,4 +137,25 @@ func (s sameNamePair) forwardsToUniqueName() {
 		page, err := s.server.host.Output("busybox", "timeout", "5", "wget", "-qO-", "http://192.0.2.1:8080/")
 		return errors.Join(err, sameNames([]string{strings.TrimSpace(page)}, "panel@home"))
 	})
+}
+
+// pointsRecordToUniqueName follows the fixes of `dns set` and `check` for a wildcard whose target runs on both machines.
+// The panel at home has an alias by now.
+func (s sameNamePair) pointsRecordToUniqueName() {
+	const set = "stellar dns set '*.home.example.com' panel.apps"
+	const warning = "the record *.home.example.com can lead to any of the unrelated containers that are called panel in network apps"
+	fix := "stellar dns set '*.home.example.com' panel-" + s.home.name + ".apps"
+	s.server.says("/", set, 0, warning, "for panel on node "+s.home.name+", type `"+fix+"`")
+	s.reaches(s.server, "photos.home.example.com", "panel@server")
+	out := s.home.says("/", "stellar check --all-nodes", 0, warning, "`"+fix+"` on node "+s.server.name)
+	if count := strings.Count(out, warning); count != 1 {
+		s.t.Errorf("check has the warning %d times:\n%s", count, out)
+	}
+	if out := s.server.says("/", fix, 0); strings.Contains(out, "unrelated") {
+		s.t.Errorf("the unique name gets a warning too:\n%s", out)
+	}
+	for _, m := range []*dockerBed{s.server, s.home} {
+		s.reaches(m, "photos.home.example.com", "panel@home")
+	}
+	s.home.findsExactly("--all-nodes")
 }

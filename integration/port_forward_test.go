@@ -90,7 +90,8 @@ func TestForwardedPort(t *testing.T) {
 		t.Error("the allow-list has cut the session of a listed client")
 	}
 
-	server.cli("port", "rm", "2222")
+	server.forward("2222/udp", "git:22", "--network", "code-back")
+	server.warnsOfOtherProtocol(client)
 	server.cli("port", "rm", "27016/udp")
 	client.getsNothing("udp", "192.0.2.1:27015")
 	if session.echoes(time.Second) {
@@ -345,4 +346,22 @@ func (m *machine) received(id string) (text string) {
 		return err
 	})
 	return text
+}
+
+// warnsOfOtherProtocol restricts and removes 2222/tcp while 2222/udp is open, and then follows the warning's fix.
+func (n *node) warnsOfOtherProtocol(client visitor) {
+	n.t.Helper()
+	add := []string{"port", "add", "2222", "git:22", "--network", "code-back", "--allow-from", client.address}
+	if out := n.cli(add...); strings.Contains(out, "anyone") {
+		n.t.Errorf("a port with an allow-list is for anyone:\n%s", out)
+	}
+	if out := n.cli(append(add, "-o", "json")...); !strings.Contains(out, "port 2222/udp leads to git too") {
+		n.t.Errorf("port add does not warn of the UDP port:\n%s", out)
+	}
+	var removed api.PortForward
+	out := n.cli("port", "rm", "2222", "-o", "json")
+	if err := json.Unmarshal([]byte(out), &removed); err != nil || removed.Warning == nil {
+		n.t.Fatalf("port rm does not warn of the UDP port: %v\n%s", err, out)
+	}
+	n.cli(strings.Fields(strings.Split(removed.Warning.Mend, "`")[1])[1:]...)
 }

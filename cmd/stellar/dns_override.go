@@ -17,7 +17,6 @@ type recordNotice struct {
 	settings []api.Setting
 	networks []api.Network
 	grants   []api.NetworkGrant
-	entries  []zone.Entry // of this node's DNS server
 }
 
 func (n recordNotice) hasNetwork(name string) bool {
@@ -47,22 +46,6 @@ func (n recordNotice) print(stderr io.Writer) {
 		fmt.Fprintf(stderr, "The cluster has no network %s, so the target %s is looked up as a public name.\n", network, target)
 	case n.hasNetwork(network):
 		explainTargetNetwork(network, n.grants, stderr)
-		n.warnOfNamesakes(stderr)
-	}
-}
-
-// warnOfNamesakes warns if containers on several machines have the target's name. Two Docker hosts often each have a
-// proxy of the same name, and a WireGuard client gets the addresses of both.
-func (n recordNotice) warnOfNamesakes(stderr io.Writer) {
-	var nodes []string
-	for _, e := range n.entries {
-		if e.Name == n.record.Value() && e.Container != "" && !slices.Contains(nodes, e.Node) {
-			nodes = append(nodes, e.Node)
-		}
-	}
-	if len(nodes) > 1 {
-		fmt.Fprintf(stderr, "warning: containers on several machines have the target's name (%s), and a client may reach any of them. "+
-			"Unless they are replicas, give one the label stellar.io/aliases=ALIAS, and use ALIAS as the target.\n", strings.Join(nodes, ", "))
 	}
 }
 

@@ -20,7 +20,6 @@ func TestRecordNotice(t *testing.T) {
 		{"a.example.com", "a.example.com", true, "keeps its public address, even below a wildcard."},
 		{"a.example.com", "traefik.proxy.stellar.internal", true, "reach its target: proxy, default."},
 		{"a.example.com", "app.back.stellar.internal", true, "stellar network allow default back --port tcp/443"},
-		{"a.example.com", "caddy.proxy.stellar.internal", true, "several machines have the target's name (home, server)"},
 		{"a.example.com", "traefik", true, "with the target traefik.NETWORK"},
 		{"a.example.com", "traefik.prxy", true, "has no network prxy"},
 		{"a.example.com", "192.0.2.7", false, "a node runs an older release"},
@@ -37,10 +36,6 @@ func TestRecordNotice(t *testing.T) {
 			record: records[0], settings: []api.Setting{{Key: api.SettingName + "printer"}},
 			networks: []api.Network{{Name: "default"}, {Name: "proxy"}, {Name: "back"}},
 			grants:   []api.NetworkGrant{{From: "default", To: "proxy", Port: "tcp/80"}, {From: "default", To: "proxy", Port: "tcp/443"}},
-			entries: []zone.Entry{
-				{Name: "caddy.proxy.stellar.internal", Node: "home", Container: "moby/1"}, {Name: "caddy.proxy.stellar.internal", Node: "server", Container: "moby/2"},
-				{Name: "traefik.proxy.stellar.internal", Node: "home", Container: "moby/3"},
-			},
 		}.print(&out)
 		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 		if last := lines[len(lines)-1]; !strings.Contains(last, tt.lastLine) || (last == "") != (tt.lastLine == "") {

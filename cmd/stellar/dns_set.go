@@ -55,27 +55,25 @@ func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, s
 	if err := answerList.print(a, stdout, items); err != nil {
 		return err
 	}
-	if !zone.MayBePublic(args[0]) {
-		return nil
+	if zone.MayBePublic(args[0]) {
+		explainRecord(ctx, cl, records[0], settings, stderr)
 	}
-	networks, grants, err := cl.Networks(ctx)
-	if err != nil { // The record is set already, so the command must not fail.
-		fmt.Fprintf(stderr, "warning: cannot tell which networks get the record: %v\n", err)
-		return nil
+	for _, s := range settings {
+		if s.Key == api.SettingName+records[0].PublicName() && s.Warning != nil {
+			a.printProblems(stderr, []api.CheckFinding{*s.Warning})
+		}
 	}
-	recordNotice{record: records[0], settings: settings, networks: networks, grants: grants, entries: a.dnsEntries(ctx)}.print(stderr)
 	return nil
 }
 
-// dnsEntries returns the names that this node's DNS server has, or nil if the server does not answer.
-func (a *app) dnsEntries(ctx context.Context) []zone.Entry {
-	cl, err := a.names()
-	if err != nil {
-		return nil
+// explainRecord says who gets a record whose typed name may be a public one.
+func explainRecord(ctx context.Context, cl *client.Client, record zone.Record, settings []api.Setting, stderr io.Writer) {
+	networks, grants, err := cl.Networks(ctx)
+	if err != nil { // The record is set already, so the command must not fail.
+		fmt.Fprintf(stderr, "warning: cannot tell which networks get the record: %v\n", err)
+		return
 	}
-	defer cl.Close()
-	entries, _ := cl.Entries(ctx) // `stellar status` reports a silent server.
-	return entries
+	recordNotice{record: record, settings: settings, networks: networks, grants: grants}.print(stderr)
 }
 
 // withStellarNetwork replaces Docker's name of a network at the end of a target, as in app.shop_default. An override

@@ -166,7 +166,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
 	f.PortForwards, f.ExitReport = <-ports, b.checkExits(ctx, p)
-	f.Overrides = b.overrides(p)
+	f.Overrides, f.RecordWarnings = b.overrides(p), b.recordWarnings(p)
 	f.Unsent = probes.unsent
 	r := report(f)
 	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))

@@ -52,16 +52,24 @@ func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace
 
 // onServer returns "on node NAME: " for one of the cluster's servers, or "" if the given node is a server itself.
 func onServer(s *ipam.State, node ipam.NodeID) (prefix string) {
+	if name := serverFor(s, node); name != "" {
+		return "on node " + name + ": "
+	}
+	return ""
+}
+
+// serverFor returns the name of the first node with the role server, or "" if the given node has that role itself.
+func serverFor(s *ipam.State, node ipam.NodeID) (name string) {
 	for m := range s.Nodes() {
 		switch {
 		case m.Removed || m.Role != ipam.RoleServer:
 		case m.ID == node:
 			return ""
-		case prefix == "":
-			prefix = "on node " + m.Name + ": "
+		case name == "":
+			name = m.Name
 		}
 	}
-	return prefix
+	return name
 }
 
 // isolationFix returns a note for the user, and the fix.

@@ -107,6 +107,7 @@ func (n *Node) newBackends() backends {
 		settingBackend: settings.Backend{
 			Ready: of(n, func(p *parts) settings.Cluster { return p.Member }), RefuseUsed: refuseUsedIPv6,
 			Await: func(ctx context.Context, index uint64) { n.networkBackend.Await(ctx, index) },
+			ID:    n.id.ID, LocalNames: n.observedNames,
 		},
 		routeAdmin:      routes.Admin{Ready: n.routeManager},
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
@@ -247,3 +248,12 @@ func (n *Node) awaitParts(ctx context.Context) error {
 // The server finds this optional interface by a type assertion, which would fail silently if two of the embedded
 // backends had a field or method of the same name.
 var _ server.DockerConnector = (*Node)(nil)
+
+// observedNames returns the names of this node's containers, or nil while they are unknown.
+func (n *Node) observedNames() *zone.Local {
+	p, err := n.ready()
+	if err != nil {
+		return nil
+	}
+	return p.LocalNames()
+}

@@ -832,7 +832,9 @@ type Setting struct {
 	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Value string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// True for a DNS record that overrides the public record of its name. A change ignores the field.
-	Override      bool `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`
+	Override bool `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`
+	// Set for a DNS record whose target is the name of several unrelated containers. A change ignores the field.
+	Warning       *CheckFinding `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +888,13 @@ func (x *Setting) GetOverride() bool {
 		return x.Override
 	}
 	return false
+}
+
+func (x *Setting) GetWarning() *CheckFinding {
+	if x != nil {
+		return x.Warning
+	}
+	return nil
 }
 
 type ClusterEndReclaimRequest struct {
@@ -974,7 +983,7 @@ var File_stellar_v1_cluster_proto protoreflect.FileDescriptor
 const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18stellar/v1/cluster.proto\x12\n" +
-	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"v\n" +
+	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\"v\n" +
 	"\x12ClusterJoinRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
@@ -1023,11 +1032,12 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\x16ClusterSettingsRequest\x12+\n" +
 	"\x06change\x18\x01 \x01(\v2\x13.stellar.v1.SettingR\x06change\"J\n" +
 	"\x17ClusterSettingsResponse\x12/\n" +
-	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"M\n" +
+	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"\x81\x01\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x1a\n" +
-	"\boverride\x18\x03 \x01(\bR\boverride\"\x1a\n" +
+	"\boverride\x18\x03 \x01(\bR\boverride\x122\n" +
+	"\awarning\x18\x04 \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\"\x1a\n" +
 	"\x18ClusterEndReclaimRequest\";\n" +
 	"\x19ClusterEndReclaimResponse\x12\x1e\n" +
 	"\n" +
@@ -1077,6 +1087,7 @@ var file_stellar_v1_cluster_proto_goTypes = []any{
 	(*ClusterEndReclaimResponse)(nil),  // 16: stellar.v1.ClusterEndReclaimResponse
 	(*durationpb.Duration)(nil),        // 17: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),      // 18: google.protobuf.Timestamp
+	(*CheckFinding)(nil),               // 19: stellar.v1.CheckFinding
 }
 var file_stellar_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: stellar.v1.ClusterLeaveResponse.removal:type_name -> stellar.v1.Removal
@@ -1087,25 +1098,26 @@ var file_stellar_v1_cluster_proto_depIdxs = []int32{
 	18, // 5: stellar.v1.Token.expires:type_name -> google.protobuf.Timestamp
 	14, // 6: stellar.v1.ClusterSettingsRequest.change:type_name -> stellar.v1.Setting
 	14, // 7: stellar.v1.ClusterSettingsResponse.settings:type_name -> stellar.v1.Setting
-	0,  // 8: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
-	2,  // 9: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
-	5,  // 10: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
-	7,  // 11: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
-	9,  // 12: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
-	15, // 13: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
-	12, // 14: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
-	1,  // 15: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
-	3,  // 16: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
-	6,  // 17: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
-	8,  // 18: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
-	10, // 19: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
-	16, // 20: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
-	13, // 21: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
-	15, // [15:22] is the sub-list for method output_type
-	8,  // [8:15] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	19, // 8: stellar.v1.Setting.warning:type_name -> stellar.v1.CheckFinding
+	0,  // 9: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
+	2,  // 10: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
+	5,  // 11: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
+	7,  // 12: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
+	9,  // 13: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
+	15, // 14: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
+	12, // 15: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
+	1,  // 16: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
+	3,  // 17: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
+	6,  // 18: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
+	8,  // 19: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
+	10, // 20: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
+	16, // 21: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
+	13, // 22: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
+	16, // [16:23] is the sub-list for method output_type
+	9,  // [9:16] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_cluster_proto_init() }
@@ -1113,6 +1125,7 @@ func file_stellar_v1_cluster_proto_init() {
 	if File_stellar_v1_cluster_proto != nil {
 		return
 	}
+	file_stellar_v1_check_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -55,6 +55,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.upstreams()
 	j.nameConflicts()
 	j.suspendedOverrides()
+	j.ambiguousRecords()
 	j.machine()
 	j.daemons()
 	j.agent()

@@ -82,6 +82,8 @@ type Facts struct {
 
 	NameConflicts []NameConflict // of the whole cluster; Collect leaves them to its caller
 	Overrides     []Override
+	// RecordWarnings describe the DNS records whose targets have namesakes.
+	RecordWarnings []cause.Finding
 
 	// PortForwards are probed. Collect leaves them to its caller.
 	PortForwards []api.PortForward

@@ -38,3 +38,14 @@ func (j *judgement) nameConflicts() {
 			"rename all but one of the containers")
 	}
 }
+
+// ambiguousRecords warns of the records whose targets have namesakes, up to a limit.
+func (j *judgement) ambiguousRecords() {
+	all := j.f.RecordWarnings
+	for i, f := range all[:min(len(all), maxNameConflicts)] {
+		if more := len(all) - maxNameConflicts; more > 0 && i == maxNameConflicts-1 {
+			f.Message += fmt.Sprintf(" (%d more records are not shown)", more)
+		}
+		j.warn(f.Code, f.Subject, f.Message, f.Mend)
+	}
+}

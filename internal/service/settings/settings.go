@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -29,6 +30,9 @@ type Backend struct {
 	RefuseUsed func(netip.Prefix) error
 	// Await waits briefly for the nodes to apply the state at the given log index.
 	Await func(ctx context.Context, index uint64)
+	// ID identifies this node, and LocalNames returns the names of its containers, or nil while they are unknown.
+	ID         ipam.NodeID
+	LocalNames func() *zone.Local
 }
 
 var _ server.Settings = Backend{}
@@ -44,6 +48,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	}
 	encrypt, relay := encryptAuto, ""
 	var ipv6, named, routers []api.Setting
+	local := a.LocalNames()
 	n.View(func(s *ipam.State) {
 		if v := s.Setting(ipam.SettingEncrypt); v != "" {
 			encrypt = v
@@ -51,6 +56,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		relay = m.Name
 		ipv6, routers, named = ipv6Settings(s), routerSettings(s), recordSettings(s)
+		addWarnings(named, RecordWarnings(s, a.ID, local, ""))
 	})
 	return slices.Concat([]api.Setting{{Key: ipam.SettingEncrypt, Value: encrypt}, {Key: ipam.SettingRelay, Value: relay}}, ipv6, routers, named), nil
 }

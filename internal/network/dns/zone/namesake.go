@@ -12,6 +12,7 @@ import (
 // Namesake is one of several unrelated containers that have the same name. It also stands for its replicas.
 type Namesake struct {
 	Container, Node string // names
+	Namespace       string // of the container's lease; empty if Stopped
 	Stopped         bool
 	// UniqueName is a name in the same network that leads only to this container and its replicas, and that it keeps
 	// when it is recreated. It is empty if there is no such name.
@@ -28,11 +29,12 @@ func (n Namesake) String() string {
 
 // bearer is a container that has a name in a network.
 type bearer struct {
-	id       string
-	name     string
-	names    []string // all its names in the network; names that replicas share come first
-	stopped  bool
-	identity project.Identity
+	id        string
+	name      string
+	namespace string
+	names     []string // all its names in the network; names that replicas share come first
+	stopped   bool
+	identity  project.Identity
 }
 
 // bearersIn indexes the containers of a network by their names. It includes this node's stopped containers if the network
@@ -43,7 +45,8 @@ func (in Inventory) bearersIn(network string) map[string][]*bearer {
 		if h.Network != network {
 			continue
 		}
-		all = append(all, &bearer{id: h.containerID(), name: h.Name, names: addNames(h.sharedNames(), h.ownNames()), identity: h.Identity()})
+		namespace, _, _ := strings.Cut(h.Owner, "/")
+		all = append(all, &bearer{id: h.containerID(), name: h.Name, namespace: namespace, names: addNames(h.sharedNames(), h.ownNames()), identity: h.Identity()})
 	}
 	for i := range in.local.Containers {
 		c := &in.local.Containers[i]
@@ -82,7 +85,7 @@ func (in Inventory) unrelated(all []*bearer) (distinct []*bearer) {
 }
 
 func (in Inventory) namesake(b *bearer) Namesake {
-	return Namesake{Container: b.name, Node: in.nodes[b.identity.Node], Stopped: b.stopped}
+	return Namesake{Container: b.name, Node: in.nodes[b.identity.Node], Namespace: b.namespace, Stopped: b.stopped}
 }
 
 // Namesakes returns the unrelated containers that have a name in a network, or nil unless there are several.
