@@ -3,9 +3,7 @@
 package integration
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -48,13 +46,6 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 	a.startDNS(resolvConf)
 	a.resolvConf = filepath.Join(a.dir, "resolv.conf")
 	return b
-}
-
-func writeEngineFile(t testing.TB, path, text string) {
-	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // within runs a program on the node, without the settings of this machine's user: DOCKER_HOST or a

@@ -13,68 +13,9 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/need"
 )
 
 const composeGuide = "guides/compose.md"
-
-// tutorialPrograms returns a directory with stellar, a sudo for root, and an apt that accepts only the
-// packages of the tests' Docker. docker.io brings docker-cli. Its scp copies between the directories of homes,
-// which are named by address.
-func tutorialPrograms(t *testing.T, homes string) string {
-	t.Helper()
-	dir := t.TempDir()
-	apt := fmt.Sprintf("#!/bin/sh\n[ \"$*\" = \"install $(sed 's/^[a-z]* //; s/ docker-cli//' %q)\" ]\n", testx.Unpacked(t, "docker")+"/../packages")
-	scp := fmt.Sprintf("#!/bin/sh\nexec cp $(echo \"$*\" | sed -E 's|admin@([0-9.]+):|%s/\\1/|')\n", homes)
-	if err := errors.Join(
-		os.Symlink(binary, filepath.Join(dir, "stellar")),
-		os.WriteFile(filepath.Join(dir, "sudo"), []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755),
-		os.WriteFile(filepath.Join(dir, "apt"), []byte(apt), 0o755),
-		os.WriteFile(filepath.Join(dir, "scp"), []byte(scp), 0o755),
-	); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-// terminal is a user's shell on a machine. It keeps its working directory from step to step.
-type terminal struct {
-	*dockerBed
-	firewalls       *firewalls
-	home, dir, path string
-}
-
-// newTerminal starts in the checkout, on a machine whose ufw admits only SSH.
-func newTerminal(m *dockerBed, home, path string) *terminal {
-	m.t.Helper()
-	f, own := m.machine.installFirewalls(), m.t.TempDir()
-	ufw := "#!/bin/sh\nexec nsenter " + strings.Join(f.enter("/usr/sbin/ufw"), " ") + " \"$@\"\n"
-	checkout, err := filepath.Abs("..")
-	if err := errors.Join(err, os.Mkdir(home, 0o700), os.WriteFile(filepath.Join(own, "ufw"), []byte(ufw), 0o755)); err != nil {
-		m.t.Fatal(err)
-	}
-	f.sh("ufw allow 22/tcp; ufw --force enable")
-	return &terminal{dockerBed: m, firewalls: f, home: home, dir: checkout, path: own + ":" + path}
-}
-
-func (u *terminal) enter(step tutorialStep) {
-	u.t.Helper()
-	cmd := u.command(u.dir, "bash", "-e", "-o", "pipefail", "-c", step.script+"pwd >~/.dir")
-	cmd.Env = append(cmd.Env, "HOME="+u.home, "PATH="+u.path, "SUDO_UID=") // the tests may run under sudo
-	r := u.output(cmd)
-	u.t.Logf("%s$ %s%v", u.name, step.script, r)
-	if r.code != 0 {
-		u.t.Fatalf("the step failed\n%s", u.tail())
-	}
-	if !showsOutput(r.stdout, step.output) {
-		u.t.Errorf("the page shows\n%s", step.output)
-	}
-	dir, err := os.ReadFile(filepath.Join(u.home, ".dir"))
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	u.dir = strings.TrimSpace(string(dir))
-}
 
 // update gives the images new versions in place of the guide's pull, and expects its `up` to replace every container.
 // program is docker or stellar: the guides allow both.
@@ -90,26 +31,6 @@ func (u *terminal) update(images []testx.Image, program string) {
 	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
 		u.t.Errorf("the containers were %v, and after the update are %v", before, after)
 	}
-}
-
-// guideReader has the machines of the guides: with real Docker, ufw and sshd, and running agents in
-// place of the package, which the tests of packaging install.
-type guideReader struct {
-	*internet
-	images          []testx.Image
-	homes, programs string
-	site            *lanSite // of the machine at home
-}
-
-// newGuideReader starts the two machines of the tutorial.
-func newGuideReader(t *testing.T) (r *guideReader, server, home *terminal) {
-	t.Helper()
-	need.Programs(t, "curl", "openssl")
-	r = &guideReader{internet: newInternet(t), images: standIns(t), homes: t.TempDir()}
-	r.programs = tutorialPrograms(t, r.homes)
-	server, home = r.machine("server", 1), r.machine("home", 0)
-	home.trusts(server, "192.0.2.1")
-	return r, server, home
 }
 
 // tutorial holds the steps of Getting started, without the steps that install Stellar and join its group. The tests of
@@ -140,38 +61,6 @@ func readTutorial(t *testing.T) tutorial {
 
 func (tut tutorial) untilVisit() []tutorialStep {
 	return slices.Concat([]tutorialStep{tut.installDocker, tut.startBlog}, tut.join, tut.publish)
-}
-
-// machine starts one with a public address, or at home if that is 0.
-func (r *guideReader) machine(name string, public int) *terminal {
-	m := r.newDockerBed(nodeOptions{images: r.images}, func(m *machine) *machine {
-		if public == 0 {
-			r.site = r.newSite(10)
-			return m.atSite(r.site, 12)
-		}
-		return m.atPublic(public)
-	})
-	m.name = name
-	m.startAgent()
-	return newTerminal(m, fmt.Sprintf("%s/192.0.2.%d", r.homes, public), r.programs+":"+strings.TrimPrefix(m.daemon.env()[0], "PATH="))
-}
-
-// trusts lets u log in at a server by SSH.
-func (u *terminal) trusts(server *terminal, address string) {
-	u.path = server.machine.startSSHD(address+":22").Dir + ":" + u.path
-}
-
-// typeSteps types each step on the machines that it names.
-func typeSteps(t testing.TB, steps []tutorialStep, terminals map[string][]*terminal) {
-	t.Helper()
-	for _, step := range steps {
-		if terminals[step.where] == nil {
-			t.Fatalf("a block begins with %q, which names no machine", step.where)
-		}
-		for _, u := range terminals[step.where] {
-			u.enter(step)
-		}
-	}
 }
 
 // typeTwice is typeSteps for a user who repeats each step, from the same directory. The repetition must leave
@@ -206,7 +95,7 @@ func typeTwice(t testing.TB, steps []tutorialStep, terminals map[string][]*termi
 // server by each of the two guides, moves the database, and uninstalls Stellar.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
-	r, server, home := newGuideReader(t)
+	r, server, home := newGuideReader(t, standIns(t)...)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
 	tut := readTutorial(t)
 	answersAt := func(u *terminal, address string) {
@@ -269,7 +158,7 @@ func TestGettingStarted(t *testing.T) {
 // `docker compose up -d` on the server too early, and follows the guide's remedy.
 func TestSplitNewProject(t *testing.T) {
 	t.Parallel()
-	_, server, home := newGuideReader(t)
+	_, server, home := newGuideReader(t, standIns(t)...)
 	tut := readTutorial(t)
 	typeSteps(t, tut.join, map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	home.enter(tutorialStep{script: strings.TrimSuffix(tut.startBlog.script, "docker compose up -d\n")})
@@ -288,7 +177,7 @@ func TestSplitNewProject(t *testing.T) {
 // TestGettingStartedUndone types the tutorial's last steps, which must leave neither a container nor a forwarded port.
 func TestGettingStartedUndone(t *testing.T) {
 	t.Parallel()
-	_, server, home := newGuideReader(t)
+	_, server, home := newGuideReader(t, standIns(t)...)
 	tut := readTutorial(t)
 	typeSteps(t, slices.Concat(tut.untilVisit(), tut.addHTTPS, tut.undo), map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}})
 	if left := home.docker("ps", "-aq"); left != "" {

@@ -1,16 +1,9 @@
-//go:build release
-
 package integration
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"go.yaml.in/yaml/v3"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
@@ -99,6 +92,7 @@ services:
     container_name: traefik
     entrypoint: [/traefik]
     stop_signal: SIGKILL
+    restart: unless-stopped
     command:
       - --global.checknewversion=false
       - --providers.docker.network=proxy
@@ -127,12 +121,9 @@ type guideHomelab struct {
 func newGuideHomelab(t *testing.T) *guideHomelab {
 	need.Programs(t, "git")
 	h := &guideHomelab{t: t, repository: t.TempDir()}
-	h.reader, h.server, h.home = newGuideReader(t)
-	image := debianPrograms(t)
-	h.server.daemon.load(image)
-	h.home.daemon.load(image)
+	h.reader, h.server, h.home = newGuideReader(t, debianPrograms(t))
 	h.home.docker("network", "create", "proxy")
-	h.startTraefikWithDockerSocket()
+	h.home.startTraefikWithDockerSocket()
 	h.startPhotos()
 	h.home.saveProject("notes", notesProject)
 	h.follow(tutorialStep{where: "at home", script: startNotes})
@@ -146,10 +137,10 @@ func (h *guideHomelab) startPhotos() {
 	h.home.enter(tutorialStep{script: "cd ~/photos && docker compose up -d\n"})
 }
 
-func (h *guideHomelab) startTraefikWithDockerSocket() {
-	h.home.saveProject("traefik", homeTraefikProject(h.t))
-	h.home.addToProject("traefik", `services: {traefik: {volumes: ["`+h.home.daemon.socket()+`:/var/run/docker.sock:ro"]}}`)
-	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
+func (u *terminal) startTraefikWithDockerSocket() {
+	u.saveProject("traefik", homeTraefikProject(u.t))
+	u.addToProject("traefik", `services: {traefik: {volumes: ["`+u.daemon.socket()+`:/var/run/docker.sock:ro"]}}`)
+	u.enter(tutorialStep{script: "cd ~/traefik && docker compose up -d\n"})
 }
 
 // follow runs steps of a guide, each on the machines that the guide specifies. A step's output includes standard
@@ -193,51 +184,4 @@ func checkPage(client *testx.NetNS, address, site, prefix string) error {
 		return fmt.Errorf("the page is %q, want the prefix %q", page, prefix)
 	}
 	return err
-}
-
-// addToProject adds the settings of a YAML excerpt to a project's compose file, as a reader of the guide does in an editor.
-func (u *terminal) addToProject(name, excerpt string) {
-	u.t.Helper()
-	u.addToFile(filepath.Join(name, "compose.yaml"), excerpt)
-}
-
-// addToFile merges a YAML excerpt into a file, whose path is relative to the user's home.
-func (u *terminal) addToFile(path, excerpt string) {
-	u.t.Helper()
-	var file, addition yaml.Node
-	path = filepath.Join(u.home, path)
-	text, err := os.ReadFile(path)
-	if err := errors.Join(err, yaml.Unmarshal(text, &file), yaml.Unmarshal([]byte(excerpt), &addition)); err != nil {
-		u.t.Fatal(err)
-	}
-	mergeYAML(file.Content[0], addition.Content[0])
-	if text, err = yaml.Marshal(&file); err != nil {
-		u.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, text, 0o644); err != nil {
-		u.t.Fatal(err)
-	}
-}
-
-// mergeYAML merges mappings by key, appends to sequences, and replaces scalars.
-func mergeYAML(into, from *yaml.Node) {
-	switch from.Kind {
-	case yaml.MappingNode:
-		values := map[string]*yaml.Node{}
-		for i := 0; i < len(into.Content); i += 2 {
-			values[into.Content[i].Value] = into.Content[i+1]
-		}
-		for i := 0; i < len(from.Content); i += 2 {
-			key, value := from.Content[i], from.Content[i+1]
-			if existing, ok := values[key.Value]; ok {
-				mergeYAML(existing, value)
-			} else {
-				into.Content = append(into.Content, key, value)
-			}
-		}
-	case yaml.SequenceNode:
-		into.Content = append(into.Content, from.Content...)
-	default:
-		*into = *from
-	}
 }

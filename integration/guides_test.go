@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -20,7 +19,7 @@ import (
 // Its reader has followed the tutorial. At the end the proxy runs without Stellar.
 func TestGuidesForMoreProjects(t *testing.T) {
 	t.Parallel()
-	r, server, home := newGuideReader(t)
+	r, server, home := newGuideReader(t, standIns(t)...)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
 	tut := readTutorial(t)
 	typeSteps(t, append(tut.untilVisit(), tut.addHTTPS...), terminals)
@@ -105,15 +104,6 @@ func scriptImage(t testing.TB, name, script string) testx.Image {
 	img := testx.MustBusybox(t).WithLabels(name, nil)
 	img.Args = []string{"sh", "-c", "trap exit TERM; (" + script + ") & wait"}
 	return img
-}
-
-// saveProject writes compose.yaml in a directory of the user's home.
-func (u *terminal) saveProject(name, text string) {
-	u.t.Helper()
-	dir := filepath.Join(u.home, name)
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(text), 0o644)); err != nil {
-		u.t.Fatal(err)
-	}
 }
 
 // connectBlog edits the blog's file as the proxy's guide says, with the lines of its excerpt.
