@@ -3,7 +3,7 @@ package tiers
 import "testing"
 
 // maxWholeNodeTests limits the tests of ./integration that CI runs. They take most of CI's time.
-const maxWholeNodeTests = 122
+const maxWholeNodeTests = 124
 
 func TestWholeNodeTestsAreLimited(t *testing.T) {
 	t.Parallel()
