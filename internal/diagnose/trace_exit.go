@@ -77,7 +77,8 @@ func (w *tracing) withExitNode(ctx context.Context, here api.TraceSide, s api.Tr
 	return here
 }
 
-// askExitNode returns the hops from an exit node's tunnel to s.Remote.
+// askExitNode returns the hops from an exit node's tunnel to s.Remote. It also works within a forwarded request, which
+// `stellar check --all-nodes` sends to each node.
 func (b *Backend) askExitNode(ctx context.Context, p *parts, name string, s api.TraceSideSpec) ([]api.TraceHop, error) {
 	s.Exit = true
 	if name == b.id.Name {
@@ -88,7 +89,7 @@ func (b *Backend) askExitNode(ctx context.Context, p *parts, name string, s api.
 	p.View(func(state *ipam.State) { node, _ = state.NodeByName(name) })
 	ctx, cancel := context.WithTimeout(ctx, sideTimeout)
 	defer cancel()
-	c, err := p.Relay(ctx, node.ID, node.Address)
+	c, err := p.Contact(ctx, node.ID, node.Address)
 	if err != nil {
 		return nil, err
 	}

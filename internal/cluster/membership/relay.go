@@ -20,11 +20,18 @@ const RelayTimeout = 3 * time.Second
 // Relay returns a client that forwards an operator's request to another node. It first checks that the node answers, so
 // an error from Relay means that the request was not sent. A request that was already forwarded is not forwarded again.
 func (n *Member) Relay(ctx context.Context, id ipam.NodeID, address string) (*client.Client, error) {
-	name := n.NameOf(id)
 	if by, ok := server.Forwarded(ctx); ok {
-		return nil, api.Errorf(api.CodeConflict, "the request is for node %s and was already forwarded by %s", name, by.Name).
+		return nil, api.Errorf(api.CodeConflict, "the request is for node %s and was already forwarded by %s", n.NameOf(id), by.Name).
 			WithHint("the cluster is changing: try again")
 	}
+	return n.Contact(ctx, id, address)
+}
+
+// Contact is like Relay, but also works while this node serves a forwarded request. It is for a question that this node
+// asks in order to do its own part of that request. The other node must answer the question without asking a third node,
+// because nothing else prevents a loop.
+func (n *Member) Contact(ctx context.Context, id ipam.NodeID, address string) (*client.Client, error) {
+	name := n.NameOf(id)
 	if n.Port == nil {
 		return nil, unreachable(name, errors.New("this node has no address that other nodes can dial"))
 	}
