@@ -150,12 +150,23 @@ func isCause(f api.CheckFinding, codes []string) bool {
 	return slices.Contains(codes, f.Code) && !optionalFeature
 }
 
-// ExplainAcross filters the combined findings of several nodes. It removes a packets-lost finding if the destination
-// node has reported a fault that explains the loss.
+// ExplainAcross filters the combined findings of several nodes. It removes the finding of a failed probe if the probe's
+// destination has reported a fault that explains the failure.
 func ExplainAcross(found []api.CheckFinding) []api.CheckFinding {
 	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
-		return f.Code == cause.PacketsLost && slices.ContainsFunc(found, func(o api.CheckFinding) bool {
-			return o.Node == f.Subject && isCause(o, pathCauses)
-		})
+		return slices.ContainsFunc(found, func(fault api.CheckFinding) bool { return explainsProbe(fault, f) })
 	})
+}
+
+// explainsProbe reports whether a fault explains the finding of a failed probe.
+func explainsProbe(fault, probe api.CheckFinding) bool {
+	switch probe.Code {
+	case cause.PacketsLost:
+		return fault.Node == probe.Subject && isCause(fault, pathCauses)
+	case cause.PortSilent:
+		isOtherFaultOfPort := fault.Subject == probe.Subject && fault.Code != cause.PortSilent
+		closesPort := fault.Severity == api.SeverityError || fault.Code == cause.PortDropped
+		return isOtherFaultOfPort && closesPort
+	}
+	return false
 }

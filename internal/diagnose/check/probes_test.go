@@ -112,6 +112,34 @@ func TestExplainAcross(t *testing.T) {
 	}
 }
 
+// In `check --all-nodes`, the listener of a forwarded port and the node of its target each report only their own view.
+func TestExplainAcrossForwardedPort(t *testing.T) {
+	t.Parallel()
+	silent := api.CheckFinding{Node: "server", Severity: api.SeverityError, Code: cause.PortSilent, Subject: "server:443/tcp"}
+	onHome := func(severity, code, subject string) api.CheckFinding {
+		return api.CheckFinding{Node: "home", Severity: severity, Code: code, Subject: subject}
+	}
+	for _, c := range []struct {
+		name     string
+		other    api.CheckFinding
+		explains bool
+	}{
+		{"no program listens", onHome(api.SeverityError, cause.PortForward, silent.Subject), true},
+		{"a firewall drops the port", onHome(api.SeverityWarning, cause.PortDropped, silent.Subject), true},
+		{"a fault of another port", onHome(api.SeverityError, cause.PortForward, "server:80/tcp"), false},
+		{"another failed probe", onHome(api.SeverityError, cause.PortSilent, silent.Subject), false},
+		{"a warning that does not close the port", onHome(api.SeverityWarning, cause.PortShadowed, silent.Subject), false},
+	} {
+		want := []api.CheckFinding{silent, c.other}
+		if c.explains {
+			want = want[1:]
+		}
+		if got := ExplainAcross([]api.CheckFinding{silent, c.other}); !slices.Equal(got, want) {
+			t.Errorf("%s: the findings are %+v", c.name, got)
+		}
+	}
+}
+
 func TestRuleExplainsSilentTunnel(t *testing.T) {
 	t.Parallel()
 	rule, tunnel := api.CheckFinding{Code: cause.RouteRule, Subject: ofNode}, api.CheckFinding{Code: cause.UDPFiltered, Subject: "b"}
