@@ -21,6 +21,7 @@ import (
 // scenarioCluster is a scenario.World on real parts. Its slices have the model's indices.
 type scenarioCluster struct {
 	t     *testing.T
+	seed  uint64
 	world *scenario.World
 	build string // the agents' program; "": this version
 

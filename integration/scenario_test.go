@@ -69,7 +69,7 @@ func runScenarios(t *testing.T, generate func(seed uint64, events int) scenario.
 // runScenario stops at the first step after which the cluster differs from the model.
 func runScenario(t *testing.T, seed uint64, s scenario.Scenario, build string) {
 	began, steps := time.Now(), []string{"0. set-up"}
-	c := &scenarioCluster{t: t, world: s.Start, build: build}
+	c := &scenarioCluster{t: t, seed: seed, world: s.Start, build: build}
 	t.Cleanup(func() { // runs last, so that it follows the agents' logs
 		if !t.Failed() {
 			return

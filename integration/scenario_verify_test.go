@@ -185,6 +185,7 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 		c.awaitEncryption(now)
 	}
 	c.converge(c.diagnoses())
+	c.converge(c.clusterDiagnosis(step))
 	c.converge(c.publicViews(now))
 	c.must(c.plainText())
 }
@@ -284,39 +285,6 @@ func (c *scenarioCluster) routeTables() string {
 		}
 	}
 	return b.String()
-}
-
-// diagnoses compares `check` on each node with the model.
-func (c *scenarioCluster) diagnoses() (out []expectation) {
-	for _, d := range c.world.Diagnoses() {
-		m := c.nodes[d.Node]
-		out = append(out, expectation{text: "check on " + m.name, probe: func() error {
-			return m.ask(func(ctx context.Context, cl *client.Client) error {
-				report, err := cl.CheckHost(ctx, false)
-				if len(report.Unprobed()) > 0 && c.world.Fault.Kind == "" {
-					err = fmt.Errorf("not checked: %q", report.Notes)
-				}
-				// During a fault, a node may be unable to lend an endpoint.
-				report.Items = slices.DeleteFunc(report.Items, func(f api.CheckFinding) bool { return f.Code == "not-probed" && c.world.Fault.Kind != "" })
-				return errors.Join(err, compareFindings(report.Items, d))
-			})
-		}})
-	}
-	return out
-}
-
-func compareFindings(got []api.CheckFinding, want scenario.Diagnosis) error {
-	named, wrong, text := want.Must.Code == "", false, ""
-	for _, f := range got {
-		is := func(w scenario.Finding) bool { return w.Code == f.Code && (w.Subject == "" || w.Subject == f.Subject) }
-		named = named || is(want.Must)
-		wrong = wrong || !is(want.Must) && !slices.ContainsFunc(want.May, is)
-		text += fmt.Sprintf("\n\t%s %s: %s", f.Code, f.Subject, f.Message)
-	}
-	if !named || wrong {
-		return fmt.Errorf("want %v and at most %v, got:%s", want.Must, want.May, text)
-	}
-	return nil
 }
 
 // awaitEncryption waits until all paths between containers work without plain text.
