@@ -147,7 +147,7 @@ func (s sameNamePair) pointsRecordToUniqueName() {
 	fix := "stellar dns set '*.home.example.com' panel-" + s.home.name + ".apps"
 	s.server.says("/", set, 0, warning, "for panel on node "+s.home.name+", type `"+fix+"`")
 	s.reaches(s.server, "photos.home.example.com", "panel@server")
-	out := s.home.says("/", "stellar check --all-nodes", 0, warning, "`"+fix+"` on node "+s.server.name)
+	out := s.home.says("/", "stellar check --all-nodes", 5, warning, "`"+fix+"` on node "+s.server.name)
 	if count := strings.Count(out, warning); count != 1 {
 		s.t.Errorf("check has the warning %d times:\n%s", count, out)
 	}
