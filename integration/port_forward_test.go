@@ -90,7 +90,7 @@ func TestForwardedPort(t *testing.T) {
 		t.Error("the allow-list has cut the session of a listed client")
 	}
 
-	server.forward("2222/udp", "git:22", "--network", "code-back")
+	server.cli("port", "add", "2222/udp", "git:22", "--network", "code-back") // No program listens there.
 	server.warnsOfOtherProtocol(client)
 	server.cli("port", "rm", "27016/udp")
 	client.getsNothing("udp", "192.0.2.1:27015")
