@@ -15,6 +15,9 @@ type PortForward struct {
 	Target  string `json:"target"` // the target's DNS name in Network
 	// AllowFrom lists the clients outside the cluster that may connect. It is empty if the port has no allow-list.
 	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"`
+	// PinnedTo describes the only target to which the port may lead, besides that target's replicas, such as "service web
+	// of project shop on node home". It is empty while the port follows the name in Target.
+	PinnedTo string `json:"pinnedTo,omitempty"`
 	// TargetNode, Container and Address identify the container that currently receives the traffic. They are zero if
 	// there is no such container.
 	TargetNode string     `json:"targetNode"`

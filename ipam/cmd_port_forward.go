@@ -92,6 +92,7 @@ func (c RemovePortForward) pb() (*ipampb.Command, error) {
 func (t *tx) removePortForward(l ListenPort) {
 	t.putSetting(l.key(), "")
 	t.putSetting(l.allowFromKey(), "")
+	t.putSetting(l.pinKey(), "")
 }
 
 // removePortForwards removes all forwards that listen on the named node.

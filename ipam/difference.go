@@ -94,8 +94,8 @@ func (s *State) describe() map[label]string {
 		} else if network, ok := strings.CutPrefix(key, settingExit); ok {
 			out[label{"setting", "exit of network " + network}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
-			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort))
-		} else if key != SettingRelay && !strings.HasPrefix(key, settingPortAllowFrom) {
+			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort), s.portPin(f.ListenPort))
+		} else if key != SettingRelay && !isPortAttribute(key) {
 			out[label{"setting", key}] = value
 		}
 	}
@@ -148,10 +148,13 @@ func (l ListenPort) describe() string {
 	return fmt.Sprintf("%s/%s of node %s", text, describeProtocol(l.Protocol), l.Node)
 }
 
-func (f PortForward) describeTarget(list AllowFrom) string {
+func (f PortForward) describeTarget(list AllowFrom, pin PortTarget) string {
 	text := fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
 	if list != "" {
 		text += ", allowed from " + string(list)
+	}
+	if pin != (PortTarget{}) {
+		text += ", pinned to " + pin.String()
 	}
 	return text
 }

@@ -130,6 +130,8 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case AddPortForward:
 		return c.checkSizes()
+	case PinPortForward:
+		return c.checkSizes()
 	case RemovePortForward:
 		return checkSize("node name", c.Node, maxName)
 	case DownProject:
@@ -154,6 +156,8 @@ func checkContent(c Command) error {
 	case SetPlacement:
 		return c.validate()
 	case AddPortForward:
+		return c.validate()
+	case PinPortForward:
 		return c.validate()
 	case RemovePortForward:
 		return asInvalid(c.validate())

@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 6
+const Level = 7
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as
@@ -68,6 +68,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.SetNetwork.exit":            ExitLevel,
 	"stellar.ipam.v1.ReportRevoked.exit_network": ExitLevel,
 	"stellar.ipam.v1.ReportRevoked.exit_node":    ExitLevel,
+
+	"stellar.ipam.v1.Command.pin_port_forward": PortPinLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

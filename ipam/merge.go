@@ -16,7 +16,7 @@ import "fmt"
 //     and whose addresses are others' by now;
 //   - of each grant, record, setting and attribute of a network the version that was changed
 //     last (see Revision). Networks, records and settings that were deleted since come back, but no
-//     forwarded ports, allow-lists of ports, or exits;
+//     forwarded ports, allow-lists and pins of ports, or exits;
 //   - tombstones; members of either side, as live describes them;
 //   - clients of either side, unless one side has removed them;
 //   - reservations, except on subnets that a node has by now;
@@ -54,7 +54,7 @@ func (s *State) merge(live *State, life uint32, exact bool) (*State, error) {
 	}
 	for _, step := range [...]func() error{
 		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings, m.portForwards,
-		m.portAllowFrom, m.placements,
+		m.portAllowFrom, m.portPins, m.placements,
 	} {
 		if err := step(); err != nil {
 			return nil, err

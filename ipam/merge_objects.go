@@ -108,10 +108,10 @@ func (m *merger) settings() error {
 	return nil
 }
 
-// opensPorts reports whether the setting with this key opens ports to clients, or names those clients. If such a setting
-// was deleted, a restore must not bring it back.
+// opensPorts reports whether the setting with this key opens ports to clients, or names those clients or their target.
+// If such a setting was deleted, a restore must not bring it back.
 func opensPorts(key string) bool {
-	return key == settingIPv6 || strings.HasPrefix(key, settingPort) || strings.HasPrefix(key, settingPortAllowFrom)
+	return key == settingIPv6 || strings.HasPrefix(key, settingPort) || isPortAttribute(key)
 }
 
 // clients merges the WireGuard clients and their leases from the backup and the live state. A client from one state is

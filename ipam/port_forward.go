@@ -45,11 +45,14 @@ type PortForward struct {
 	// AllowFrom lists the clients outside the cluster that the listening node admits. It is empty if the port admits
 	// every client, and is never AllowAny.
 	AllowFrom AllowFrom `json:"allowFrom,omitempty"`
+	// Pin is the only target to which the port may lead, besides that target's replicas. It is zero while the port follows
+	// the name in Target.
+	Pin PortTarget `json:"pin,omitzero"`
 }
 
 // SameTarget reports whether f and o forward the same ports to the same target.
 func (f PortForward) SameTarget(o PortForward) bool {
-	f.TransitPort, f.AllowFrom = o.TransitPort, o.AllowFrom
+	f.TransitPort, f.AllowFrom, f.Pin = o.TransitPort, o.AllowFrom, o.Pin
 	return f == o
 }
 
@@ -138,12 +141,17 @@ func (t *tables) portForwards() (all []PortForward) {
 			break
 		}
 		f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
-		f.AllowFrom = t.portAllowFrom(f.ListenPort)
+		f.AllowFrom, f.Pin = t.portAllowFrom(f.ListenPort), t.portPin(f.ListenPort)
 		all = append(all, f)
 	}
 	revision := func(f PortForward) Revision { return t.revision(object{kindSetting, f.key()}) }
 	slices.SortStableFunc(all, func(a, b PortForward) int { return revision(a).Compare(revision(b)) })
 	return all
+}
+
+// isPortAttribute reports whether the setting with this key is the allow-list or the pin of a forward.
+func isPortAttribute(key string) bool {
+	return strings.HasPrefix(key, settingPortAllowFrom) || strings.HasPrefix(key, settingPortPin)
 }
 
 // checkPortSetting validates a stored port forward. If value is empty, it checks only the key.

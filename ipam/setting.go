@@ -144,6 +144,9 @@ func (t *tables) checkStoredSetting(key, value string) error {
 	if strings.HasPrefix(key, settingPortAllowFrom) {
 		return t.checkPortAllowFromSetting(key, value)
 	}
+	if strings.HasPrefix(key, settingPortPin) {
+		return t.checkPortPinSetting(key, value)
+	}
 	if network, ok := strings.CutPrefix(key, settingExit); ok {
 		return t.checkExitSetting(network, value)
 	}

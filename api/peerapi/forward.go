@@ -110,6 +110,8 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.SetPlacement:
 		return Own, cmd.Node
+	case ipam.PinPortForward:
+		return Own, cmd.Node
 	case ipam.DownProject:
 		return Own, cmd.Node
 	case ipam.UpProject:

@@ -24,7 +24,8 @@ func (a *app) portAddCommand() *cobra.Command {
 		Use: "add PORT TARGET", Short: "Forward a port of this node to a container on any node", Args: cobra.ExactArgs(2),
 		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
 			"a container or a service, and by default the same port. The port follows the name from\n" +
-			"container to container, and the program sees its clients' addresses.\n\n" +
+			"container to container, and the program sees its clients' addresses. Once an unrelated\n" +
+			"container has the name too, the port is pinned to its present target until `stellar port rm`.\n\n" +
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
 			"It first says what becomes public. If TARGET is a proxy that routes by labels, it lists the\n" +
@@ -59,6 +60,7 @@ func (a *app) portAddCommand() *cobra.Command {
 		fields := []field{
 			{"Node", f.Node}, {"Port", f.Listen() + " (" + portLimits(f) + ")"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
 		}
+		fields = withField(fields, "Pinned to", f.PinnedTo)
 		return printObject(a, stdout, "PortForward", f, f.Listen(), withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom))))
 	})
 }
@@ -87,6 +89,7 @@ var portList = listing[api.PortForward]{
 		{head: "TARGET", cell: api.PortForward.Destination},
 		{head: "NETWORK", cell: func(f api.PortForward) string { return f.Network }},
 		{head: "TARGET-NODE", cell: func(f api.PortForward) string { return f.TargetNode }},
+		{head: "PINNED-TO", optional: true, cell: func(f api.PortForward) string { return f.PinnedTo }},
 		{head: "ALLOW-FROM", optional: true, cell: func(f api.PortForward) string { return string(f.AllowFrom) }},
 		{head: "CONTAINER", wide: true, cell: func(f api.PortForward) string { return subjectCell(f.Container) }},
 		{head: "ADDRESS", wide: true, cell: func(f api.PortForward) string { return addrCell(f.Address) }},

@@ -8,6 +8,8 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
@@ -22,6 +24,10 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		Monitor:   n.peers,
 		Exit:      func() portforward.Exit { return p.Exits.State().Role() },
 		Endpoints: func() []forwards.Endpoint { return attachedEndpoints(p.Agent.Endpoints()) },
+		Propose:   p.Propose,
+		ContainerOn: func(ctx context.Context, node ipam.NodeID, port ipam.ListenPort) (string, error) {
+			return portadmin.ContainerOn(ctx, &p.Parts, node, port)
+		},
 	})
 }
 

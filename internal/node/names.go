@@ -86,8 +86,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 			out[i].Multihomed = e.Multihomed
 		}
 		if ok && e.NamesKnown {
-			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
-			out[i].Names.AAAA = e.Names.AAAA && e.IPv6Address.IsValid()
+			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, publishedNames(e), e.Service, e.Ready
 			out[i].Position = e.Position
 			switch {
 			case e.Service == "" || e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
@@ -106,6 +105,13 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		return false
 	})
 	return subnets, out, changed
+}
+
+// publishedNames returns an endpoint's names as the replicated state is to have them.
+func publishedNames(e *agent.Endpoint) ipam.LeaseNames {
+	names := e.Names
+	names.AAAA = names.AAAA && e.IPv6Address.IsValid()
+	return zone.Marks{Connected: e.ConnectedNetwork != "", ServiceByLabel: e.ServiceByLabel}.AddTo(names)
 }
 
 // announcedLeases tells the announcer and the forwarded ports when a lease is attached or detached.

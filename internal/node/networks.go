@@ -98,7 +98,7 @@ func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndp
 	p.View(func(s *ipam.State) {
 		for _, e := range endpoints {
 			lease, replicated := s.Lease(e.Address)
-			published := replicated && s.LeaseNames(lease) == e.Names && s.Service(lease).Name == e.Service
+			published := replicated && s.LeaseNames(lease) == publishedNames(&e) && s.Service(lease).Name == e.Service
 			list = append(list, networks.DockerEndpoint{
 				Container: e.Key.ID, Name: e.Name, Network: e.Network, ByDocker: e.Source == "docker", Reason: e.Reason,
 				Pending: e.State == agent.StatePending || e.State == agent.StateRetrying, Rejected: e.State == agent.StateRejected,

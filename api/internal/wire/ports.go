@@ -11,6 +11,7 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	m := &stellarv1.PortForward{
 		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
 		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path, AllowFrom: text(string(f.AllowFrom)),
+		PinnedTo: text(f.PinnedTo),
 	}
 	if f.Problem != nil {
 		m.Problem = fromFinding(*f.Problem)
@@ -26,6 +27,7 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	f := api.PortForward{
 		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
 		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+		PinnedTo: m.GetPinnedTo(),
 	}
 	if m.GetProblem() != nil {
 		f.Problem = new(toFinding(m.GetProblem()))

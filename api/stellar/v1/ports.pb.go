@@ -380,7 +380,9 @@ type PortForward struct {
 	// Only in the answer to Add: unrelated containers have the name of the target.
 	Warning *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
 	// The clients outside the cluster that may connect; empty: all.
-	AllowFrom     string `protobuf:"bytes,11,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom string `protobuf:"bytes,11,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// The target to which the port is pinned, for people; empty: the port follows the name.
+	PinnedTo      string `protobuf:"bytes,12,opt,name=pinned_to,json=pinnedTo,proto3" json:"pinned_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +490,13 @@ func (x *PortForward) GetWarning() *CheckFinding {
 func (x *PortForward) GetAllowFrom() string {
 	if x != nil {
 		return x.AllowFrom
+	}
+	return ""
+}
+
+func (x *PortForward) GetPinnedTo() string {
+	if x != nil {
+		return x.PinnedTo
 	}
 	return ""
 }
@@ -933,7 +942,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\"B\n" +
 	"\x13PortsRemoveResponse\x12+\n" +
-	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xf6\x02\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\x93\x03\n" +
 	"\vPortForward\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\x04port\x18\x02 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x18\n" +
@@ -948,7 +957,8 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\awarning\x18\n" +
 	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\v \x01(\tR\tallowFrom\"\x14\n" +
+	"allow_from\x18\v \x01(\tR\tallowFrom\x12\x1b\n" +
+	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\"\x14\n" +
 	"\x12PortsPublicRequest\"A\n" +
 	"\x13PortsPublicResponse\x12*\n" +
 	"\x04view\x18\x01 \x01(\v2\x16.stellar.v1.PublicViewR\x04view\"B\n" +

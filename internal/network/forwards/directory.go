@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/exits"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -28,6 +29,11 @@ type Directory struct {
 	Machines []Machine          `json:"machines,omitempty"`
 	Policy   routes.Policy      `json:"policy"`
 	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
+	Managed  []string           `json:"managed,omitempty"`  // the names of the networks for which each node keeps a Docker network
+	Splits   project.Splits     `json:"splits,omitempty"`
+	// Histories has one entry for each port, in the order of Ports. It is this node's own knowledge, and not a part of the
+	// cluster state.
+	Histories []History `json:"histories,omitempty"`
 	// Hosts contains one entry for each address of each target container, sorted by address.
 	Hosts []zone.Host `json:"hosts,omitempty"`
 }
@@ -41,19 +47,23 @@ type Machine struct {
 	Public   netip.Addr  `json:"public,omitzero"` // the node's public address; zero if the node is behind a NAT
 	Side     routes.Side `json:"side"`
 	Draining bool        `json:"draining,omitempty"`
-	Exit     string      `json:"exit,omitempty"` // the name of the exit node that this node uses, if any
+	Exit     string      `json:"exit,omitempty"`  // the name of the exit node that this node uses, if any
+	Level    int         `json:"level,omitempty"` // the ipam.Level of the node's program
 }
 
 // DirectoryOf builds a Directory from the cluster state. It leaves Hosts empty; see SetHosts.
 func DirectoryOf(v replica.View) Directory {
-	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State)}
+	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State), Splits: project.SplitsOf(v.Placements())}
+	for _, f := range d.Ports {
+		d.Histories = append(d.Histories, History{Port: f.ListenPort, Added: v.PortRevision(f.ListenPort)})
+	}
 	for n := range v.Nodes() {
 		sub, holds := v.SubnetIn(ipam.DefaultNetwork, n.ID)
 		if !holds || n.Removed {
 			continue
 		}
 		m := Machine{ID: n.ID, Name: n.Name, Transit: portforward.TransitAddress(sub.Prefix), Link: v.LinkOf(n), Side: routes.SideOf(v.State, n.ID), Draining: n.Draining}
-		m.Exit = exits.GatewayOf(v.State, n.ID)
+		m.Exit, m.Level = exits.GatewayOf(v.State, n.ID), n.Version.Level()
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && !m.Side.Hidden {
 			m.Public = at.Addr()
 		}
@@ -63,6 +73,9 @@ func DirectoryOf(v replica.View) Directory {
 	for _, n := range c.Networks {
 		if v.Access(n.Name).Internal {
 			d.Internal = append(d.Internal, n.Name)
+		}
+		if v.InDocker(n.Name) {
+			d.Managed = append(d.Managed, n.Name)
 		}
 	}
 	return d
@@ -87,8 +100,8 @@ func (d Directory) machine(match func(Machine) bool) Machine {
 
 // containerKey identifies a container in the cluster.
 type containerKey struct {
-	node  ipam.NodeID
-	owner string
+	Node  ipam.NodeID `json:"node"`
+	Owner string      `json:"owner"`
 }
 
 func keyOf(h zone.Host) containerKey { return containerKey{h.Node, h.Owner} }
@@ -114,10 +127,17 @@ type Container struct {
 	zone.Host // the container's DNS entry in the forwarded port's network
 	// Leases lists the container's addresses in non-internal networks, in the order of the container's networks.
 	Leases []netip.Addr
+	Target ipam.PortTarget
 }
 
-// Containers returns all containers that match the target name of the forwarded port f.
-func (d Directory) Containers(f ipam.PortForward) (all []Container) {
+// Containers returns the containers to which the forwarded port f may lead. They have its target's name, and its pin
+// admits them.
+func (d Directory) Containers(f ipam.PortForward) []Container {
+	return slices.DeleteFunc(d.named(f), func(c Container) bool { return !d.admits(f, c.Target) })
+}
+
+// named returns all containers that match the target name of the forwarded port f.
+func (d Directory) named(f ipam.PortForward) (all []Container) {
 	for _, h := range d.Hosts {
 		if !isTarget(h, f) {
 			continue
@@ -126,7 +146,7 @@ func (d Directory) Containers(f ipam.PortForward) (all []Container) {
 		slices.SortStableFunc(own, func(a, b zone.Host) int {
 			return slices.Index(h.Networks, a.Network) - slices.Index(h.Networks, b.Network)
 		})
-		c := Container{Host: h}
+		c := Container{Host: h, Target: d.TargetOf(h)}
 		for _, o := range own {
 			c.Leases = append(c.Leases, o.Addr)
 		}

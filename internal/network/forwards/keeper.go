@@ -40,7 +40,7 @@ const (
 	auditInterval = 10 * time.Second
 )
 
-// Sources holds the dependencies of a Keeper. None of the functions may block.
+// Sources holds the dependencies of a Keeper. Only the functions that take a context may block.
 type Sources struct {
 	Cluster replica.Reader
 	Own     *feeder.Announcer
@@ -52,6 +52,11 @@ type Sources struct {
 	Endpoints func() []Endpoint
 	// Exit returns this node's part in the networks' exits. Call Changed when the result changes.
 	Exit func() portforward.Exit
+	// Propose commits a command to the replicated state.
+	Propose func(context.Context, ipam.Command, ...ipam.Command) error
+	// ContainerOn asks another node for the container to which it delivers a port. The result has the form of
+	// zone.Host.Owner.
+	ContainerOn func(context.Context, ipam.NodeID, ipam.ListenPort) (string, error)
 	// Tunnel connects the Keeper to WireGuard's list of allowed source addresses; see func Outside.
 	//   - Changed signals that the list may need an update.
 	//   - AdmitsOutside reports whether the list currently includes addresses outside the cluster.
@@ -79,24 +84,36 @@ type Keeper struct {
 	file, boot string
 	log        *slog.Logger
 	wake       chan struct{}
-	active     atomic.Bool // the cluster has forwarded ports
-	stored     saved       // the current content of the state file; used only by Run
-	failure    string      // the last error that Run logged
+	pinsDue    chan struct{} // wakes replicatePins
+	active     atomic.Bool   // the cluster has forwarded ports
+	stored     saved         // the current content of the state file; used only by Run
+	failure    string        // the last error that Run logged
 
 	mu     sync.Mutex // guards the fields below
 	state  saved
 	routes []Route
 	done   chan struct{} // closed when the next round ends
+
+	monitor  func() monitor.Snapshot          // Sources.Monitor; nil until Run starts
+	expected map[ipam.ListenPort]time.Time    // see Expect
+	reported map[ipam.ListenPort]containerKey // the answers of Sources.ContainerOn that no round has read yet
 }
 
 // New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
 func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
-	k := &Keeper{self: self, file: file, boot: boot, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	k := &Keeper{
+		self: self, file: file, boot: boot, log: log,
+		wake: make(chan struct{}, 1), pinsDue: make(chan struct{}, 1), done: make(chan struct{}),
+		expected: map[ipam.ListenPort]time.Time{}, reported: map[ipam.ListenPort]containerKey{},
+	}
 	if err := atomicfile.ReadJSON(file, &k.stored); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved forwarded ports; they return when a leader answers", "err", err)
 		k.stored = saved{}
 	}
-	if k.state = k.stored; k.state.Boot != boot {
+	if k.state = k.stored; len(k.state.Directory.Histories) != len(k.state.Directory.Ports) {
+		k.state.Directory.Histories = k.state.Directory.historiesFrom(k.state.Spec, self)
+	}
+	if k.state.Boot != boot {
 		k.state.Spec = portforward.Spec{}
 	}
 	return k
@@ -150,6 +167,12 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 
 // Run reconciles the forwarded ports until ctx ends. It leaves the kernel's configuration in place when it returns.
 func (k *Keeper) Run(ctx context.Context, src Sources) error {
+	k.mu.Lock()
+	k.monitor = src.Monitor
+	k.mu.Unlock()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { k.replicatePins(ctx, src) })
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if !k.round(ctx, src) {
@@ -176,7 +199,10 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	deliveries := newDeliveries(src, last.Spec)
 	if src.Own.Observed() {
 		next, complete = k.observe(src, last)
-		next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}.Plan()
+		next.Directory.Histories = next.Directory.withReported(k.takeReported())
+		planner := Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}
+		next.Spec, all, next.Directory.Histories = planner.pinAndPlan(k.isExpected)
+		k.logPins(last.Directory, next.Directory)
 	} else if exit.Equal(last.Spec.Exit) { // The ports must wait for containerd, but the exits must not.
 		return false
 	}
@@ -195,6 +221,9 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.state, k.routes = next, all
+	if len(next.Directory.unreplicatedPins(k.self)) > 0 {
+		chans.Notify(k.pinsDue)
+	}
 	close(k.done)
 	k.done = make(chan struct{})
 	knowsAll := complete && !deliveries.incomplete
@@ -213,6 +242,7 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 		}
 		if next.Position, next.Directory = replica.PositionOf(v.State), (Directory{}); len(v.PortForwards()) > 0 {
 			next.Directory = DirectoryOf(v)
+			next.Directory.inherit(last.Directory)
 		}
 	})
 	if k.active.Store(len(next.Directory.Ports) > 0); !k.active.Load() {
@@ -260,6 +290,16 @@ func (k *Keeper) save(next saved) error {
 		k.stored = next
 	}
 	return err
+}
+
+// logPins logs each port that this listener has newly pinned.
+func (k *Keeper) logPins(last, next Directory) {
+	for _, f := range next.Ports {
+		pin := next.PinOf(f)
+		if f.Node == next.ByID(k.self).Name && pin.Node != "" && !IsSameTarget(pin, last.historyOf(f.ListenPort).Pin) {
+			k.log.Info("a forwarded port is pinned, because its target has a namesake", "port", f.Port, "target", pin.String())
+		}
+	}
 }
 
 func (k *Keeper) logFailure(ctx context.Context, err error) {

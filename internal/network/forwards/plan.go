@@ -196,23 +196,49 @@ func destination(ports publish.Range, all []candidate) portforward.Destination {
 	return d
 }
 
+// transitRange returns the ports at which a container's node receives the packets of f.
+func transitRange(f ipam.PortForward) publish.Range {
+	return publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
+}
+
+// appliedDestination returns the destination of f in a node's Spec, or the zero value. listens says whether that node is
+// the listener.
+func appliedDestination(spec portforward.Spec, f ipam.PortForward, listens bool) portforward.Destination {
+	if listens {
+		if i := slices.IndexFunc(spec.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(Range(f).Port) }); i >= 0 {
+			return spec.Listeners[i].Destination
+		}
+	} else if i := slices.IndexFunc(spec.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(transitRange(f).Port) }); i >= 0 {
+		return spec.Targets[i].Destination
+	}
+	return portforward.Destination{}
+}
+
+// explainInactive says why f leads to no container. Package portadmin adds the commands that move the port.
+func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
+	found := cause.Finding{Code: cause.PortForward}
+	switch pin := p.PinOf(f); {
+	case pin.Node != "":
+		found.Message = fmt.Sprintf("the port is pinned to %s, which does not run in network %s", pin, f.Network)
+		found.Mend = "start " + pin.String()
+	case p.IsUndecided(f):
+		found.Message = fmt.Sprintf("the name %s had several unrelated targets when node %s took over the port, so the port leads to none of them", f.Target, f.Node)
+	default:
+		found.Message = fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network)
+		found.Mend = "start the container; `stellar dns ls` lists the names"
+	}
+	return found
+}
+
 // planListener chooses the destination for a port on which this node listens. It returns the port's kernel
 // configuration, and a Route that describes the chosen container or the problem.
 func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Route) {
 	if f.AllowFrom != "" {
 		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
 	}
-	ports := Range(f)
-	var current netip.Addr
-	if i := slices.IndexFunc(p.Last.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(ports.Port) }); i >= 0 {
-		current = p.Last.Listeners[i].Addr
-	}
-	all := p.candidates(f, current, func(Container) bool { return true })
-	if l.Destination = destination(ports, all); len(all) == 0 {
-		return l, Route{PortForward: f, Problem: cause.Finding{
-			Code: cause.PortForward, Message: fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network),
-			Mend: "start the container; `stellar dns ls` lists the names",
-		}}
+	all := p.candidates(f, appliedDestination(p.Last, f, true).Addr, func(Container) bool { return true })
+	if l.Destination = destination(Range(f), all); len(all) == 0 {
+		return l, Route{PortForward: f, Problem: p.explainInactive(f)}
 	}
 	for _, c := range all {
 		if c.to.IsValid() && c.Machine.ID != p.Self && !slices.Contains(l.Remotes, c.to.Addr()) {
@@ -228,17 +254,12 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 // planTarget plans the local delivery for a port on which another node listens. ok is false if this node runs no target
 // container, or if the listening node is unknown.
 func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok bool) {
-	ports := publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
-	var current netip.Addr
-	if i := slices.IndexFunc(p.Last.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(ports.Port) }); i >= 0 {
-		current = p.Last.Targets[i].Addr
-	}
-	all := p.candidates(f, current, func(c Container) bool { return c.Node == p.Self })
+	all := p.candidates(f, appliedDestination(p.Last, f, false).Addr, func(c Container) bool { return c.Node == p.Self })
 	if len(all) == 0 || listener.ID == "" {
 		return r, false
 	}
 	r = all[0].Route
-	r.Target = portforward.Target{Destination: destination(ports, all), From: []netip.Addr{listener.Transit}, HostOnly: f.Address.IsLoopback()}
+	r.Target = portforward.Target{Destination: destination(transitRange(f), all), From: []netip.Addr{listener.Transit}, HostOnly: f.Address.IsLoopback()}
 	if path := p.path(p.ByID(p.Self), listener); r.Path == routes.Direct {
 		r.Target.Via = path.Address
 	} else {

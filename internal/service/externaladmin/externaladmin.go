@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service"
@@ -97,11 +98,14 @@ func List(ctx context.Context, p *service.Parts, node string) []api.ExternalServ
 // complete adds the node and the forwarded ports to the description of a local service.
 func complete(p *service.Parts, node string, s api.ExternalService) api.ExternalService {
 	s.Node, s.Local = node, true
-	_, forwards := p.Forwards.Routes()
-	for _, f := range forwards.Ports {
-		if f.Network == s.Network && strings.EqualFold(f.Target, s.Name) {
-			s.ForwardedPorts = append(s.ForwardedPorts, portadmin.Describe(f))
-		}
+	_, directory := p.Forwards.Routes()
+	for _, f := range directory.PortsTo(hostOf(p.Subnet.Node, s.Name, s.Network)) {
+		s.ForwardedPorts = append(s.ForwardedPorts, portadmin.Describe(f))
 	}
 	return s
+}
+
+// hostOf describes an external service as package forwards needs it.
+func hostOf(node ipam.NodeID, name, network string) zone.Host {
+	return zone.Host{Node: node, Network: network, Name: strings.ToLower(name), Owner: external.Namespace + "/" + name}
 }

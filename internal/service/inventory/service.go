@@ -9,10 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externaladmin"
@@ -96,7 +99,7 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 	containers, err := inv.collect(ctx, s)
 	var items []api.ServiceInstance
 	projects := p.Networks.Projects()
-	_, forwards := p.Forwards.Routes()
+	_, directory := p.Forwards.Routes()
 	for _, c := range containers {
 		if c.Service == "" {
 			continue
@@ -105,7 +108,7 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
 			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: c.Reason, Copy: copyOf(c, projects, placements),
 			Networks: c.Networks, PlainEngine: c.PlainEngine,
-			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, forwards.Ports),
+			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, directory),
 		})
 	}
 	for _, placement := range placements {
@@ -134,15 +137,21 @@ func copyOf(c Container, saved record.File, placements []api.Placement) api.Serv
 	return ""
 }
 
-// forwardedTo returns the forwarded ports whose target is one of a container's names.
-func forwardedTo(c Container, all []ipam.PortForward) (ports []api.PortForward) {
+// forwardedTo returns the forwarded ports that may lead to a container of the given node.
+func forwardedTo(c Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
 	if c.Stray {
 		return nil
 	}
-	names := append([]string{c.Name, c.Service}, c.Aliases...)
-	for _, f := range all {
-		hasName := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Target) })
-		if hasName && slices.Contains(c.Networks, f.Network) {
+	label := c.Labels[labels.Service]
+	h := zone.Host{
+		Node: node, Owner: c.Namespace + "/" + c.ID, Name: strings.ToLower(c.Name), Project: c.Project,
+		Services: []string{strings.ToLower(cmp.Or(label, c.Service))}, Marks: zone.Marks{ServiceByLabel: label != ""},
+	}
+	for _, name := range append([]string{c.Service}, c.Aliases...) {
+		h.Aliases = append(h.Aliases, strings.ToLower(name))
+	}
+	for _, h.Network = range c.Networks {
+		for _, f := range d.PortsTo(h) {
 			ports = append(ports, portadmin.Describe(f))
 		}
 	}

@@ -68,7 +68,7 @@ func TestTakenHint(t *testing.T) {
 // The commands that give a port another target must not drop its allow-list.
 func TestNamesakeFixKeepsAllowList(t *testing.T) {
 	t.Parallel()
-	got := namesakeFinding(restrictedPort("203.0.113.0/24"), []zone.Namesake{{UniqueName: "git-home"}}, true)
+	got := namesakeFinding(restrictedPort("203.0.113.0/24"), []namesake{{Namesake: zone.Namesake{UniqueName: "git-home"}}}, true)
 	if !strings.HasSuffix(got.Mend, "git-home:22 --network code --node server --allow-from 203.0.113.0/24`") {
 		t.Errorf("the fix is %s", got.Mend)
 	}

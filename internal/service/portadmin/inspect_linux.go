@@ -52,8 +52,13 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 	var tasks sync.WaitGroup
 	for i, r := range all {
 		tasks.Go(func() {
-			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
 			listens, hasContainer := r.Node == b.Name, r.Machine.ID == b.ID
+			r.Pin = d.PinOf(r.PortForward)
+			keepsTarget := r.Pin.Node != "" || d.IsUndecided(r.PortForward)
+			if listens && keepsTarget && r.Problem.Code != "" && !r.Standby {
+				r.Problem = explainPin(p, d, r)
+			}
+			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
 			found, severity := in.run(ctx, listens, hasContainer)
 			out[i] = describe(r)
 			if out[i].Problem = problem(out[i], b.Name, found); found.Code != "" {

@@ -117,7 +117,8 @@ func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.
 func describe(r forwards.Route) api.PortForward {
 	ports := forwards.Range(r.PortForward)
 	return api.PortForward{
-		Node: r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
+		PinnedTo: describePin(r.Pin),
+		Node:     r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
 		AllowFrom: r.AllowFrom,
 		PublishedPort: api.PublishedPort{
 			Protocol: ports.ProtocolName(), HostAddress: ports.Host, HostPort: int(ports.HostPort), ContainerPort: int(ports.Container), Count: ports.Count, Reach: ports.Reach(),
@@ -125,9 +126,29 @@ func describe(r forwards.Route) api.PortForward {
 	}
 }
 
+// describePin returns the value of api.PortForward.PinnedTo.
+func describePin(pin ipam.PortTarget) string {
+	if pin.Node == "" {
+		return ""
+	}
+	return pin.String()
+}
+
 // Describe converts a stored forwarded port to its API type, without looking up the target container.
 func Describe(stored ipam.PortForward) api.PortForward {
 	return describe(forwards.Route{PortForward: stored})
+}
+
+// Planned is the inverse of Describe for a port that is being added. If the port is stored already, Planned returns the
+// stored port, and exists is true.
+func Planned(s *ipam.State, f api.PortForward) (planned ipam.PortForward, exists bool) {
+	planned, _ = parseForward(f.Node, f.Listen(), f.Destination()) // A malformed port matches no stored port.
+	planned.Network, planned.Target = f.Network, f.Target
+	stored := s.PortForwards()
+	if i := slices.IndexFunc(stored, planned.SameTarget); i >= 0 {
+		return stored[i], true
+	}
+	return planned, false
 }
 
 // Is reports whether f and stored describe the same forwarded port.

@@ -80,7 +80,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return Describe(f), err
 	}
 	if s.DryRun {
-		return b.withWarnings(p, f, Describe(f), exists), nil
+		return b.withWarnings(p, f, Describe(f), addStage{existed: exists, stored: exists}), nil
 	}
 	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
 	if err := p.Propose(ctx, add); err != nil {
@@ -90,7 +90,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if exists && s.AllowFrom != "" {
 		noteUnconfirmedList(out)
 	}
-	return b.withWarnings(p, f, out, true), nil
+	return b.withWarnings(p, f, out, addStage{existed: exists, stored: true}), nil
 }
 
 // refuseRole returns an error if the named node may not add or remove ports. The leader would refuse too, but only
@@ -107,7 +107,7 @@ func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.Port
 	query := api.PortForwardQuery{Probe: true, Index: indexOf(p)}
 	for deadline := time.Now().Add(settleTime); ; {
 		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
-		if out.Problem != nil && out.Problem.Code == cause.PortForward && out.TargetNode == "" { // no container has the name
+		if out.Problem != nil && out.Problem.Code == cause.PortForward && out.TargetNode == "" && out.PinnedTo == "" { // no container has the name
 			p.View(func(s *ipam.State) {
 				out.Problem.Mend = input.Suggest(f.Target, targetNames(feeder.HostsOf(s)), out.Problem.Mend)
 			})
@@ -192,7 +192,8 @@ func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, n
 	return "", "", refuseUnknownTarget(s, hosts, typed)
 }
 
-// checkListener verifies that the listening node owns f's address and that f's ports are free there.
+// checkListener verifies that the listening node owns f's address and that f's ports are free there. The listening
+// node then expects the port.
 func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) error {
 	if f.Node != b.Name {
 		var listener ipam.Node
@@ -214,6 +215,7 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 	if taken != "" {
 		return api.Errorf(api.CodeConflict, "%s", taken).WithHint("choose another port of the node")
 	}
+	p.Forwards.Expect(f.ListenPort)
 	return err
 }
 

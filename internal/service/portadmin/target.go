@@ -8,7 +8,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/service"
@@ -65,13 +65,24 @@ func externalName(owner string) (name string, isExternal bool) {
 	return strings.CutPrefix(owner, external.Namespace+"/")
 }
 
-// withWarnings sets the Warning of status, which describes the port f that is being added. added says whether the port
-// is stored.
-func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, added bool) api.PortForward {
+// addStage says how far `port add` has got.
+type addStage struct {
+	existed bool // the port was stored before the command
+	stored  bool // the port is stored now
+}
+
+// withWarnings sets the Warning of status, which describes the port f that is being added.
+func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, stage addStage) api.PortForward {
 	var hosts []zone.Host
 	var all []ipam.PortForward
-	p.View(func(s *ipam.State) { hosts, all = feeder.HostsOf(s), s.PortForwards() })
-	status = withExternalWarning(b.withNamesakes(p, status, added), hosts)
+	p.Read(func(v replica.View) {
+		d, port := p.Forwards.Preview(v, f, !stage.existed)
+		for _, c := range d.Containers(port) {
+			hosts = append(hosts, c.Host)
+		}
+		all = v.PortForwards()
+	})
+	status = withExternalWarning(b.withNamesakes(p, status, f, stage), hosts)
 	return withWarning(status, widerFinding(all, f))
 }
 

@@ -10,9 +10,9 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
@@ -30,7 +30,7 @@ func (b *Backend) PreviewPortForward(ctx context.Context, f api.PortForward) (ap
 	p.Read(func(v replica.View) {
 		listener, _ := v.NodeByName(f.Node)
 		port.Addresses = advertisedHost(v.State, listener).openAt(f.HostAddress, false)
-		targets = targetsOf(v, f)
+		targets = targetsOf(v, p.Forwards, f)
 	})
 	if _, forwarded := server.Forwarded(ctx); forwarded {
 		targets = slices.DeleteFunc(targets, func(t target) bool { return t.node.ID != b.ID })
@@ -58,11 +58,10 @@ type target struct {
 	container forwards.Container
 }
 
-// targetsOf returns one target for each node that runs a container with the name of f's target.
-func targetsOf(v replica.View, f api.PortForward) (targets []target) {
-	planned := ipam.PortForward{Network: f.Network, Target: f.Target}
-	directory := forwards.Directory{Ports: []ipam.PortForward{planned}}
-	directory.SetHosts(feeder.HostsOf(v.State))
+// targetsOf returns one target for each node that runs a container to which f can lead.
+func targetsOf(v replica.View, keeper *forwards.Keeper, f api.PortForward) (targets []target) {
+	planned, exists := portadmin.Planned(v.State, f)
+	directory, planned := keeper.Preview(v, planned, !exists)
 	for _, c := range directory.Containers(planned) {
 		if !slices.ContainsFunc(targets, func(t target) bool { return t.node.ID == c.Node }) {
 			node, _ := v.Node(c.Node)

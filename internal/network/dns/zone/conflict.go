@@ -47,7 +47,7 @@ func (in Inventory) Conflicts() (out []Conflict) {
 // network's nodes.
 func (in Inventory) mixedUp(hosts []*Host) (mixed []*Host) {
 	network := hosts[0].Network
-	allOfDocker := !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.isDocker() })
+	allOfDocker := !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.IsDocker() })
 	byMachine := in.local.connects(network) || allOfDocker && !in.ownNetworks[network]
 	groups := map[ipam.NodeID][]*Host{}
 	for _, h := range hosts {

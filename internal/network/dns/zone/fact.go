@@ -54,6 +54,7 @@ type Host struct {
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
 	Project    string `json:"project,omitempty"`
 	CNINetwork string `json:"cniNetwork,omitempty"`
+	Marks
 
 	// Only its own node knows the following.
 
@@ -109,7 +110,7 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 	h := Host{
 		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
 		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready, AAAA: names.AAAA,
-		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork),
+		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork), Marks: marksOf(names),
 	}
 	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{NameOf("", l.Owner.ID)}))
 	all := addNames(own, ipam.SplitNames(names.Aliases))

@@ -34,7 +34,7 @@ func (h Host) Equal(o Host) bool {
 		return false
 	}
 	sameReadiness := h.Port == o.Port && h.Unready == o.Unready
-	sameAttachment := h.AAAA == o.AAAA && h.CNINetwork == o.CNINetwork
+	sameAttachment := h.AAAA == o.AAAA && h.CNINetwork == o.CNINetwork && h.Marks == o.Marks
 	if !sameReadiness || !sameAttachment {
 		return false
 	}

@@ -14,7 +14,7 @@ func TestEveryHostField(t *testing.T) {
 		Addr: addr("172.16.0.3"), Network: "prod", Node: nodeA, Name: "web-1", Owner: "default/web-1", Services: []string{"web", "www"},
 		Port: 80, Unready: true, AAAA: true, Secondary: []string{"first"}, Aliases: []string{"a", "b", "c"}, Project: "shop",
 		CNINetwork: "stellar", Search: []string{"office.test."}, Networks: []string{"prod", "default"}, Links: map[string]string{"sql": "db"},
-		Resolvers: []netip.Addr{addr("192.0.2.53")}, FallbackNames: []string{"redis"},
+		Resolvers: []netip.Addr{addr("192.0.2.53")}, FallbackNames: []string{"redis"}, Marks: Marks{Connected: true, ServiceByLabel: true},
 	}
 	hosts := []Host{full}
 	for i := range reflect.TypeFor[Host]().NumField() {

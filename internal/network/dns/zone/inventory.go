@@ -62,7 +62,8 @@ func (in Inventory) hostsByName() map[string][]*Host {
 // containerID returns the host's owner without its namespace.
 func (h Host) containerID() string { return h.Owner[strings.IndexByte(h.Owner, '/')+1:] }
 
-func (h Host) isDocker() bool {
+// IsDocker reports whether the host is a container of Docker.
+func (h Host) IsDocker() bool {
 	namespace, _, _ := strings.Cut(h.Owner, "/")
 	return dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
 }

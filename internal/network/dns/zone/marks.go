@@ -1,0 +1,51 @@
+package zone
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// A node tells the cluster two facts about a container by adding marks to LeaseNames.Secondary. A mark is not a valid
+// DNS name, so every release leaves it out of the zone. A replicated field would raise the level of each cluster that
+// has a connected network, and could not be written while the cluster has an older member.
+const (
+	markConnected      = "@connected"
+	markServiceByLabel = "@label"
+)
+
+// MarksLevel is the ipam.Level from which a node publishes Marks.
+const MarksLevel = 7
+
+// Marks holds the facts that tell a container's replicas from its namesakes, besides its project and service.
+type Marks struct {
+	Connected      bool `json:"connected,omitempty"`      // the container is in a connected Docker network
+	ServiceByLabel bool `json:"serviceByLabel,omitempty"` // its service is the value of the label stellar.io/service
+}
+
+// AddTo returns the names with the marks. It drops the last secondary names if the list has no room for the marks.
+func (m Marks) AddTo(names ipam.LeaseNames) ipam.LeaseNames {
+	var list []string
+	if m.Connected {
+		list = append(list, markConnected)
+	}
+	// A container without further names needs no record, because only the label can have given it a service.
+	if m.ServiceByLabel && names != (ipam.LeaseNames{}) {
+		list = append(list, markServiceByLabel)
+	}
+	if len(list) == 0 {
+		return names
+	}
+	list = append(list, ipam.SplitNames(names.Secondary)...)
+	for len(strings.Join(list, ",")) > ipam.MaxNameList {
+		list = list[:len(list)-1]
+	}
+	names.Secondary = strings.Join(list, ",")
+	return names
+}
+
+func marksOf(names ipam.LeaseNames) Marks {
+	list := ipam.SplitNames(names.Secondary)
+	return Marks{Connected: slices.Contains(list, markConnected), ServiceByLabel: slices.Contains(list, markServiceByLabel)}
+}

@@ -1,0 +1,135 @@
+package ipam
+
+import (
+	"strings"
+	"testing"
+)
+
+var (
+	homeProxy  = PortTarget{Node: "home", Project: "traefik", Service: "traefik", Connected: true}
+	atticProxy = PortTarget{Node: "attic", Name: "traefik", External: true}
+)
+
+// pinCmd returns the command with which node 1 pins its port 25 in s.
+func pinCmd(s *State, target PortTarget) PinPortForward {
+	port := listenPort(1, 25, 1)
+	return PinPortForward{Node: nodeID(1), Port: port, Added: s.PortRevision(port), Target: target}
+}
+
+// pins returns the pin of each forward, the oldest forward first.
+func pins(s *State) (all []PortTarget) {
+	for _, f := range s.PortForwards() {
+		all = append(all, f.Pin)
+	}
+	return all
+}
+
+func TestPinPortForward(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 2)
+	ok(t, s, forwardCmd(1, 25, 1))
+	ok(t, s, forwardCmd(1, 80, 1))
+	pin := pinCmd(s, homeProxy)
+	ok(t, s, pin)
+	byOtherNode := pinCmd(s, atticProxy)
+	byOtherNode.Node = nodeID(2)
+	refused(t, s, ErrInvalid, byOtherNode)
+	for _, bad := range []PortTarget{{}, {Node: "home"}, {Node: "home", Name: "a b"}, {Node: "home", Service: "web"}} {
+		refused(t, s, ErrInvalid, pinCmd(s, bad))
+	}
+
+	unchanged(t, s, pin)
+	unchanged(t, s, forwardCmd(1, 25, 1))
+	ok(t, s, restrictCmd(25, deskList))
+	equal(t, "pins, with the pinned port still the oldest", pins(restoredFrom(t, s)), []PortTarget{homeProxy, {}})
+	if s.checkSetting(pin.Port.pinKey(), "") == nil {
+		t.Error("Set, which older members apply, can remove a pin")
+	}
+
+	ok(t, s, RemovePortForward{pin.Port})
+	unchanged(t, s, pin)
+	ok(t, s, forwardCmd(1, 25, 1))
+	unchanged(t, s, pin)
+	equal(t, "pins after the port was added anew", pins(s), []PortTarget{{}, {}})
+	ok(t, s, pinCmd(s, atticProxy), RemoveNode{Node: nodeID(1)})
+	equal(t, "pins after the listener's removal", pins(restoredFrom(t, s)), []PortTarget(nil))
+}
+
+func TestPinPortForwardLimits(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 1)
+	ok(t, s, forwardCmd(1, 25, 1))
+	data, err := Envelope{Commands: []Command{pinCmd(s, homeProxy)}}.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if level, _, err := EntryLevel(data); level != PortPinLevel || err != nil {
+		t.Errorf("level %d (%v), want %d", level, err, PortPinLevel)
+	}
+	longest := strings.Repeat("x", maxHostname)
+	ok(t, s, pinCmd(s, PortTarget{Node: "home", Project: longest, Service: longest, Name: longest}))
+	equal(t, "the longest pin after a snapshot", pins(restoredFrom(t, s)), pins(s))
+	if pinCmd(s, PortTarget{Node: "home", Name: longest + "x"}).checkSizes() == nil {
+		t.Error("a name above the limit is accepted")
+	}
+}
+
+// A restore keeps the newest pin, and brings back no pin that `port rm` has ended.
+func TestPinAfterRestore(t *testing.T) {
+	t.Parallel()
+	var none PortTarget
+	for _, tt := range []struct {
+		name       string
+		saved      PortTarget
+		addedAnew  bool
+		later      PortTarget
+		besideLive PortTarget
+	}{
+		{name: "unchanged", saved: homeProxy, besideLive: homeProxy},
+		{name: "pinned later", later: homeProxy, besideLive: homeProxy},
+		{name: "added anew", saved: homeProxy, addedAnew: true},
+		{name: "moved", saved: homeProxy, addedAnew: true, later: atticProxy, besideLive: atticProxy},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			live := cluster(t, 2)
+			ok(t, live, forwardCmd(1, 25, 1))
+			if tt.saved != none {
+				ok(t, live, pinCmd(live, tt.saved))
+			}
+			backup := restoredFrom(t, live)
+			if tt.addedAnew {
+				ok(t, live, RemovePortForward{listenPort(1, 25, 1)})
+				ok(t, live, forwardCmd(1, 25, 1))
+			}
+			if tt.later != none {
+				ok(t, live, pinCmd(live, tt.later))
+			}
+			restored := func(s *State, err error) []PortTarget {
+				if err != nil {
+					t.Fatal(err)
+				}
+				return pins(restoredFrom(t, s))
+			}
+			equal(t, "beside the live state", restored(backup.ForRestore(live, 1)), []PortTarget{tt.besideLive})
+			equal(t, "exactly", restored(backup.ForExactRestore(live, 1)), []PortTarget{tt.saved})
+			equal(t, "alone", restored(backup.ForRestore(nil, 1)), []PortTarget{tt.saved})
+		})
+	}
+}
+
+// A pin leaves with its port if a restore drops the port, here for a newer port that overlaps it.
+func TestRestoreDropsPinWithPort(t *testing.T) {
+	t.Parallel()
+	live := cluster(t, 1)
+	backup := restoredFrom(t, live)
+	ok(t, backup, forwardCmd(1, 25, 1))
+	ok(t, backup, pinCmd(backup, homeProxy))
+	ok(t, live, forwardCmd(1, 80, 1))
+	ok(t, live, forwardCmd(1, 81, 1))
+	ok(t, live, forwardCmd(1, 24, 2))
+	merged, err := backup.ForRestore(live, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "pins", pins(restoredFrom(t, merged)), []PortTarget{{}, {}, {}})
+}
