@@ -320,9 +320,9 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	if from.level >= 5 {
 		checkLevel5 = useLevel5(t, nodes)
 	}
-	checkLevel6 := func() {}
+	checkLevel6, checkPins := func() {}, func() {}
 	if from.level >= 6 {
-		checkLevel6 = useLevel6(t, nodes)
+		checkLevel6, checkPins = useLevel6(t, nodes), forwardToNamesakes(t, nodes)
 	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
@@ -385,6 +385,7 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
 	checkLevel2()
 	checkLevel3()
+	checkPins()
 	nodes[0].cli("port", "add", "2222", eps[1].Container, "--allow-from", "private")
 	sameState(t, nodes)
 }

@@ -192,10 +192,13 @@ func (c *scenarioCluster) form() {
 	}
 	for _, node := range w.Members() {
 		c.connectNetworks(node)
-		c.startContainers(node)
+		c.startContainers(node, w.Namesake())
 	}
 	if w.Forward.Open {
 		c.changeForward(first, w)
+	}
+	if w.Namesake() >= 0 {
+		c.startNamesake(first)
 	}
 	if w.Exit.Set {
 		c.changeExit(first, w)
@@ -254,7 +257,7 @@ func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World)
 		server.cli("port", "rm", port, node, "--timeout", wait.Timeout.String())
 		return
 	}
-	args := []string{port, w.Containers[f.Container].Name, "--network", w.Networks[f.Network].Name, node}
+	args := []string{port, w.ForwardedName(), "--network", w.Networks[f.Network].Name, node}
 	if f.Clients != scenario.NoList || c.world.Forward.Clients != scenario.NoList {
 		list := map[scenario.AllowList]string{scenario.NoList: "any", scenario.OnlyStranger: routerAddress}[f.Clients]
 		args = append(args, "--allow-from", cmp.Or(list, string(f.Clients)))

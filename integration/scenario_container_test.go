@@ -36,10 +36,13 @@ func (c *scenarioCluster) containersOn(node int) (out []int) {
 	return out
 }
 
-func (c *scenarioCluster) startContainers(node int) {
+func (c *scenarioCluster) startContainers(node int, except ...int) {
 	var installed []string
 	c.startGuest(node)
 	for _, i := range c.containersOn(node) {
+		if slices.Contains(except, i) {
+			continue
+		}
 		container := c.world.Containers[i]
 		for _, network := range c.world.NetworkNames(container) {
 			if container.Client != scenario.NerdctlCNI || slices.Contains(installed, network) {
@@ -78,6 +81,9 @@ func settingsOf(c scenario.Container) (labels map[string]string, ports []string)
 	labels = map[string]string{}
 	if c.Replica {
 		labels["stellar.io/service"], labels["stellar.io/ready"] = scenario.ServiceName, fmt.Sprint("tcp:", scenario.FirstPort)
+	}
+	if c.Alias != "" {
+		labels["stellar.io/aliases"] = c.Alias
 	}
 	if c.AAAA {
 		labels["stellar.io/aaaa"] = "true"

@@ -72,7 +72,7 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 		x.near = w.NodeOf(p.From) == e.Node || w.Containers[p.To].Node == e.Node
 		out = append(out, x)
 	}
-	out = append(out, exitInvariants(before, now, e)...)
+	out = slices.Concat(out, exitInvariants(before, now, e), now.namesakeInvariants())
 	// A machine that is off keeps the names of its containers. While it boots, it reports them as stopped until they start.
 	boots := func(e scenario.Endpoint) bool {
 		return e != scenario.Outside && !w.On(w.Containers[e.Container].Node) && next.On(w.Containers[e.Container].Node)

@@ -65,7 +65,7 @@ func (l AllowList) widerThan(other AllowList) bool {
 func (f Forward) restored(backup Forward) Forward {
 	f.Open = f.Open && backup.Open && !backup.Clients.widerThan(f.Clients)
 	if f.Open {
-		f.Clients = backup.Clients
+		f.Clients, f.ByAlias = backup.Clients, backup.ByAlias
 	}
 	return f
 }

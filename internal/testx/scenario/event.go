@@ -161,7 +161,7 @@ func (w *World) apply(e Event) {
 	case ToggleIPv6:
 		w.IPv6 = !w.IPv6
 	case ToggleForward:
-		w.Forward.Open = !w.Forward.Open
+		w.Forward.Open, w.Forward.ByAlias = !w.Forward.Open, false
 	case ToggleExit:
 		w.Exit.Set = !w.Exit.Set
 	case SetAllowList:

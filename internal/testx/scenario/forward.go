@@ -14,6 +14,7 @@ type Forward struct {
 	Network   int // the network in which the container's name is looked up
 	Open      bool
 	Clients   AllowList
+	ByAlias   bool // the port follows the container's Alias; see namesake.go
 }
 
 // forwardStream selects a separate random stream for the forwarded port and its events, so that they do not affect the

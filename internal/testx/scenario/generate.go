@@ -12,7 +12,7 @@ const Events = 10
 
 // FixedSeeds are seeds that together cover every kind of site, feature, client and event. CI runs the first SeedsInCI
 // of them.
-var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173, 1298, 2284, 272, 508}
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906, 72, 98, 412626809, 390, 967850579, 22320, 381674173, 1298, 2284, 272, 508, 85}
 
 // SeedsInCI is the number of FixedSeeds that fit in CI's time limit. None of them needs the binary of an earlier
 // release.
@@ -46,6 +46,9 @@ func generate(seed uint64, events int, connected bool) Scenario {
 	exits := rand.New(rand.NewPCG(seed, exitStream))
 	w.addExit(exits)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
+	if e, ok := w.addNamesake(rand.New(rand.NewPCG(seed, namesakeStream))); ok {
+		add(e)
+	}
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
 			add(Event{Kind: ToggleIPv6, Node: members[g.ipv6.IntN(len(members))]})

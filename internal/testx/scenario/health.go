@@ -106,7 +106,7 @@ func (w *World) Diagnoses() (out []Diagnosis) {
 		if w.Dialable(n) && slices.ContainsFunc(w.Networks, func(nw Network) bool { return nw.AllowFrom == "any" }) {
 			d.May = append(d.May, Finding{Code: "allow-from"})
 		}
-		d.May = slices.Concat(d.May, w.consequences(n), w.forwardFindings(n), w.exitFindings(n))
+		d.May = slices.Concat(d.May, w.consequences(n), w.forwardFindings(n), w.namesakeFindings(), w.exitFindings(n))
 		out = append(out, d)
 	}
 	return out

@@ -123,6 +123,8 @@ func (w *World) resolveIPv4(l Lookup) Answer {
 	switch {
 	case w.Old || l.From.Kind == FromLaptop && !w.laptopOnline():
 		return Answer{}
+	case w.Namesake() >= 0 && strings.HasPrefix(l.Name+".", w.Containers[w.Namesake()].Name+"."): // It may lead to either.
+		return Answer{}
 	case l.Name == OutsideName && w.internal(l.From):
 		return Answer{Specified: true}
 	case l.Name == OutsideName:

@@ -69,6 +69,7 @@ func features(s Scenario) map[string]bool {
 		add("forwarded port on one site", to.Node != f.Node && w.SameSite(to.Node, f.Node))
 		add("forwarded port through the tunnel", !w.SameSite(to.Node, f.Node))
 		add("forwarded port to an external service", to.Client == External)
+		add("forwarded port whose target has a namesake", f.ByAlias)
 		add("forwarded port with the allow-list "+string(f.Clients), true)
 	}
 	for _, c := range w.Containers[len(w.realContainers()):] {

@@ -104,6 +104,7 @@ type Container struct {
 	Node     int
 	Networks []int // in the requested order; events replace the slice instead of modifying it
 	Client   Client
+	Alias    string   // the name that it shares with an external service; see namesake.go
 	Replica  bool     // is a replica of ServiceName
 	AAAA     bool     // its names have IPv6 addresses too
 	Publish  PortKind // empty if no port is published

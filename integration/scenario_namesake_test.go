@@ -1,0 +1,43 @@
+//go:build faults || release
+
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/testx/scenario"
+)
+
+// startNamesake adds the namesake of the forwarded port's target, and waits until the replicated state has the pin, so
+// that a backup has it too.
+func (c *scenarioCluster) startNamesake(server *scenarioNode) {
+	w := c.world
+	c.startContainer(w.Namesake())
+	server.eventually("the port is pinned", func() error { return server.hasReplicatedPin(w.Nodes[w.Containers[w.Forward.Container].Node].Name) })
+}
+
+// namesakeInvariants returns the probes which show that the stranger never reaches the namesake through the forwarded
+// port, not even while the port's target is gone.
+func (o *observation) namesakeInvariants() (out []expectation) {
+	w := o.world
+	if w.Namesake() < 0 {
+		return nil
+	}
+	name := w.Containers[w.Namesake()].Name
+	for _, p := range w.Paths() {
+		if !p.Forwarded || p.From.Kind != scenario.FromInternet && p.From.Kind != scenario.FromHost {
+			continue
+		}
+		out = append(out, expectation{text: "never the namesake: " + w.DescribePath(p), always: true, near: true, probe: func() error {
+			request := map[string]string{"udp": "?"}[p.Proto]
+			reply, _ := o.sources[p.From].exchange(p.Proto, o.target(p), request, 300*time.Millisecond) // Other probes check the errors.
+			if strings.HasPrefix(reply, name+" ") {
+				return fmt.Errorf("%s answers %q", o.target(p), strings.TrimSpace(reply))
+			}
+			return nil
+		}})
+	}
+	return out
+}

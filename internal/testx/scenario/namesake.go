@@ -1,0 +1,53 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// The forwarded port's target may have a namesake (forwarded-ports.md, "A port keeps its target"). The port is then added
+// under an alias of its container, and afterwards an external service with that name appears. No client of the port may
+// reach the external service. Once the port has been removed, it is added under the container's own name.
+
+// namesakeStream selects a separate random stream for the namesake, so that it does not affect the rest of a scenario.
+const namesakeStream = 37
+
+// addNamesake randomly makes an external service the namesake of the forwarded port's container. It returns the event
+// that recreates the container, during which only the namesake has the name.
+func (w *World) addNamesake(r *rand.Rand) (e Event, ok bool) {
+	f := w.Forward
+	namesake := slices.IndexFunc(w.Containers, func(c Container) bool {
+		return c.Client == External && c.Networks[0] == f.Network && w.Nodes[c.Node].Member
+	})
+	if !f.Open || w.IsExternal(f.Container) || namesake < 0 || r.IntN(100) >= 90 {
+		return e, false
+	}
+	w.Containers[f.Container].Alias = w.Containers[namesake].Name
+	w.Forward.ByAlias = true
+	if w.Backup != nil && w.Backup.Forward == f {
+		w.Backup.Forward = w.Forward
+	}
+	return Event{Kind: Recreate, Container: f.Container, Node: w.Containers[f.Container].Node}, true
+}
+
+// Namesake returns the index of the external service that has the alias of the forwarded port's container, or -1.
+func (w *World) Namesake() int {
+	alias := w.Containers[w.Forward.Container].Alias
+	return slices.IndexFunc(w.Containers, func(c Container) bool { return c.Name == alias })
+}
+
+// ForwardedName returns the name to which the port is forwarded.
+func (w *World) ForwardedName() string {
+	if w.Forward.ByAlias {
+		return w.Containers[w.Forward.Container].Alias
+	}
+	return w.Containers[w.Forward.Container].Name
+}
+
+// namesakeFindings returns the findings that `stellar check` may report about the shared name in DNS.
+func (w *World) namesakeFindings() []Finding {
+	if w.Namesake() < 0 {
+		return nil
+	}
+	return []Finding{{Code: "name-shared"}}
+}
