@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
 )
 
 const externalKind = "ExternalService"
@@ -45,7 +46,9 @@ func (a *app) serviceAddCommand() *cobra.Command {
 		for _, warning := range plan.Warnings {
 			fmt.Fprintf(stderr, "warning: %s\n", printable(warning))
 		}
-		if err := a.engineEnv().Confirm(printable(additionQuestion(plan))); err != nil {
+		env := a.engineEnv()
+		actions := append([]string{printable(additionQuestion(plan))}, engine.GainedPorts(plan.ForwardedPorts).Announce(env)...)
+		if err := env.ConfirmAll(actions); err != nil {
 			return err
 		}
 		spec.DryRun = false

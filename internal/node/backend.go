@@ -83,6 +83,7 @@ type backends struct {
 var (
 	_ server.Backend          = (*Node)(nil)
 	_ server.Ports            = (*Node)(nil)
+	_ server.GainedPorts      = (*Node)(nil)
 	_ server.PublicPorts      = (*Node)(nil)
 	_ server.PortChecker      = (*Node)(nil)
 	_ server.Services         = (*Node)(nil)

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -77,6 +78,9 @@ func networkParts(p *parts) *networks.Parts {
 	return &networks.Parts{
 		Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease,
 		AwaitExits: p.Exits.Await, ExitProblem: func(network string) string { return diagnose.ExitProblem(&p.Parts, network) },
+		GainedPorts: func(planned []api.PlannedContainer) []api.PortForward {
+			return portadmin.GainedByContainers(&p.Parts, planned)
+		},
 	}
 }
 

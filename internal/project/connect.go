@@ -150,14 +150,22 @@ func (c *Connection) describeServices(after Project, containers []Container) {
 	}
 }
 
-// After returns the split projects as they are once a node has made these changes of its records.
-func (s Splits) After(node ipam.NodeID, changes []api.PlacementChange) Splits {
+// AfterJoining returns the split projects as they are once a node has joined the given projects.
+func (s Splits) AfterJoining(node ipam.NodeID, projects ...string) Splits {
 	after := Splits{}
 	maps.Copy(after, s)
-	for _, c := range changes {
-		if c.Joined {
-			after[c.Project] = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(s[c.Project]), node))))
-		}
+	for _, name := range projects {
+		after[name] = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(s[name]), node))))
 	}
 	return after
+}
+
+// JoinedBy returns the projects that the changes of a node's records mark as joined.
+func JoinedBy(changes []api.PlacementChange) (projects []string) {
+	for _, c := range changes {
+		if c.Joined {
+			projects = append(projects, c.Project)
+		}
+	}
+	return projects
 }

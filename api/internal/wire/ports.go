@@ -61,3 +61,19 @@ func FromPortForwardQuery(q api.PortForwardQuery) *stellarv1.PortsListRequest {
 func ToPortForwardQuery(m *stellarv1.PortsListRequest) api.PortForwardQuery {
 	return api.PortForwardQuery{Probe: m.GetProbe(), Client: addr(m.GetClient()), Index: m.GetIndex()}
 }
+
+// FromPlannedContainer encodes an entry of the request of Ports.Gained.
+func FromPlannedContainer(c api.PlannedContainer) *stellarv1.PlannedContainer {
+	return &stellarv1.PlannedContainer{
+		Network: text(c.Network), Project: text(c.Project), Service: text(c.Service), ServiceLabel: text(c.ServiceLabel),
+		Names: Each(c.Names, text), Connected: c.Connected, Split: c.Split,
+	}
+}
+
+// ToPlannedContainer decodes an entry of the request of Ports.Gained.
+func ToPlannedContainer(m *stellarv1.PlannedContainer) api.PlannedContainer {
+	return api.PlannedContainer{
+		Network: m.GetNetwork(), Project: m.GetProject(), Service: m.GetService(), ServiceLabel: m.GetServiceLabel(),
+		Names: m.GetNames(), Connected: m.GetConnected(), Split: m.GetSplit(),
+	}
+}

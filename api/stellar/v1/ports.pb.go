@@ -501,6 +501,192 @@ func (x *PortForward) GetPinnedTo() string {
 	return ""
 }
 
+type PortsGainedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Containers    []*PlannedContainer    `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsGainedRequest) Reset() {
+	*x = PortsGainedRequest{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsGainedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsGainedRequest) ProtoMessage() {}
+
+func (x *PortsGainedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsGainedRequest.ProtoReflect.Descriptor instead.
+func (*PortsGainedRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PortsGainedRequest) GetContainers() []*PlannedContainer {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+type PortsGainedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ports         []*PortForward         `protobuf:"bytes,1,rep,name=ports,proto3" json:"ports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsGainedResponse) Reset() {
+	*x = PortsGainedResponse{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsGainedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsGainedResponse) ProtoMessage() {}
+
+func (x *PortsGainedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsGainedResponse.ProtoReflect.Descriptor instead.
+func (*PortsGainedResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PortsGainedResponse) GetPorts() []*PortForward {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+// PlannedContainer is a container that a command is about to add to a network.
+type PlannedContainer struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Network string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	// Of compose; empty for other containers.
+	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
+	// The value of the label stellar.io/service.
+	ServiceLabel string `protobuf:"bytes,4,opt,name=service_label,json=serviceLabel,proto3" json:"service_label,omitempty"`
+	// The container's name, and then its other DNS names in the network.
+	Names []string `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	// The container joins the network through a connected Docker network.
+	Connected bool `protobuf:"varint,6,opt,name=connected,proto3" json:"connected,omitempty"`
+	// The project is on several machines once the command has run.
+	Split         bool `protobuf:"varint,7,opt,name=split,proto3" json:"split,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlannedContainer) Reset() {
+	*x = PlannedContainer{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlannedContainer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlannedContainer) ProtoMessage() {}
+
+func (x *PlannedContainer) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlannedContainer.ProtoReflect.Descriptor instead.
+func (*PlannedContainer) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PlannedContainer) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *PlannedContainer) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PlannedContainer) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *PlannedContainer) GetServiceLabel() string {
+	if x != nil {
+		return x.ServiceLabel
+	}
+	return ""
+}
+
+func (x *PlannedContainer) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *PlannedContainer) GetConnected() bool {
+	if x != nil {
+		return x.Connected
+	}
+	return false
+}
+
+func (x *PlannedContainer) GetSplit() bool {
+	if x != nil {
+		return x.Split
+	}
+	return false
+}
+
 type PortsPublicRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -509,7 +695,7 @@ type PortsPublicRequest struct {
 
 func (x *PortsPublicRequest) Reset() {
 	*x = PortsPublicRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +707,7 @@ func (x *PortsPublicRequest) String() string {
 func (*PortsPublicRequest) ProtoMessage() {}
 
 func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +720,7 @@ func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicRequest.ProtoReflect.Descriptor instead.
 func (*PortsPublicRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
 }
 
 type PortsPublicResponse struct {
@@ -546,7 +732,7 @@ type PortsPublicResponse struct {
 
 func (x *PortsPublicResponse) Reset() {
 	*x = PortsPublicResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +744,7 @@ func (x *PortsPublicResponse) String() string {
 func (*PortsPublicResponse) ProtoMessage() {}
 
 func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +757,7 @@ func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicResponse.ProtoReflect.Descriptor instead.
 func (*PortsPublicResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PortsPublicResponse) GetView() *PublicView {
@@ -591,7 +777,7 @@ type PortsPreviewRequest struct {
 
 func (x *PortsPreviewRequest) Reset() {
 	*x = PortsPreviewRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +789,7 @@ func (x *PortsPreviewRequest) String() string {
 func (*PortsPreviewRequest) ProtoMessage() {}
 
 func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +802,7 @@ func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewRequest.ProtoReflect.Descriptor instead.
 func (*PortsPreviewRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PortsPreviewRequest) GetPort() *PortForward {
@@ -636,7 +822,7 @@ type PortsPreviewResponse struct {
 
 func (x *PortsPreviewResponse) Reset() {
 	*x = PortsPreviewResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +834,7 @@ func (x *PortsPreviewResponse) String() string {
 func (*PortsPreviewResponse) ProtoMessage() {}
 
 func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +847,7 @@ func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewResponse.ProtoReflect.Descriptor instead.
 func (*PortsPreviewResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PortsPreviewResponse) GetView() *PublicView {
@@ -683,7 +869,7 @@ type PublicView struct {
 
 func (x *PublicView) Reset() {
 	*x = PublicView{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -695,7 +881,7 @@ func (x *PublicView) String() string {
 func (*PublicView) ProtoMessage() {}
 
 func (x *PublicView) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -708,7 +894,7 @@ func (x *PublicView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicView.ProtoReflect.Descriptor instead.
 func (*PublicView) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PublicView) GetPorts() []*PublicPort {
@@ -743,7 +929,7 @@ type PublicNode struct {
 
 func (x *PublicNode) Reset() {
 	*x = PublicNode{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +941,7 @@ func (x *PublicNode) String() string {
 func (*PublicNode) ProtoMessage() {}
 
 func (x *PublicNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +954,7 @@ func (x *PublicNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicNode.ProtoReflect.Descriptor instead.
 func (*PublicNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PublicNode) GetName() string {
@@ -811,7 +997,7 @@ type PublicPort struct {
 
 func (x *PublicPort) Reset() {
 	*x = PublicPort{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +1009,7 @@ func (x *PublicPort) String() string {
 func (*PublicPort) ProtoMessage() {}
 
 func (x *PublicPort) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1022,7 @@ func (x *PublicPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicPort.ProtoReflect.Descriptor instead.
 func (*PublicPort) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PublicPort) GetNode() string {
@@ -958,7 +1144,21 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\v \x01(\tR\tallowFrom\x12\x1b\n" +
-	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\"\x14\n" +
+	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\"R\n" +
+	"\x12PortsGainedRequest\x12<\n" +
+	"\n" +
+	"containers\x18\x01 \x03(\v2\x1c.stellar.v1.PlannedContainerR\n" +
+	"containers\"D\n" +
+	"\x13PortsGainedResponse\x12-\n" +
+	"\x05ports\x18\x01 \x03(\v2\x17.stellar.v1.PortForwardR\x05ports\"\xcf\x01\n" +
+	"\x10PlannedContainer\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12#\n" +
+	"\rservice_label\x18\x04 \x01(\tR\fserviceLabel\x12\x14\n" +
+	"\x05names\x18\x05 \x03(\tR\x05names\x12\x1c\n" +
+	"\tconnected\x18\x06 \x01(\bR\tconnected\x12\x14\n" +
+	"\x05split\x18\a \x01(\bR\x05split\"\x14\n" +
 	"\x12PortsPublicRequest\"A\n" +
 	"\x13PortsPublicResponse\x12*\n" +
 	"\x04view\x18\x01 \x01(\v2\x16.stellar.v1.PublicViewR\x04view\"B\n" +
@@ -990,13 +1190,14 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\bexternal\x18\t \x01(\tR\bexternal\x12\x1a\n" +
 	"\binactive\x18\n" +
 	" \x01(\tR\binactive\x12'\n" +
-	"\x05proxy\x18\v \x01(\v2\x11.stellar.v1.ProxyR\x05proxy2\xf2\x02\n" +
+	"\x05proxy\x18\v \x01(\v2\x11.stellar.v1.ProxyR\x05proxy2\xbd\x03\n" +
 	"\x05Ports\x12@\n" +
 	"\x03Add\x12\x1b.stellar.v1.PortsAddRequest\x1a\x1c.stellar.v1.PortsAddResponse\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.PortsListRequest\x1a\x1d.stellar.v1.PortsListResponse\x12I\n" +
 	"\x06Remove\x12\x1e.stellar.v1.PortsRemoveRequest\x1a\x1f.stellar.v1.PortsRemoveResponse\x12I\n" +
 	"\x06Public\x12\x1e.stellar.v1.PortsPublicRequest\x1a\x1f.stellar.v1.PortsPublicResponse\x12L\n" +
-	"\aPreview\x12\x1f.stellar.v1.PortsPreviewRequest\x1a .stellar.v1.PortsPreviewResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\aPreview\x12\x1f.stellar.v1.PortsPreviewRequest\x1a .stellar.v1.PortsPreviewResponse\x12I\n" +
+	"\x06Gained\x12\x1e.stellar.v1.PortsGainedRequest\x1a\x1f.stellar.v1.PortsGainedResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_ports_proto_rawDescOnce sync.Once
@@ -1010,7 +1211,7 @@ func file_stellar_v1_ports_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_ports_proto_rawDescData
 }
 
-var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsAddRequest)(nil),      // 0: stellar.v1.PortsAddRequest
 	(*PortsAddResponse)(nil),     // 1: stellar.v1.PortsAddResponse
@@ -1019,47 +1220,54 @@ var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsRemoveRequest)(nil),   // 4: stellar.v1.PortsRemoveRequest
 	(*PortsRemoveResponse)(nil),  // 5: stellar.v1.PortsRemoveResponse
 	(*PortForward)(nil),          // 6: stellar.v1.PortForward
-	(*PortsPublicRequest)(nil),   // 7: stellar.v1.PortsPublicRequest
-	(*PortsPublicResponse)(nil),  // 8: stellar.v1.PortsPublicResponse
-	(*PortsPreviewRequest)(nil),  // 9: stellar.v1.PortsPreviewRequest
-	(*PortsPreviewResponse)(nil), // 10: stellar.v1.PortsPreviewResponse
-	(*PublicView)(nil),           // 11: stellar.v1.PublicView
-	(*PublicNode)(nil),           // 12: stellar.v1.PublicNode
-	(*PublicPort)(nil),           // 13: stellar.v1.PublicPort
-	(*PublishedPort)(nil),        // 14: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),         // 15: stellar.v1.CheckFinding
-	(*Proxy)(nil),                // 16: stellar.v1.Proxy
+	(*PortsGainedRequest)(nil),   // 7: stellar.v1.PortsGainedRequest
+	(*PortsGainedResponse)(nil),  // 8: stellar.v1.PortsGainedResponse
+	(*PlannedContainer)(nil),     // 9: stellar.v1.PlannedContainer
+	(*PortsPublicRequest)(nil),   // 10: stellar.v1.PortsPublicRequest
+	(*PortsPublicResponse)(nil),  // 11: stellar.v1.PortsPublicResponse
+	(*PortsPreviewRequest)(nil),  // 12: stellar.v1.PortsPreviewRequest
+	(*PortsPreviewResponse)(nil), // 13: stellar.v1.PortsPreviewResponse
+	(*PublicView)(nil),           // 14: stellar.v1.PublicView
+	(*PublicNode)(nil),           // 15: stellar.v1.PublicNode
+	(*PublicPort)(nil),           // 16: stellar.v1.PublicPort
+	(*PublishedPort)(nil),        // 17: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),         // 18: stellar.v1.CheckFinding
+	(*Proxy)(nil),                // 19: stellar.v1.Proxy
 }
 var file_stellar_v1_ports_proto_depIdxs = []int32{
 	6,  // 0: stellar.v1.PortsAddResponse.port:type_name -> stellar.v1.PortForward
 	6,  // 1: stellar.v1.PortsListResponse.ports:type_name -> stellar.v1.PortForward
 	6,  // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
-	14, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
-	15, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
-	15, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
-	11, // 6: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
-	6,  // 7: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
-	11, // 8: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
-	13, // 9: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
-	12, // 10: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
-	15, // 11: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
-	14, // 12: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
-	16, // 13: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
-	0,  // 14: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
-	2,  // 15: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
-	4,  // 16: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
-	7,  // 17: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
-	9,  // 18: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
-	1,  // 19: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
-	3,  // 20: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
-	5,  // 21: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
-	8,  // 22: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
-	10, // 23: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	17, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
+	18, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
+	18, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
+	9,  // 6: stellar.v1.PortsGainedRequest.containers:type_name -> stellar.v1.PlannedContainer
+	6,  // 7: stellar.v1.PortsGainedResponse.ports:type_name -> stellar.v1.PortForward
+	14, // 8: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
+	6,  // 9: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
+	14, // 10: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
+	16, // 11: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
+	15, // 12: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
+	18, // 13: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
+	17, // 14: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
+	19, // 15: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
+	0,  // 16: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
+	2,  // 17: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
+	4,  // 18: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
+	10, // 19: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
+	12, // 20: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
+	7,  // 21: stellar.v1.Ports.Gained:input_type -> stellar.v1.PortsGainedRequest
+	1,  // 22: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
+	3,  // 23: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
+	5,  // 24: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
+	11, // 25: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
+	13, // 26: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
+	8,  // 27: stellar.v1.Ports.Gained:output_type -> stellar.v1.PortsGainedResponse
+	22, // [22:28] is the sub-list for method output_type
+	16, // [16:22] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_ports_proto_init() }
@@ -1076,7 +1284,7 @@ func file_stellar_v1_ports_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_ports_proto_rawDesc), len(file_stellar_v1_ports_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

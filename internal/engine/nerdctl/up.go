@@ -140,8 +140,8 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	return added, err
 }
 
-// announceExposure announces the containers that the deployment adds to discovery. It returns the actions that the user
-// must confirm.
+// announceExposure announces the containers that the deployment adds to discovery, and the forwarded ports that will lead
+// to them. It returns the actions that the user must confirm.
 func (d *deployment) announceExposure(ctx context.Context, cl *client.Client) (actions []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
@@ -151,7 +151,8 @@ func (d *deployment) announceExposure(ctx context.Context, cl *client.Client) (a
 	}
 	exposure := d.plan.Exposure(d.services, d.scale, existing)
 	exposure.DropListed(ctx, cl)
-	return exposure.Announce(d.env), nil
+	ports := engine.PortsGainedBy(ctx, d.env, cl, d.plan.Containers(d.services, d.cluster.Local.Split()))
+	return append(exposure.Announce(d.env), ports.Announce(d.env)...), nil
 }
 
 // start implements `compose start` and `compose restart`. It skips dependencies that have no container, because they may run

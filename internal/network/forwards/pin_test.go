@@ -355,3 +355,31 @@ func TestUpgradeAsksForTheContainer(t *testing.T) {
 		t.Errorf("the replicated pin is %+v", b.cluster.Ports[0].Pin)
 	}
 }
+
+func TestGainedPorts(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, steps, added string
+		want               bool
+	}{
+		{"the first target", "+attic/q, -attic/q", "home/p", true},
+		{"a namesake of a running target", "+attic/p", "home/p", false},
+		{"a namesake of a stopped target that is pinned", "+attic/p, +server/p, -attic/p", "home/p", false},
+		{"a replica", "+attic/shop", "home/shop", true},
+		{"a replica of a pinned target", "+attic/shop, +server/p", "home/shop", true},
+		{"a target that runs already", "+home/p", "home/p", false},
+		{"the last target returns", "+home/p, -home/p", "home/p", false},
+		{"another project after the last target", "+home/p, -home/p", "home/q", true},
+		{"an external service with another address", "+home/nas external", "home/nas external", true},
+		{"an external service beside a container", "+attic/p managed", "home/nas external", false},
+	} {
+		b := newPinBed(t)
+		b.cluster.Splits = project.Splits{"shop": {"attic", "home"}}
+		b.do(strings.Split(tt.steps, ", ")...)
+		b.replicate()
+		d := b.keeper("home").state.Directory
+		if got := d.gains(d.Ports[0], d.TargetOf(b.host(tt.added))); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}

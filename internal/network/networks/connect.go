@@ -84,6 +84,7 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 			result.Notices = append(result.Notices, notice)
 		}
 		outcome := api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed, Created: candidate.Create}
+		outcome.GainedPorts = c.gainedPorts[candidate.Network]
 		if candidate.Create {
 			outcome.Missing = call.DryRun
 		}
@@ -136,6 +137,8 @@ type connector struct {
 	projects   []string // the compose projects that the call affects
 	plan       connectPlan
 	undoSteps  []func(context.Context) error
+
+	gainedPorts map[string][]api.PortForward // the forwarded ports that the connection gives a new target, by network
 }
 
 func (c *connector) makePlan(ctx context.Context) error {
@@ -154,6 +157,11 @@ func (c *connector) makePlan(ctx context.Context) error {
 	}
 	c.projects = r.affectedProjects()
 	c.parts.View(func(s *ipam.State) { c.plan.notices = append(c.plan.notices, namesakeNotices(s, c.ID, r, c.plan)...) })
+	if c.gainedPorts = map[string][]api.PortForward{}; c.parts.GainedPorts != nil {
+		for _, candidate := range c.candidates {
+			c.gainedPorts[candidate.Network] = c.parts.GainedPorts(plannedContainers(r, c.plan, candidate.Network))
+		}
+	}
 	return nil
 }
 

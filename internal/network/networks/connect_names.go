@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
@@ -15,7 +16,7 @@ import (
 // namesakeNotices returns a notice for each network and each other machine whose containers have names that local
 // containers have too. It leaves out replicas and the containers of one split project, which share their names.
 func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan connectPlan) (notices []string) {
-	splits := project.SplitsOf(s.Placements()).After(self, plan.placements)
+	splits := project.SplitsOf(s.Placements()).AfterJoining(self, project.JoinedBy(plan.placements)...)
 	for _, candidate := range r.candidates {
 		for node := range s.Nodes() {
 			subnet, holds := s.SubnetIn(candidate.Network, node.ID)
@@ -43,6 +44,20 @@ func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan con
 		}
 	}
 	return notices
+}
+
+// plannedContainers describes the containers that a connection adds to a network.
+func plannedContainers(r connectRequest, plan connectPlan, network string) (planned []api.PlannedContainer) {
+	joined := project.JoinedBy(plan.placements)
+	for _, c := range r.containers {
+		if slices.Contains(c.Networks, network) {
+			planned = append(planned, api.PlannedContainer{
+				Network: network, Project: c.Project, Service: c.Service, ServiceLabel: c.ServiceLabel,
+				Names: append([]string{c.Name}, c.Names[network]...), Connected: true, Split: slices.Contains(joined, c.Project),
+			})
+		}
+	}
+	return planned
 }
 
 func identityOf(node ipam.NodeID, c dockernet.Container) project.Identity {

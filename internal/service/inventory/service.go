@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
@@ -142,14 +140,10 @@ func forwardedTo(c Container, node ipam.NodeID, d forwards.Directory) (ports []a
 	if c.Stray {
 		return nil
 	}
-	label := c.Labels[labels.Service]
-	h := zone.Host{
-		Node: node, Owner: c.Namespace + "/" + c.ID, Name: strings.ToLower(c.Name), Project: c.Project,
-		Services: []string{strings.ToLower(cmp.Or(label, c.Service))}, Marks: zone.Marks{ServiceByLabel: label != ""},
-	}
-	for _, name := range append([]string{c.Service}, c.Aliases...) {
-		h.Aliases = append(h.Aliases, strings.ToLower(name))
-	}
+	h := portadmin.HostOf(api.PlannedContainer{
+		Project: c.Project, Service: c.Service, ServiceLabel: c.Labels[labels.Service], Names: append([]string{c.Name}, c.Aliases...),
+	})
+	h.Node, h.Owner = node, c.Namespace+"/"+c.ID
 	for _, h.Network = range c.Networks {
 		for _, f := range d.PortsTo(h) {
 			ports = append(ports, portadmin.Describe(f))
