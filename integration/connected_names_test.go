@@ -122,7 +122,7 @@ func (s sameNamePair) explainsNames() {
 
 // forwardsToUniqueName follows the hint of `port add` for the panel at home.
 func (s sameNamePair) forwardsToUniqueName() {
-	out := s.server.says("/", "stellar port add 8080 panel:80", 0, "unrelated containers are called panel")
+	out := s.server.says("/", "stellar port add 8080 panel:80", 0, "the port leads only to container panel on node "+s.server.name)
 	hint := regexp.MustCompile("for panel on node " + s.home.name + ", recreate it with the label (\\S+), and type `([^`]+)`").FindStringSubmatch(out)
 	if hint == nil {
 		s.t.Fatal("the warning has no hint for the panel at home")
