@@ -1,0 +1,64 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestCommandsNameGainedPorts gives a waiting port a target with each command that can do so. It then follows the advice
+// of `check` for a port that has only a namesake left.
+func TestCommandsNameGainedPorts(t *testing.T) {
+	t.Parallel()
+	p := newDockerPair(t, "")
+	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	file := func(who, labels string) string {
+		return composeServer + "services: {web: {<<: *server, environment: {WHO: " + who + "}, labels: [" + labels + "]}}\n" +
+			"networks: {default: {name: proxy, external: true}}"
+	}
+	server := dockerConsole{p.server, p.server.project("edge", file("edge", ""))}
+	blue, green := dockerConsole{p.home, p.home.project("blue", file("blue", ""))}, dockerConsole{p.home, p.home.project("green", file("green", ""))}
+	shows := func(want string) {
+		t.Helper()
+		server.eventually("the port shows "+want, func() error {
+			page, err := server.host.Output("busybox", "timeout", "2", "wget", "-qO-", "http://192.0.2.1:8080/")
+			return errors.Join(err, sameNames([]string{strings.TrimSpace(page)}, want))
+		})
+	}
+	server.types("docker network create proxy; stellar docker connect proxy", 0)
+	server.types("stellar port add 8080 web:80 --network proxy --allow-from 203.0.113.7", 0)
+	blue.wantListed("8080", "port", "ls")
+	notice := "The forwarded port 8080/tcp of " + server.name + " will lead to web:80 on this machine, and open it to 203.0.113.7"
+	question := "forward port 8080/tcp of " + server.name + " to this machine"
+
+	blue.types("docker network create proxy; serve web proxy; "+declined("stellar docker connect proxy"), 1, notice, question)
+	blue.types("docker rm -f web; stellar docker connect proxy", 0)
+	blue.types(declined("stellar service add web host --network proxy --port 80"), 1, notice, question)
+	blue.types(declined("stellar compose up -d"), 1, notice, question)
+	blue.types("stellar compose up -d", 0, notice)
+	shows("blue")
+	for _, console := range []dockerConsole{blue, green, server} {
+		if out := console.types("stellar compose up -d", 0); strings.Contains(out, "forwarded port") {
+			t.Errorf("the port gets no new target, but compose says:\n%s", out)
+		}
+	}
+	server.eventually("the port is pinned", func() error { return server.hasReplicatedPin(blue.name) })
+	const pin = "service web of project blue on node "
+	server.types("stellar port add 8080 web:80 --network proxy; stellar port ls", 0, "PINNED-TO", pin+blue.name)
+	server.types("stellar port add 8081 web:80 --network proxy --dry-run", 0, "the port leads only to service web of project edge", "green-web-1")
+
+	if err := server.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	blue.types("docker compose down", 0)
+	server.startAgent()
+	server.types("docker compose down", 0)
+	report := server.reports("to move the port to green-web-1")
+	server.types("busybox timeout 2 wget -qO- http://192.0.2.1:8080/ | grep green", 1)
+	server.followsHint(report, "stellar port rm")
+	shows("green")
+	server.types("stellar port ls", 0, "203.0.113.7")
+}
