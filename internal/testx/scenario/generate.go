@@ -46,7 +46,7 @@ func generate(seed uint64, events int, connected bool) Scenario {
 	exits := rand.New(rand.NewPCG(seed, exitStream))
 	w.addExit(exits)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
-	if e, ok := w.addNamesake(rand.New(rand.NewPCG(seed, namesakeStream))); ok {
+	if e, ok := w.addNamesake(); ok {
 		add(e)
 	}
 	for range events {

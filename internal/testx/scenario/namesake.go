@@ -1,25 +1,19 @@
 package scenario
 
-import (
-	"math/rand/v2"
-	"slices"
-)
+import "slices"
 
 // The forwarded port's target may have a namesake (forwarded-ports.md, "A port keeps its target"). The port is then added
 // under an alias of its container, and afterwards an external service with that name appears. No client of the port may
 // reach the external service. Once the port has been removed, it is added under the container's own name.
 
-// namesakeStream selects a separate random stream for the namesake, so that it does not affect the rest of a scenario.
-const namesakeStream = 37
-
-// addNamesake randomly makes an external service the namesake of the forwarded port's container. It returns the event
-// that recreates the container, during which only the namesake has the name.
-func (w *World) addNamesake(r *rand.Rand) (e Event, ok bool) {
+// addNamesake makes an external service in the port's network the namesake of the forwarded port's container, if there is
+// such a service. It returns the event that recreates the container, during which only the namesake has the name.
+func (w *World) addNamesake() (e Event, ok bool) {
 	f := w.Forward
 	namesake := slices.IndexFunc(w.Containers, func(c Container) bool {
 		return c.Client == External && c.Networks[0] == f.Network && w.Nodes[c.Node].Member
 	})
-	if !f.Open || w.IsExternal(f.Container) || namesake < 0 || r.IntN(100) >= 90 {
+	if !f.Open || w.IsExternal(f.Container) || namesake < 0 {
 		return e, false
 	}
 	w.Containers[f.Container].Alias = w.Containers[namesake].Name
