@@ -3,7 +3,7 @@
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs, with a build of containerd 2
 #   deps.sh test     what `make test` needs: Debian's packages and Traefik
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7, Docker 28, ufw and firewalld, and loads kernel modules
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7 and Docker 28, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -24,11 +24,12 @@ case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client [curl]=curl [wget]=wget
+    [/usr/bin/python3]=python3 [openssl]=openssl
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
-  ci | all) needs+=([nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql
+  ci | all) needs+=([git]=git [nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql
     [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
-    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev [openssl]=openssl
+    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -101,6 +102,8 @@ go=$(./packaging/go.sh ready)
 if [[ $what != bench && $what != kernels ]]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   ./internal/testx/unpack-sshd.sh .cache/sshd
+  # Installed, these would filter this machine's packets.
+  ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
@@ -126,9 +129,6 @@ fi
 
 # In CI, nerdctl runs on this containerd, because Debian 12's lacks most restart policies.
 ./internal/testx/unpack-debian.sh .cache/containerd-1.7 trixie containerd
-
-# Installed, these would filter this machine's packets.
-./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables
 
 [ "$what" = all ] || exit 0
 
