@@ -88,6 +88,28 @@ func newLaptop(t testing.TB, host *testx.NetNS, text string, beyond ...string) *
 	return l
 }
 
+// setServer changes the address of the laptop's endpoint, as its user does after the server has been replaced.
+func (l *laptop) setServer(address string) {
+	l.t.Helper()
+	err := l.host.Do(func() error {
+		wg, err := wgctrl.New()
+		if err != nil {
+			return err
+		}
+		defer func() { _ = wg.Close() }() // The client buffers nothing.
+		device, err := wg.Device(l.device)
+		if err != nil {
+			return err
+		}
+		server := device.Peers[0]
+		endpoint := &net.UDPAddr{IP: net.ParseIP(address), Port: server.Endpoint.Port}
+		return wg.ConfigureDevice(l.device, wgtypes.Config{Peers: []wgtypes.PeerConfig{{PublicKey: server.PublicKey, Endpoint: endpoint}}})
+	})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
 func (l *laptop) ping(addr string, more ...string) error {
 	_, err := l.host.Output("ping", append([]string{"-n", "-c", "1", "-W", "1", addr}, more...)...)
 	return err
