@@ -19,6 +19,7 @@ type member struct {
 	node                   ipam.NodeID
 	name, project, service string
 	isExternal             bool
+	marks                  zone.Marks
 }
 
 // newNamesakeCluster extends newTestCluster by the node nas and the members.
@@ -40,7 +41,7 @@ func newNamesakeCluster(t *testing.T, members ...member) *testCluster {
 			c.must(ipam.SetService{Fence: fence, Addr: at, Owner: owner, Service: ipam.Service{Name: m.service, Ready: true}})
 		}
 		if m.project != "" {
-			c.must(ipam.SetLeaseNames{Fence: fence, Addr: at, Owner: owner, Names: ipam.LeaseNames{Project: m.project}})
+			c.must(ipam.SetLeaseNames{Fence: fence, Addr: at, Owner: owner, Names: m.marks.AddTo(ipam.LeaseNames{Project: m.project})})
 		}
 	}
 	return c
@@ -105,6 +106,20 @@ func TestRecordWithoutNamesakes(t *testing.T) {
 	} {
 		if got := newNamesakeCluster(t, tt.members...).warningAfterSet("photos.example.com", tt.target); got != nil {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+// The label stellar.io/service makes two projects' services replicas only if both have it.
+func TestRecordToLabelledProjects(t *testing.T) {
+	t.Parallel()
+	for _, bothLabelled := range []bool{true, false} {
+		c := newNamesakeCluster(t,
+			member{node: testNode, name: "blue-web-1", project: "blue", service: "web", marks: zone.Marks{Connected: true, ServiceByLabel: true}},
+			member{node: nasNode, name: "green-web-1", project: "green", service: "web", marks: zone.Marks{Connected: true, ServiceByLabel: bothLabelled}},
+		)
+		if warning := c.warningAfterSet("photos.example.com", "web.proxy"); (warning == nil) != bothLabelled {
+			t.Errorf("both have the label: %t; the warning is %+v", bothLabelled, warning)
 		}
 	}
 }

@@ -37,6 +37,20 @@ type bearer struct {
 	identity  project.Identity
 }
 
+// markedIdentity refines h.Identity by the host's marks. A host with any mark runs on a node that publishes all marks, so
+// it is certain whether the host has the label stellar.io/service.
+func markedIdentity(h Host) project.Identity {
+	id := h.Identity()
+	if !id.MayHaveLabel || h.Marks == (Marks{}) {
+		return id
+	}
+	id.MayHaveLabel = false
+	if h.ServiceByLabel {
+		id.ServiceLabel = id.Service
+	}
+	return id
+}
+
 // bearersIn indexes the containers of a network by their names. It includes this node's stopped containers if the network
 // is connected here.
 func (in Inventory) bearersIn(network string) map[string][]*bearer {
@@ -46,7 +60,7 @@ func (in Inventory) bearersIn(network string) map[string][]*bearer {
 			continue
 		}
 		namespace, _, _ := strings.Cut(h.Owner, "/")
-		all = append(all, &bearer{id: h.containerID(), name: h.Name, namespace: namespace, names: addNames(h.sharedNames(), h.ownNames()), identity: h.Identity()})
+		all = append(all, &bearer{id: h.containerID(), name: h.Name, namespace: namespace, names: addNames(h.sharedNames(), h.ownNames()), identity: markedIdentity(h)})
 	}
 	for i := range in.local.Containers {
 		c := &in.local.Containers[i]
