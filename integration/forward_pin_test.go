@@ -31,7 +31,7 @@ func TestCommandsNameGainedPorts(t *testing.T) {
 	server.types("docker network create proxy; stellar docker connect proxy", 0)
 	server.types("stellar port add 8080 web:80 --network proxy --allow-from 203.0.113.7", 0)
 	blue.wantListed("8080", "port", "ls")
-	notice := "The forwarded port 8080/tcp of " + server.name + " will lead to web:80 on this machine, and open it to 203.0.113.7"
+	notice := "Node " + server.name + " already forwards its port 8080/tcp to the name web. After this command, 203.0.113.7/32 can connect to web:80 on this machine"
 	question := "forward port 8080/tcp of " + server.name + " to this machine"
 
 	blue.types("docker network create proxy; serve web proxy; "+declined("stellar docker connect proxy"), 1, notice, question)
@@ -41,7 +41,7 @@ func TestCommandsNameGainedPorts(t *testing.T) {
 	blue.types("stellar compose up -d", 0, notice)
 	shows("blue")
 	for _, console := range []dockerConsole{blue, green, server} {
-		if out := console.types("stellar compose up -d", 0); strings.Contains(out, "forwarded port") {
+		if out := console.types("stellar compose up -d", 0); strings.Contains(out, "already forwards") {
 			t.Errorf("the port gets no new target, but compose says:\n%s", out)
 		}
 	}

@@ -114,13 +114,16 @@ func successorText(ports []api.PortForward, f api.PortForward) string {
 		return fmt.Sprintf("port %s of node %s stays", alike[i].Listen(), alike[i].Node)
 	}
 	other := alike[0]
-	difference := "has no allow-list"
+	difference, remedy := "admits all clients", "give it this port's allow-list"
 	if other.AllowFrom != "" {
-		difference = "has the allow-list " + string(other.AllowFrom)
+		difference = "admits only " + string(other.AllowFrom)
+	}
+	if f.AllowFrom == "" {
+		remedy = "open it to all clients"
 	}
 	other.AllowFrom = cmp.Or(f.AllowFrom, ipam.AllowAny)
-	return fmt.Sprintf("no other node forwards it for the same clients, because port %s of node %s %s; to change that, type `%s`",
-		other.Listen(), other.Node, difference, portadmin.AddCommand(other))
+	return fmt.Sprintf("port %s of node %s does not replace it, because that port %s; to %s, type `%s`",
+		other.Listen(), other.Node, difference, remedy, portadmin.AddCommand(other))
 }
 
 // lostExits describes the networks that leave through the node. Their setting stays, so that their traffic stops.

@@ -58,13 +58,14 @@ func TestSuccessorHasTheSameAllowList(t *testing.T) {
 		listen := api.PublishedPort{Protocol: "tcp", HostPort: 2222, ContainerPort: 22, Count: 1, Reach: "anyone"}
 		return api.PortForward{Node: node, Network: "code", Target: "git", PublishedPort: listen, AllowFrom: list}
 	}
-	const differs = "no other node forwards it for the same clients, because port 2222/tcp of node new "
-	const fix = "; to change that, type `stellar port add 2222/tcp git:22 --network code --node new --allow-from "
+	const differs = "port 2222/tcp of node new does not replace it, because that port "
+	const command = ", type `stellar port add 2222/tcp git:22 --network code --node new --allow-from "
+	const restrict, open = "; to give it this port's allow-list" + command, "; to open it to all clients" + command
 	for want, ports := range map[string][]api.PortForward{
-		differs + "has no allow-list" + fix + "private`":                 {port("old", "private"), port("new", "")},
-		differs + "has the allow-list 203.0.113.0/24" + fix + "private`": {port("old", "private"), port("new", "203.0.113.0/24")},
-		differs + "has the allow-list private" + fix + "any`":            {port("old", ""), port("new", "private")},
-		"port 2222/tcp of node spare stays":                              {port("old", "private"), port("new", ""), port("spare", "private")},
+		differs + "admits all clients" + restrict + "private`":         {port("old", "private"), port("new", "")},
+		differs + "admits only 203.0.113.0/24" + restrict + "private`": {port("old", "private"), port("new", "203.0.113.0/24")},
+		differs + "admits only private" + open + "any`":                {port("old", ""), port("new", "private")},
+		"port 2222/tcp of node spare stays":                            {port("old", "private"), port("new", ""), port("spare", "private")},
 	} {
 		got := departure{node: api.Node{Name: "old"}}.lostPorts(inventory{ports: ports})
 		if diff := cmp.Diff([]string{"the forwarded port 2222/tcp to git:22 in network code; " + want}, got); diff != "" {

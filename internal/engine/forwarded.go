@@ -39,7 +39,8 @@ func (ports GainedPorts) Announce(env *Env) (actions []string) {
 		if f.AllowFrom != "" {
 			clients = string(f.AllowFrom)
 		}
-		env.Say("The forwarded port %s of %s will lead to %s on this machine, and open it to %s.", f.Listen(), f.Node, f.Destination(), clients)
+		env.Say("Node %s already forwards its port %s to the name %s. After this command, %s can connect to %s on this machine.",
+			f.Node, f.Listen(), f.Target, clients, f.Destination())
 		actions = append(actions, action)
 	}
 	return actions

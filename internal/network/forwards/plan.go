@@ -222,7 +222,7 @@ func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
 		found.Message = fmt.Sprintf("the port is pinned to %s, which does not run in network %s", pin, f.Network)
 		found.Mend = "start " + pin.String()
 	case p.IsUndecided(f):
-		found.Message = fmt.Sprintf("unrelated targets have had the name %s, and node %s does not know which of them the port is meant for", f.Target, f.Node)
+		found.Message = fmt.Sprintf("the port forwards nothing, because unrelated containers have used the name %s, and node %s cannot tell which one you meant", f.Target, f.Node)
 	default:
 		found.Message = fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network)
 		found.Mend = "start the container; `stellar dns ls` lists the names"

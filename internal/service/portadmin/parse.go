@@ -88,7 +88,7 @@ func checkRanges(hostPorts, targetPorts string) error {
 	case sizes[0] > publish.MaxPorts:
 		return fmt.Errorf("cannot forward so many ports in one range: %d (maximum %d)", sizes[0], publish.MaxPorts)
 	case sizes[0] != sizes[1]:
-		return fmt.Errorf("the target needs as many ports as the node: %d, not %d", sizes[0], sizes[1])
+		return fmt.Errorf("the port ranges must have the same size: the listening range has %d, and the target's range has %d", sizes[0], sizes[1])
 	}
 	return nil
 }

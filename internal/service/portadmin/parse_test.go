@@ -48,7 +48,7 @@ func TestRefusalBeginsWithReasonAndLimit(t *testing.T) {
 	long := strings.Repeat("a", 5000)
 	for _, tt := range []struct{ port, target, want string }{
 		{"1-2000", "web", "cannot forward so many ports in one range: 2000 (maximum 1024)"},
-		{"8000-8001", "web:80", "the target needs as many ports as the node: 2, not 1"},
+		{"8000-8001", "web:80", "the port ranges must have the same size: the listening range has 2, and the target's range has 1"},
 		{"70000", "web", "cannot forward this port: type a number from 1 to 65535"},
 		{"80", "web:" + long, "cannot forward this port: type a number from 1 to 65535"},
 		{"80/" + long, "web", "cannot forward this protocol: type tcp or udp"},
