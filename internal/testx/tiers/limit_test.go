@@ -3,7 +3,7 @@ package tiers
 import "testing"
 
 // maxWholeNodeTests limits the tests of ./integration that CI runs. They take most of CI's time.
-const maxWholeNodeTests = 124
+const maxWholeNodeTests = 112
 
 func TestWholeNodeTestsAreLimited(t *testing.T) {
 	t.Parallel()
