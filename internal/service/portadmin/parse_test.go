@@ -26,7 +26,7 @@ func TestParseForward(t *testing.T) {
 		{"80", "", "", "invalid target"},
 		{"80,81", "web", "", "one port"},
 		{"0", "web:80", "", "cannot forward"},
-		{"8000-8001", "web:80", "", "as many ports"},
+		{"8000-8001", "web:80", "", "must have the same size"},
 		{"1-2000", "web", "", "cannot forward"},
 		{"80/sctp", "web", "", "cannot forward"},
 	} {
