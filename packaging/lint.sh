@@ -34,7 +34,11 @@ install_golangci() { install_tool "$golangci" "$golangci_version" github.com/gol
 install_actionlint() { install_tool "$actionlint" "$actionlint_version" github.com/rhysd/actionlint/cmd/actionlint; }
 
 # CI runs the other steps at the lowest priority, where a TLS handshake can time out. So this step does the downloads.
-step_tools() { install_golangci && install_actionlint && go mod download && packaging/apidiff.sh install; }
+step_tools() {
+  install_golangci && install_actionlint && go mod download && packaging/apidiff.sh install || return
+  # tidy also downloads the modules that only the dependencies' tests import. The step tidy reports its result.
+  go mod tidy -diff >/dev/null || true
+}
 
 step_gofmt() {
   local file files=() unformatted
