@@ -62,3 +62,29 @@ func TestCommandsNameGainedPorts(t *testing.T) {
 	shows("green")
 	server.types("stellar port ls", 0, "203.0.113.7")
 }
+
+// TestComposeNamesPortsOfOtherContainers starts one service with `stellar compose up`, in a network whose other container
+// has the name that a waiting port follows. That container joins the cluster too.
+func TestComposeNamesPortsOfOtherContainers(t *testing.T) {
+	t.Parallel()
+	const file = composeServer + "services: {web: {<<: *server}, db: {<<: *server}, admin: {<<: *server, environment: {WHO: panel}}}"
+	for name, start := range map[string]string{
+		"converted": "docker compose up -d db admin",
+		"connected": "docker compose up -d db && serve panel shop_default --network-alias admin",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newDockerPair(t, "")
+			p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+			server, home := dockerConsole{p.server, p.server.project("shop", file)}, dockerConsole{p.home, p.home.project("shop", file)}
+			server.types("stellar compose up -d web && stellar port add 8080 admin:80 --network shop-default", 0)
+			home.wantListed("8080", "port", "ls")
+			home.types(start, 0)
+
+			const notice = "already forwards its port 8080/tcp to the name admin"
+			home.types(declined("stellar compose up -d --join db"), 1, notice, "forward port 8080/tcp of "+server.name)
+			home.types("stellar compose up -d --join db", 0, notice)
+			server.serves(server.host, "192.0.2.1:8080", "panel")
+		})
+	}
+}

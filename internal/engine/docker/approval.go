@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
@@ -48,8 +49,7 @@ func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, s
 	}
 	for _, spec := range j.conversion.Networks {
 		target, _ := compose.NetworkNamed(c.inStellar, spec.Network)
-		isConverted := slices.ContainsFunc(j.outcomes, func(n api.DockerNetworkOutcome) bool { return n.Name == spec.Name && n.Managed && n.Changed })
-		if !target.Discovery || !isConverted {
+		if !target.Discovery || !j.converts(spec.Name) {
 			continue
 		}
 		inDocker, err := cl.ListDocker(ctx, j.conversion.HostNetworkID)
@@ -67,7 +67,7 @@ func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, s
 }
 
 // gainedPorts returns the forwarded ports that will newly lead to the given services, or to the other containers of a
-// network that the plan connects.
+// network that the plan converts or connects.
 func (c *Compose) gainedPorts(ctx context.Context, cl *client.Client, j *joining, services []string) (ports engine.GainedPorts) {
 	planned := c.plan.Containers(services, c.cluster.Local.Split())
 	for _, n := range j.connections {
@@ -76,7 +76,29 @@ func (c *Compose) gainedPorts(ctx context.Context, cl *client.Client, j *joining
 			planned[i].Connected = planned[i].Connected || planned[i].Network == n.Network
 		}
 	}
+	planned = append(planned, c.convertedContainers(j)...)
 	return append(ports, engine.PortsGainedBy(ctx, c.env, cl, planned)...)
+}
+
+// convertedContainers describes the running containers that join the cluster because the plan converts their network.
+func (c *Compose) convertedContainers(j *joining) (planned []api.PlannedContainer) {
+	for _, spec := range j.conversion.Networks {
+		if !j.converts(spec.Name) {
+			continue
+		}
+		for _, k := range j.restarted {
+			endpoint, isMember := k.NetworkSettings.Networks[spec.Name]
+			if !isMember {
+				continue
+			}
+			project := k.Config.Labels[compose.ProjectLabel]
+			planned = append(planned, api.PlannedContainer{
+				Network: spec.Network, Project: project, Service: k.service(), ServiceLabel: k.Config.Labels[labels.Service],
+				Names: append([]string{k.name()}, endpoint.Aliases...), Split: project == c.plan.Project && c.cluster.Local.Split(),
+			})
+		}
+	}
+	return planned
 }
 
 // sayRestarts tells the user which containers the network conversion will restart, and returns these containers. If

@@ -30,7 +30,10 @@ type container struct {
 		Labels   map[string]string
 		Env, Cmd []string
 	}
-	Mounts []struct{ Name, Source, Destination string } // only a volume has a Name
+	Mounts          []struct{ Name, Source, Destination string } // only a volume has a Name
+	NetworkSettings struct {
+		Networks map[string]struct{ Aliases []string } // by Docker's name of the network
+	}
 }
 
 func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }

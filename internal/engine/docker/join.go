@@ -20,6 +20,7 @@ type joining struct {
 	conversion api.DockerConversion
 	outcomes   []api.DockerNetworkOutcome // the predicted outcomes of the conversion
 	spared     []api.DockerNetworkOutcome // the predicted outcomes of the conversions that are skipped to avoid a loss
+	restarted  []container                // the containers that any of these conversions would restart
 	causes     map[string]string          // why a network is not converted, by Docker's name
 
 	connection    api.DockerConnection
@@ -35,6 +36,11 @@ func (j *joining) connect(name, cause string) {
 			j.connection.Networks = append(j.connection.Networks, s)
 		}
 	}
+}
+
+// converts reports whether the plan creates or replaces the named Docker network as a managed network.
+func (j *joining) converts(name string) bool {
+	return slices.ContainsFunc(j.outcomes, func(n api.DockerNetworkOutcome) bool { return n.Name == name && n.Managed && n.Changed })
 }
 
 func withoutSpec(specs []api.DockerNetworkSpec, name string) []api.DockerNetworkSpec {
@@ -86,7 +92,7 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	if err != nil {
 		return nil, err
 	}
-	j := &joining{networks: networks, specs: call.Networks, settings: stakes.settings, conversion: call, causes: map[string]string{}}
+	j := &joining{networks: networks, specs: call.Networks, settings: stakes.settings, restarted: stakes.restarted, conversion: call, causes: map[string]string{}}
 	j.connection = api.DockerConnection{Declared: call.Declared, HostNetworkID: call.HostNetworkID, ForCompose: true}
 	printsOverride := c.line.Verb == compose.OverrideVerb && c.line.Value("output") == "-"
 	for _, n := range plan.Networks {
