@@ -40,6 +40,7 @@ func (a *app) agentResetCommand() *cobra.Command {
 		if err := a.precheck(func() error { return a.checkReset(ctx, &flags) }); err != nil {
 			return err
 		}
+		a.printWarnings(a.externalServiceLosses(ctx, &flags))
 		if err := a.confirm("delete this node's keys and its copy of the cluster's state, and disconnect its containers"); err != nil {
 			return err
 		}
@@ -158,6 +159,7 @@ func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter fun
 	if api.CodeOf(refusal) != api.CodeConflict {
 		return refusal
 	}
+	losses := a.externalServiceLosses(ctx, &agentFlags{})
 	started, err := cl.ResetRemoved(ctx)
 	if api.CodeOf(err) == api.CodeConflict {
 		return err
@@ -166,6 +168,7 @@ func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter fun
 		return refusal
 	}
 	fmt.Fprintln(a.stderr, "deleting this host's leftovers of its former cluster")
+	a.printWarnings(losses)
 	if err := a.awaitReset(ctx, cl); err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ type applied struct {
 // New reads the record and returns a Keeper that has not started.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), applied: map[string]applied{}, problems: map[string]error{}}
-	k.services, k.damage = loadRecord(cfg.File)
+	k.services, k.damage = LoadRecord(cfg.File)
 	return k
 }
 
@@ -149,7 +149,7 @@ func (k *Keeper) reloadIfDamaged() error {
 	if k.Damage() == nil {
 		return nil
 	}
-	services, damage := loadRecord(k.cfg.File)
+	services, damage := LoadRecord(k.cfg.File)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.services, k.damage = services, damage

@@ -10,7 +10,7 @@ import (
 // TestReleasedServices checks that the external services that release a5a7b7d8 stored load with their targets and ports.
 func TestReleasedServices(t *testing.T) {
 	t.Parallel()
-	services, err := loadRecord(filepath.Join("../../../testdata/raft/a5a7b7d8/b", File))
+	services, err := LoadRecord(filepath.Join("../../../testdata/raft/a5a7b7d8/b", File))
 	if err != nil {
 		t.Fatal(err)
 	}

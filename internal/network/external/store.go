@@ -23,9 +23,9 @@ type record struct {
 	Services []Service `json:"services"` // sorted by name
 }
 
-// loadRecord reads the services. A missing file has none. Each service must pass Parse, because its name becomes a path
+// LoadRecord reads the services. A missing file has none. Each service must pass Parse, because its name becomes a path
 // and its ports become rules.
-func loadRecord(path string) ([]Service, error) {
+func LoadRecord(path string) ([]Service, error) {
 	var r record
 	err := atomicfile.ReadJSON(path, &r)
 	if errors.Is(err, fs.ErrNotExist) {
