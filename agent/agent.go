@@ -222,6 +222,8 @@ type Endpoint struct {
 	// IPv6Address is set only while the interface has it. IPv6Reason says why it has none although IPv6 is on.
 	IPv6Address netip.Addr
 	IPv6Reason  string
+	// IPv6Fix says how to change the container, if its own settings are that reason.
+	IPv6Fix string
 	// DockerAddress is set for a container that uses Docker's interface. It has this address, and the host translates Address to it.
 	DockerAddress netip.Addr
 	// ConnectedNetwork is the name of the connected Docker network for which the container has this endpoint, if any.

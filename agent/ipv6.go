@@ -15,10 +15,18 @@ type ipv6Reporter interface {
 	EndpointIPv6(o ipam.Owner) (addr netip.Addr, reason string)
 }
 
+// ipv6Adviser is an optional interface of Network, which supplies Endpoint.IPv6Fix.
+type ipv6Adviser interface {
+	EndpointIPv6Fix(o ipam.Owner) string
+}
+
 // describeIPv6 copies the current IPv6 state of the owner's interface into e.
 func (a *Agent) describeIPv6(e *Endpoint, o ipam.Owner) {
 	if n, ok := a.cfg.Network.(ipv6Reporter); ok {
 		e.IPv6Address, e.IPv6Reason = n.EndpointIPv6(o)
+	}
+	if n, ok := a.cfg.Network.(ipv6Adviser); ok {
+		e.IPv6Fix = n.EndpointIPv6Fix(o)
 	}
 }
 

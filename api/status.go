@@ -39,6 +39,10 @@ type Check struct {
 	State CheckState `json:"state"`
 	// Reason says why; on OK it may carry a figure, such as a version.
 	Reason string `json:"reason"`
+	// Problem and Fix are the parts of Reason. The agent sets Problem in each check that is not OK or has a Fix. Older
+	// agents set neither field: see Parts.
+	Problem string `json:"problem,omitempty"`
+	Fix     string `json:"fix,omitempty"`
 }
 
 // StatusReport judges a node as a whole.

@@ -22,9 +22,24 @@ const (
 
 // endpointIPv6 is an endpoint's IPv6 state.
 type endpointIPv6 struct {
-	addr       netip.Addr // the container's address, which may be from an earlier prefix
-	reason     string     // why the container lacks the wanted address
-	portsStale bool       // updating the published ports for addr has failed
+	addr         netip.Addr // the container's address, which may be from an earlier prefix
+	ipv6Obstacle            // why the container lacks the wanted address
+	portsStale   bool       // updating the published ports for addr has failed
+}
+
+// ipv6Obstacle says why a container lacks its IPv6 address. The zero value means that nothing prevents the address.
+type ipv6Obstacle struct {
+	reason string
+	fix    string // empty unless the container's own settings must change
+}
+
+// EndpointIPv6Fix says how to change a container whose own settings prevent its IPv6 address. For any other container
+// it returns "".
+func (n *Network) EndpointIPv6Fix(o ipam.Owner) string {
+	if ep, ok := n.links.table.get(o); ok {
+		return ep.ipv6.fix
+	}
+	return ""
 }
 
 // EndpointIPv6 returns the IPv6 address of an owner's interface. If IPv6 is enabled but the interface has no address,
@@ -61,22 +76,22 @@ type endpoint6 struct {
 // setup, because a partial setup would make connections hang.
 func (e *endpoint6) sync() endpointIPv6 {
 	state := e.links.wantIPv6(e.endpoint)
-	want, reason := state.host.addr, ""
+	want, obstacle := state.host.addr, ipv6Obstacle{}
 	if want.IsValid() {
-		reason = e.obstacle()
+		obstacle = e.obstacle()
 	}
-	if want.IsValid() && reason == "" {
+	if want.IsValid() && obstacle.reason == "" {
 		err := e.add(state)
 		if err == nil {
 			return endpointIPv6{addr: want}
 		}
-		if reason = err.Error(); errors.Is(err, unix.EACCES) || !e.fresh {
-			reason = e.explain(err)
+		if obstacle.reason = err.Error(); errors.Is(err, unix.EACCES) || !e.fresh {
+			obstacle = e.explain(err)
 		}
 		e.fresh = false
 	}
 	if e.fresh {
-		return endpointIPv6{reason: reason}
+		return endpointIPv6{ipv6Obstacle: obstacle}
 	}
 	link := e.links.wantIPv4(e.endpoint).host.link
 	if err := errors.Join(deleteHostEntries(e.host, link, e.ipv6.addr, want), e.prune(guestState{})); err != nil {
@@ -85,44 +100,50 @@ func (e *endpoint6) sync() endpointIPv6 {
 			return e.ipv6
 		}
 	}
-	return endpointIPv6{reason: reason}
+	return endpointIPv6{ipv6Obstacle: obstacle}
 }
 
-// obstacle describes a host-side problem that prevents assigning an IPv6 address. It returns "" if there is none.
-func (e *endpoint6) obstacle() string {
+// obstacle describes a host-side problem that prevents assigning an IPv6 address. It is zero if there is none.
+func (e *endpoint6) obstacle() ipv6Obstacle {
 	switch {
 	case e.NSID == NSID{}: // An earlier process has attached the endpoint, so its routes are unknown.
-		return reasonNotAttached
+		return ipv6Obstacle{reason: reasonNotAttached}
 	case !e.Routed:
 		return mtuObstacle(min(e.mtu, e.links.node.currentMTU()))
 	}
 	return mtuObstacle(e.mtu)
 }
 
-func mtuObstacle(mtu int) string {
-	if mtu < ipv6MinMTU {
-		return fmt.Sprintf("the MTU is %d, and IPv6 needs %d", mtu, ipv6MinMTU)
+func mtuObstacle(mtu int) ipv6Obstacle {
+	if mtu >= ipv6MinMTU {
+		return ipv6Obstacle{}
 	}
-	return ""
+	return ipv6Obstacle{
+		reason: fmt.Sprintf("the MTU is %d, and IPv6 needs %d", mtu, ipv6MinMTU),
+		fix:    fmt.Sprintf("recreate the container with an MTU of at least %d", ipv6MinMTU),
+	}
 }
 
 // guestObstacle is like obstacle, but checks the interface inside the container.
-func guestObstacle(l nlx.Link) string {
+func guestObstacle(l nlx.Link) ipv6Obstacle {
 	switch {
 	case l.IPv6.Disabled:
-		return "IPv6 is disabled in the container (sysctl disable_ipv6)"
+		return ipv6Obstacle{
+			reason: "IPv6 is disabled in the container (sysctl disable_ipv6)",
+			fix:    "recreate the container without the sysctl disable_ipv6",
+		}
 	case !l.Up():
-		return "the interface is down in the container"
+		return ipv6Obstacle{reason: "the interface is down in the container"}
 	}
 	return mtuObstacle(l.MTU)
 }
 
 // explain returns the reason for a failure of add.
-func (e *endpoint6) explain(err error) string {
-	if l, lookupErr := e.guest.LinkByIndex(e.link.ParentIndex); lookupErr == nil && guestObstacle(l) != "" {
+func (e *endpoint6) explain(err error) ipv6Obstacle {
+	if l, lookupErr := e.guest.LinkByIndex(e.link.ParentIndex); lookupErr == nil && guestObstacle(l).reason != "" {
 		return guestObstacle(l)
 	}
-	return err.Error()
+	return ipv6Obstacle{reason: err.Error()}
 }
 
 // add configures both ends of the link. After it succeeds, the address is usable immediately.

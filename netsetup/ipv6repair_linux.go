@@ -78,17 +78,17 @@ func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 			return false, false, err
 		}
 		hostRight, err = e.hostEntriesRight()
-		return guestRight && (e.NSID == NSID{} || e.obstacle() == ""), hostRight, err
+		return guestRight && (e.NSID == NSID{} || e.obstacle().reason == ""), hostRight, err
 	case e.ipv6.addr.IsValid():
 		return false, true, nil
 	}
-	reason := e.obstacle()
+	reason := e.obstacle().reason
 	if reason == "" {
 		guest, err := e.host.LinkIn(e.link.NetNsID, e.link.ParentIndex)
 		if err != nil {
 			return false, false, err
 		}
-		reason = guestObstacle(guest)
+		reason = guestObstacle(guest).reason
 	}
 	return reason == reasonNotAttached || reason != "" && reason == e.ipv6.reason, true, nil
 }
@@ -155,7 +155,7 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpoint
 		ns = e.links.openGuest(e.host, e.link, byID[e.link.NetNsID])
 	}
 	if ns == nil { // The namespace is being deleted, or has no process. The next Attach supplies its path.
-		left := endpointIPv6{addr: e.ipv6.addr, reason: reasonNotAttached}
+		left := endpointIPv6{addr: e.ipv6.addr, ipv6Obstacle: ipv6Obstacle{reason: reasonNotAttached}}
 		if e.links.v6.endpointPrefix().Prefix().Contains(left.addr) {
 			left.addr = netip.Addr{} // compare has found that the container lacks this address.
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -52,8 +51,8 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 
 // withServerInFix names a server in a fix that changes the cluster's settings, unless this node is a server.
 func (b *Backend) withServerInFix(p *parts, f cause.Finding) cause.Finding {
-	needsServer := strings.Contains(f.Mend, "stellar network set") || strings.Contains(f.Mend, "stellar cluster set")
-	if needsServer && !strings.Contains(f.Mend, "on a server") {
+	if f.NeedsServer {
+		f.NeedsServer = false
 		p.View(func(s *ipam.State) { f.Mend = onServer(s, b.id.ID) + f.Mend })
 	}
 	return f

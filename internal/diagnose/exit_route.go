@@ -90,11 +90,13 @@ func (m exitMember) bypass(state exits.State, r egress.DefaultRoute) cause.Findi
 	}
 	by := fmt.Sprintf("its interface %s (%s)", labels.Printable(r.Ifname), cmp.Or(r.Ingress, r.Kind, "a physical device"))
 	fix := "remove the container from the network of that interface, or make that network internal"
-	if other := m.networkOf(r); other != "" && other != m.network.Name {
+	other := m.networkOf(r)
+	usesOtherNetwork := other != "" && other != m.network.Name
+	if usesOtherNetwork {
 		by, fix = "network "+other, "stellar network set "+other+" --exit "+m.network.Exit
 	}
 	return cause.Finding{
-		Code: cause.ExitBypassed, Subject: m.endpoint.Key.String(), Mend: fix,
+		Code: cause.ExitBypassed, Subject: m.endpoint.Key.String(), Mend: fix, NeedsServer: usesOtherNetwork,
 		Message: fmt.Sprintf("%s reaches the internet from this node's address, although network %s has the exit %s: its %s leads through %s",
 			m.name(), m.network.Name, m.network.Exit, route, by),
 	}

@@ -83,7 +83,7 @@ func endpointProblem(e agent.Endpoint) cause.Finding {
 	if !isUp(e) || e.IPv6Address.IsValid() {
 		return cause.Finding{}
 	}
-	return check.LacksIPv6(check.NoIPv6{Who: e.Key.String(), Name: e.Name, Reason: cmp.Or(e.IPv6Reason, "the agent has not added it yet")})
+	return check.LacksIPv6(check.NoIPv6{Who: e.Key.String(), Name: e.Name, Fix: e.IPv6Fix, Reason: cmp.Or(e.IPv6Reason, "the agent has not added it yet")})
 }
 
 // ipv6Peer describes a peer's IPv6 subnet. If the peer is unreachable over IPv6, the result includes the reason.
@@ -137,7 +137,7 @@ func (b *Backend) knownIPv6(p *parts) check.IPv6 {
 			continue
 		}
 		if e.IPv6Reason != "" {
-			v.Lacking = append(v.Lacking, check.NoIPv6{Who: e.Key.String(), Name: e.Name, Reason: e.IPv6Reason})
+			v.Lacking = append(v.Lacking, check.NoIPv6{Who: e.Key.String(), Name: e.Name, Fix: e.IPv6Fix, Reason: e.IPv6Reason})
 		}
 		for _, r := range publish.Ranges(p.Net.IPv6Ports(e.Address)) {
 			v.Published = append(v.Published, check.Published{Who: e.Key.String(), Name: e.Name, Address: e.Address, HostIfname: e.HostIfname, Range: r})

@@ -84,7 +84,7 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 		}
 	}
 	if err := self.Fenced(); err != nil {
-		g.Status = append(g.Status, api.Check{Name: membership.CheckName, State: api.Err, Reason: err.Error()})
+		g.Status = append(g.Status, api.Check{Name: membership.CheckName, State: api.Err, Reason: err.Error(), Problem: err.Error()})
 		if errors.Is(err, membership.ErrRemoved) {
 			g.Member, g.Wants = false, routes.Wants{}
 			return nil

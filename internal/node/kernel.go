@@ -119,7 +119,7 @@ func (n *Node) awaitKernel(ctx context.Context, p *parts, err error) error {
 // reportKernel adds a failed status check while the kernel refuses Stellar's rules or interfaces.
 func (n *Node) reportKernel(add membership.AddCheck) {
 	if refusal := n.refusal.Load(); refusal != nil {
-		add(cause.Kernel, api.Err, refusal.problem+cause.FixSeparator+refusal.remedy)
+		add(cause.Kernel, api.Err, refusal.problem, refusal.remedy)
 	}
 }
 

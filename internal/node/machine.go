@@ -89,7 +89,7 @@ func (h machine) Closed(ctx context.Context, server netip.Addr, at netip.AddrPor
 }
 
 // reportEarly implements health.Backend.Early.
-func (n *Node) reportEarly(add func(name string, state api.CheckState, reason string)) {
+func (n *Node) reportEarly(add membership.AddCheck) {
 	n.Report(add)
 	n.reportKernel(add)
 	if n.HasCluster() {

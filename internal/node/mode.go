@@ -31,6 +31,7 @@ const (
 type modeNote struct {
 	state  api.CheckState
 	reason string
+	fix    string
 	// ready reports whether it is worth another attempt. Nil: it never is.
 	ready func(*parts) bool
 }
@@ -72,12 +73,14 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	n.mode.Store(nil)
 	want, err := n.WantedMode(p.Network.SubnetBits)
 	if err != nil {
-		n.notInMode(&modeNote{state: api.Err, reason: fmt.Sprintf("%s, but the configured mode cannot be used: %v%s", p.Subnet.Mode, err, membership.HintOf(err))})
+		n.notInMode(&modeNote{state: api.Err, reason: fmt.Sprintf("%s, but the configured mode cannot be used: %v", p.Subnet.Mode, err), fix: membership.FixOf(err)})
 		return nil
 	}
+	drain := fmt.Sprintf("stellar node drain %s, remove its containers, then stellar node drain %[1]s --off", n.id.Name)
 	if p.stated != 0 {
-		n.notInMode(&modeNote{api.Err, fmt.Sprintf("%s, because running containers use that mode, but the cluster lists this node as %s. "+
-			"The mode changes automatically when no container is left: stellar node drain %s, remove its containers, then stellar node drain %s --off", p.Subnet.Mode, p.stated, n.id.Name, n.id.Name), (*parts).modeFree})
+		reason := fmt.Sprintf("%s, because running containers use that mode, but the cluster lists this node as %s. "+
+			"The mode changes automatically when no container is left", p.Subnet.Mode, p.stated)
+		n.notInMode(&modeNote{state: api.Err, reason: reason, fix: drain, ready: (*parts).modeFree})
 		return nil
 	}
 	if want == p.Subnet.Mode {
@@ -88,15 +91,16 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	case err != nil:
 		return err
 	case later:
-		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; changes to %s when a leader answers", p.Subnet.Mode, want), (*parts).modeFree})
+		n.notInMode(&modeNote{state: api.Warn, reason: fmt.Sprintf("%s; changes to %s when a leader answers", p.Subnet.Mode, want), ready: (*parts).modeFree})
 		return nil
 	case used+cooling > 0:
 		state := api.Err
 		if n.opts.Config.AttachMode() == 0 { // nobody waits for it
 			state = api.Warn
 		}
-		n.notInMode(&modeNote{state, fmt.Sprintf("%s, but configured as %s: %s in use, %d cooling. The mode changes automatically when none is left: "+
-			"stellar node drain %s, remove its containers, then stellar node drain %s --off", p.Subnet.Mode, want, plural.Count(used, "address"), cooling, n.id.Name, n.id.Name), (*parts).modeFree})
+		reason := fmt.Sprintf("%s, but configured as %s: %s in use, %d cooling. The mode changes automatically when none is left",
+			p.Subnet.Mode, want, plural.Count(used, "address"), cooling)
+		n.notInMode(&modeNote{state: state, reason: reason, fix: drain, ready: (*parts).modeFree})
 		return nil
 	}
 	why, err := n.changeMode(ctx, p, want)
@@ -105,8 +109,8 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	}
 	if why != nil {
 		again := time.Now().Add(modePause)
-		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; cannot change to %s yet: %v", p.Subnet.Mode, want, why),
-			func(p *parts) bool { return time.Now().After(again) && p.modeFree() }})
+		n.notInMode(&modeNote{state: api.Warn, reason: fmt.Sprintf("%s; cannot change to %s yet: %v", p.Subnet.Mode, want, why),
+			ready: func(p *parts) bool { return time.Now().After(again) && p.modeFree() }})
 	}
 	return nil
 }
@@ -179,7 +183,7 @@ func (n *Node) awaitMode(ctx context.Context, p *parts) error {
 // checkMode says how containers are attached, and whether that is as configured.
 func (n *Node) checkMode() api.Check {
 	if note := n.mode.Load(); note != nil {
-		return api.Check{Name: health.Mode, State: note.state, Reason: note.reason}
+		return api.Check{Name: health.Mode, State: note.state, Reason: note.reason}.WithFix(note.fix)
 	}
 	return api.Check{Name: health.Mode, State: api.OK, Reason: n.current().Subnet.Mode.String()}
 }

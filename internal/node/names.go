@@ -168,7 +168,10 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		unfetched = p.names.Load().Unfetched()
 	}
 	out.State = api.Warn
-	restart := cause.FixSeparator + hint.Restart(hint.DNSServer).String()
+	outdated := func(effect string) api.Check {
+		out.Reason = "the DNS server is of an earlier version and " + effect
+		return out.WithFix(hint.Restart(hint.DNSServer).String())
+	}
 	switch {
 	case err != nil:
 		out.Reason = dnsServerSilent + err.Error()
@@ -176,15 +179,15 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "cannot serve DNS: " + s.Problem
 	case s.Protocol == 0:
 		out.State = api.Err
-		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks" + restart
+		return outdated("forwards the queries of internal networks")
 	case s.Protocol < control.ProtocolIPv6:
-		out.Reason = "the DNS server is of an earlier version and has no IPv6 records" + restart
+		return outdated("has no IPv6 records")
 	case s.Protocol < control.ProtocolPlaced:
-		out.Reason = "the DNS server is of an earlier version and hides unhealthy services" + restart
+		return outdated("hides unhealthy services")
 	case s.Protocol < control.ProtocolLocal:
-		out.Reason = "the DNS server is of an earlier version and mixes up containers of one name on different machines" + restart
+		return outdated("mixes up containers of one name on different machines")
 	case s.Protocol < control.ProtocolOverride:
-		out.Reason = "the DNS server is of an earlier version and overrides no public names" + restart
+		return outdated("overrides no public names")
 	case len(s.Silent) > 0:
 		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":

@@ -205,7 +205,11 @@ type Check struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	State CheckState             `protobuf:"varint,2,opt,name=state,proto3,enum=stellar.v1.CheckState" json:"state,omitempty"`
 	// Why; also set on OK where a figure says more, e.g. "containerd 2.1.4".
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The reason without its fix. It is set if the state is not OK or there is a fix, except by older agents.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// What to do about the problem, if the agent knows.
+	Fix           string `protobuf:"bytes,5,opt,name=fix,proto3" json:"fix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +261,20 @@ func (x *Check) GetState() CheckState {
 func (x *Check) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *Check) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Check) GetFix() string {
+	if x != nil {
+		return x.Fix
 	}
 	return ""
 }
@@ -739,11 +757,13 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"ipv6Prefix\x12\x1f\n" +
 	"\vdns_address\x18\x05 \x01(\tR\n" +
 	"dnsAddress\x12-\n" +
-	"\x12ignored_namespaces\x18\x06 \x03(\tR\x11ignoredNamespaces\"a\n" +
+	"\x12ignored_namespaces\x18\x06 \x03(\tR\x11ignoredNamespaces\"\x8d\x01\n" +
 	"\x05Check\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.stellar.v1.CheckStateR\x05state\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x10\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x10\n" +
+	"\x03fix\x18\x05 \x01(\tR\x03fix\"\x10\n" +
 	"\x0eVersionRequest\"\x94\x01\n" +
 	"\x0fVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +

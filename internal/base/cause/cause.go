@@ -121,7 +121,11 @@ const (
 )
 
 // Finding is a cause that another part has found.
-type Finding struct{ Code, Subject, Message, Mend string }
+type Finding struct {
+	Code, Subject, Message, Mend string
+	// NeedsServer is true if Mend changes the cluster's settings, and does not say on which node to type it.
+	NeedsServer bool `json:",omitempty"`
+}
 
 // Sysctl is the name of an interface's IPv4 setting for sysctl(8), which writes a dot in the
 // interface's name as a slash.

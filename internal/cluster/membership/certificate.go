@@ -168,7 +168,8 @@ func (n *Self) CheckCertificate(add AddCheck) {
 	const name = "certificate"
 	switch err := tls.Check(); {
 	case OutOfDate(err):
-		add(name, api.Err, err.Error()+". If this node's clock is right, other nodes reject its certificate; join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
+		add(name, api.Err, err.Error()+". If this node's clock is right, other nodes reject its certificate",
+			"join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
 	case err != nil:
 		add(name, api.Err, err.Error())
 	default:

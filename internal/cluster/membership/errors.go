@@ -35,8 +35,16 @@ func Outcome(err error) error {
 
 // HintOf returns an error's hint as the end of a sentence.
 func HintOf(err error) string {
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
-		return ": " + e.Hint
+	if fix := FixOf(err); fix != "" {
+		return ": " + fix
+	}
+	return ""
+}
+
+// FixOf returns an error's hint, or "" if it has none.
+func FixOf(err error) string {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e.Hint
 	}
 	return ""
 }

@@ -77,7 +77,8 @@ func (n *Member) checkOwnRecord() error {
 func (n *Member) checkMembership(add AddCheck) {
 	const name = CheckName
 	if err := n.CutOff(); err != nil {
-		add(name, api.Err, err.Error()+": no new endpoints, running containers keep their networks; "+n.fenceHint(err))
+		outlook, fix := n.fenceHint(err)
+		add(name, api.Err, err.Error()+": no new endpoints, running containers keep their networks"+outlook, fix)
 		return
 	}
 	if n.Holder != nil {
@@ -140,18 +141,16 @@ func (n *Self) recordFence(err error, since Incarnation) bool {
 	return true
 }
 
-// fenceHint tells the operator how a fenced node becomes a member again.
-func (n *Self) fenceHint(err error) string {
+// fenceHint tells the operator how a fenced node becomes a member again. outlook continues the problem's message.
+func (n *Self) fenceHint(err error) (outlook, fix string) {
 	if !errors.Is(err, ErrLeftBehind) {
-		return RejoinHint
+		return "", RejoinHint
 	}
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()
 	if why := n.fence.why; why != nil {
-		if refusal, ok := errors.AsType[*api.Error](why); ok && refusal.Hint != "" {
-			return fmt.Sprintf("rejoin refused: %v; %s", why, refusal.Hint)
-		}
-		return fmt.Sprintf("rejoin refused: %v", why)
+		return fmt.Sprintf("; rejoin refused: %v", why), FixOf(why)
 	}
-	return "this node rejoins automatically when it reaches the new leader; if you recovered two nodes, recover the one that you want to keep again, or reset this one: " + resetCommand.Quoted()
+	return "; this node rejoins automatically when it reaches the new leader",
+		"if you recovered two nodes, recover the one that you want to keep again, or reset this one: " + resetCommand.Quoted()
 }

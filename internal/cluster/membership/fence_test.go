@@ -22,7 +22,9 @@ func containerOwner(id string) ipam.Owner {
 
 // membership returns the check of status.
 func (n *Self) membership(p *Member) (state api.CheckState, reason string) {
-	p.checkMembership(func(_ string, s api.CheckState, r string) { state, reason = s, r })
+	p.checkMembership(func(_ string, s api.CheckState, r string, fixes ...string) {
+		state, reason = s, r+strings.Join(fixes, "")
+	})
 	return state, reason
 }
 
@@ -96,7 +98,7 @@ func testRemovedNodeGoesOn(t *testing.T) {
 		t.Error(err)
 	}
 	told := false
-	again.Report(func(name string, state api.CheckState, _ string) {
+	again.Report(func(name string, state api.CheckState, _ string, _ ...string) {
 		told = told || name == CheckName && state == api.Err
 	})
 	if !told {

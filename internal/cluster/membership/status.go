@@ -16,8 +16,9 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// AddCheck takes one line of `stellar status`.
-type AddCheck = func(name string, state api.CheckState, reason string)
+// AddCheck takes one line of `stellar status`. The reason states only the problem. The suggested fixes, if any, follow
+// as arguments of their own, so that `stellar check` can show them separately.
+type AddCheck = func(name string, state api.CheckState, reason string, fixes ...string)
 
 // ClusterID is that of the certificate, because the replica may be empty; "" without one.
 func (n *Self) ClusterID() string {
@@ -33,7 +34,7 @@ func (n *Member) checkRaft(add AddCheck) {
 	s := n.Store.Stats()
 	switch {
 	case s.FSMError != nil:
-		add("raft", api.Err, fmt.Sprintf("stopped: %v; %s", s.FSMError, stoppedHint(s.FSMError)))
+		add("raft", api.Err, fmt.Sprintf("stopped: %v", s.FSMError), stoppedHint(s.FSMError))
 	case s.State == "following" && s.Following == "":
 		add("raft", api.Warn, "follows no server: none is reachable; using the last known state")
 	case s.State == "following":
@@ -120,7 +121,7 @@ func stoppedHint(err error) string {
 func (n *Self) Report(add AddCheck) {
 	n.CheckCertificate(add)
 	if err := n.Lost(); err != nil {
-		add(storeCheck, api.Err, err.Error()+HintOf(err))
+		add(storeCheck, api.Err, err.Error(), FixOf(err))
 	}
 	if err := n.Fenced(); err != nil {
 		add(CheckName, api.Err, err.Error())
@@ -142,7 +143,7 @@ func (n *Member) checkDisk(add AddCheck) {
 	case s.DiskHung:
 		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: Raft is paused on this node; running containers keep their networks", s.DiskBusy.Round(time.Second)))
 	case s.DiskError != nil:
-		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying; free disk space or replace the disk)", s.DiskError))
+		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying)", s.DiskError), "free disk space or replace the disk")
 	case holder.Unwritable(journal):
 		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (retrying)", journal))
 	default:

@@ -22,6 +22,8 @@ type ReclaimProgress struct {
 	Waiting []string // members that have not finished reclaiming
 	Unknown []string // members that some node remembers but the state lacks
 	Refused []string // refused claims, with their reasons
+	// ConflictFix says how to end a conflict between two nodes' claims. It is empty if there is no such conflict.
+	ConflictFix string
 }
 
 // Complete reports whether all known nodes have successfully registered their subnets and networks again. The reclaim
@@ -48,8 +50,8 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 			m, _ := s.Node(id)
 			switch {
 			case c.err != nil:
-				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v (remove one of the two nodes: `stellar node rm --force NAME`, or %s)",
-					c.name, id.Short(), subnetText(c.Subnet), c.err, hint.AsRoot("stellar agent reset").On("the claimant").Quoted()))
+				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v", c.name, id.Short(), subnetText(c.Subnet), c.err))
+				p.ConflictFix = "remove one of the two nodes: `stellar node rm --force NAME`, or " + hint.AsRoot("stellar agent reset").On("the claimant").Quoted()
 			case c.Problem != "" && p.Active && !m.Removed:
 				p.Refused = append(p.Refused, c.name+" "+c.Problem)
 			}
@@ -98,7 +100,11 @@ func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) 
 		}
 		r, answered := membership.AskLeader(ctx, rc.member, (*client.Client).Status)
 		if c, ok := r.Check(reclaimCheck); answered && ok {
-			add(c.Name, c.State, c.Reason)
+			problem, fix := c.Reason, ""
+			if c.State == api.Err { // Only a refused claim has a fix.
+				problem, fix = c.Parts()
+			}
+			add(c.Name, c.State, problem, fix)
 		}
 		return
 	}
@@ -110,7 +116,7 @@ func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) 
 	generation := rc.member.Incarnation().Generation
 	switch p := rc.ReclaimProgress(); {
 	case len(p.Refused) > 0:
-		add(reclaimCheck, api.Err, fmt.Sprintf("generation %d: %s", generation, strings.Join(p.Refused, "; ")))
+		add(reclaimCheck, api.Err, fmt.Sprintf("generation %d: %s", generation, strings.Join(p.Refused, "; ")), p.ConflictFix)
 	case !p.Active:
 	case !p.Complete():
 		missing := p.Waiting

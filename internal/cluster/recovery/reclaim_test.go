@@ -41,7 +41,9 @@ func testClaims(t *testing.T) {
 		return err
 	}
 	check := func() (state api.CheckState, reason string) {
-		p.checkReclaim(context.Background(), func(_ string, s api.CheckState, r string) { state, reason = s, r })
+		p.checkReclaim(context.Background(), func(_ string, s api.CheckState, r string, fixes ...string) {
+			state, reason = s, r+strings.Join(fixes, "")
+		})
 		return state, reason
 	}
 	if s, r := check(); s != api.Warn || !strings.Contains(r, "0 of 1") || !strings.Contains(r, "missing: "+n.Identity().Name) {

@@ -194,6 +194,9 @@ func (w *Watcher) checkRestore(add membership.AddCheck) {
 		parts = append(parts, fmt.Sprintf("on each of these nodes that is running, type `stellar cluster join %s`", w.member.Advertised()))
 	}
 	parts = append(parts, p.Refused...)
+	if p.ConflictFix != "" {
+		parts = append(parts, p.ConflictFix)
+	}
 	if len(parts) == 0 {
 		add(RestoreCheck, api.Warn, "all members have answered; waiting a few seconds for nodes that joined after the backup")
 		return

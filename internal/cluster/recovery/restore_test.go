@@ -79,7 +79,7 @@ func TestRestoreEndsReclaim(t *testing.T) {
 		defer cancel()
 		var said string
 		err := p.finishRestore(waiting)
-		p.checkRestore(func(_ string, _ api.CheckState, reason string) { said = reason })
+		p.checkRestore(func(_ string, _ api.CheckState, reason string, _ ...string) { said = reason })
 		if err != nil || !p.Reclaiming() || !strings.Contains(said, "from b;") || !strings.Contains(said, "stellar cluster end-reclaim") {
 			t.Fatalf("while b is silent: %v, reclaim %t, status %q", err, p.Reclaiming(), said)
 		}
@@ -89,7 +89,7 @@ func TestRestoreEndsReclaim(t *testing.T) {
 		if err := p.finishRestore(waiting); err != nil || p.Reclaiming() {
 			t.Fatalf("without b: %v, reclaim %t", err, p.Reclaiming())
 		}
-		p.checkRestore(func(_ string, _ api.CheckState, reason string) { t.Error("status still says", reason) })
+		p.checkRestore(func(_ string, _ api.CheckState, reason string, _ ...string) { t.Error("status still says", reason) })
 	})
 }
 

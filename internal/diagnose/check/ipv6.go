@@ -41,7 +41,7 @@ func (v IPv6) only() []Published {
 }
 
 // NoIPv6 is a running container that has no IPv6 address.
-type NoIPv6 struct{ Who, Name, Reason string }
+type NoIPv6 struct{ Who, Name, Reason, Fix string }
 
 // IPv6Peer is another node's IPv6 subnet.
 type IPv6Peer struct {

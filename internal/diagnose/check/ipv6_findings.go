@@ -58,16 +58,9 @@ func (j *judgement) hasError(subject string) bool {
 
 // LacksIPv6 describes a running container without an IPv6 address.
 func LacksIPv6(c NoIPv6) cause.Finding {
-	fix := cause.FixEndpoint(c.Who)
-	switch { // The reason may come from another node, so only its text is available.
-	case strings.Contains(c.Reason, "the MTU is"):
-		fix = "recreate the container with an MTU of at least 1280"
-	case strings.Contains(c.Reason, "disabled"):
-		fix = "recreate the container without the sysctl disable_ipv6"
-	}
 	return cause.Finding{
 		Code: cause.IPv6Container, Subject: c.Who, Message: fmt.Sprintf("container %s has no IPv6 address: %s", cmp.Or(c.Name, c.Who), c.Reason),
-		Mend: fix,
+		Mend: cmp.Or(c.Fix, cause.FixEndpoint(c.Who)),
 	}
 }
 

@@ -3,7 +3,6 @@ package check
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,14 +145,14 @@ func (j *judgement) agent() {
 		case c.Name == cause.DockerHealth:
 			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+hint.SetConfig("docker.address", "SOCKET").String())
 		case c.Name == cause.DockerNetwork:
-			problem, fix := splitReason(c.Reason)
+			problem, fix := partsOf(c)
 			j.warn(c.Name, j.f.Node, problem, fix)
 		case c.Name == cause.Discovery && c.State == api.OK: // Facts.DiscoveryAdvice reports it.
 		case c.Name == cause.Discovery:
-			problem, fix, _ := strings.Cut(c.Reason, cause.FixSeparator)
+			problem, fix := partsOf(c)
 			j.warn(c.Name, j.f.Node, problem, fix)
 		case c.Name == cause.MiddlewareMissing:
-			problem, fix, _ := strings.Cut(c.Reason, cause.FixSeparator)
+			problem, fix := partsOf(c)
 			j.error(c.Name, j.f.Node, problem, fix)
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
@@ -165,7 +164,7 @@ func (j *judgement) agent() {
 		case c.Name == cause.HostNames:
 			j.warn(c.Name, j.f.Node, c.Reason, "if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: "+hint.Restart("systemd-resolved").String())
 		case c.State == api.Err:
-			problem, fix := splitReason(c.Reason)
+			problem, fix := partsOf(c)
 			j.error(c.Name, c.Name, problem, fix)
 		}
 	}
@@ -175,42 +174,21 @@ func (j *judgement) agent() {
 func (f Facts) DiscoveryAdvice() (advice []string) {
 	for _, c := range f.Status {
 		if c.Name == cause.Discovery && c.State == api.OK {
-			advice = append(advice, strings.Replace(c.Reason, cause.FixSeparator, "; ", 1))
+			note, fix := c.Parts()
+			if fix != "" {
+				note += "; " + fix
+			}
+			advice = append(advice, note)
 		}
 	}
 	return advice
 }
 
-// splitReason divides the reason of a failed status check into the problem and the fix. The fix follows
-// cause.FixSeparator. Without one, it begins with the first step of a procedure, or else with the first clause that
-// names a command.
-func splitReason(reason string) (problem, fix string) {
-	if problem, fix, ok := strings.Cut(reason, cause.FixSeparator); ok {
-		return problem, fix
-	}
-	if i := strings.LastIndex(reason, cause.FirstStep); i > 0 {
-		return strings.TrimRight(reason[:i], ";:,. "), reason[i:]
-	}
-	before, _, hasCommand := strings.Cut(reason, "`")
-	if !hasCommand {
-		before, _, hasCommand = strings.Cut(reason, ": stellar ")
-	}
-	start := max(strings.LastIndex(before, "; "), strings.LastIndex(before, ". "))
-	if start < 0 {
-		start = strings.LastIndex(before, ": ")
-	}
-	if !hasCommand || start < 0 {
-		return reason, hint.AgentLog().String()
-	}
-	problem, fix = reason[:start], reason[start+len("; "):]
-	if command := onlyCommand.FindStringSubmatch(fix); command != nil {
-		return problem, command[1]
-	}
-	return problem, fix
+// partsOf returns the problem and the fix of a failed status check. Without a known fix, it points to the agent's log.
+func partsOf(c api.Check) (problem, fix string) {
+	problem, fix = c.Parts()
+	return problem, cmp.Or(fix, hint.AgentLog().String())
 }
-
-// onlyCommand matches a fix that consists of one quoted command.
-var onlyCommand = regexp.MustCompile("^(?:type )?`([^`]+)`$")
 
 // version reads the first two numbers of a version.
 func version(s string) (major, minor int, ok bool) {

@@ -1,8 +1,6 @@
 package check
 
 import (
-	"strings"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
@@ -57,7 +55,7 @@ func (j *judgement) kernelFeatures() {
 // feature is already reported.
 func (j *judgement) refusedSetup(status api.Check) {
 	if !j.has([]string{cause.Kernel}, "") {
-		problem, fix, _ := strings.Cut(status.Reason, cause.FixSeparator)
+		problem, fix := partsOf(status)
 		j.error(cause.Kernel, j.f.Node, problem, fix)
 	}
 }

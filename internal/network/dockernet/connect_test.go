@@ -133,7 +133,11 @@ func (b *connectionBed) wantNetwork(k *Keeper, ref, id, want string) {
 func (b *connectionBed) wantProblem(k *Keeper, want string) {
 	b.t.Helper()
 	k.round(b.t.Context())
-	if got := strings.Join(k.Problems(), "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
+	var reasons []string
+	for _, c := range k.Problems() {
+		reasons = append(reasons, c.Reason)
+	}
+	if got := strings.Join(reasons, "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
 		b.t.Errorf("the problems are %q, want %q", got, want)
 	}
 }
@@ -182,11 +186,11 @@ func TestSuspension(t *testing.T) {
 
 	b.cluster.ID = "another"
 	b.wantNetwork(k, "proxy", "cccc", "")
-	b.wantProblem(k, "former cluster: type `stellar docker connect proxy`")
+	b.wantProblem(k, "former cluster; type `stellar docker connect proxy`")
 
 	b.cluster.ID = "one"
 	b.network.Store(nil)
 	b.wantProblem(k, "")
 	clear(b.cluster.Networks)
-	b.wantProblem(k, "no longer exists: type `stellar docker disconnect proxy`")
+	b.wantProblem(k, "no longer exists; type `stellar docker disconnect proxy`")
 }

@@ -1,7 +1,6 @@
 package dockernet
 
 import (
-	"fmt"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -116,17 +115,18 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 	return c.Seen.mismatchWith(s)
 }
 
-// problem describes a suspended connection for `stellar check`. It returns "" if the connection works.
-func (c connection) problem(name string, cluster Cluster) string {
+// problem describes a suspended connection for `stellar check`. The result is zero if the connection works.
+func (c connection) problem(name string, cluster Cluster) problem {
 	m := c.suspension(name, cluster)
 	if !m.found() {
-		return ""
+		return problem{}
 	}
-	fix := "type `stellar docker disconnect " + runline.Quote(name) + "`"
-	if c.Seen.ID != "" { // Only a network that exists can be connected again.
-		fix = m.fix + ", or else " + fix
+	p := problemf("Docker's connected network %s does not reach other machines, because %s", name, m.cause)
+	disconnect := "stellar docker disconnect " + runline.Quote(name)
+	if c.Seen.ID == "" { // Only a network that exists can be connected again.
+		return p.withCommand(disconnect)
 	}
-	return fmt.Sprintf("Docker's connected network %s does not reach other machines, because %s: %s", name, m.cause, fix)
+	return p.withFix(m.fix + ", or else type `" + disconnect + "`")
 }
 
 // active returns a map from connected Docker networks to their Stellar networks. It omits suspended connections.

@@ -151,17 +151,17 @@ func (k *Keeper) saveSeen(cluster Cluster, h host) error {
 	})
 }
 
-// reviewConnections returns a problem message for each suspended connection, keyed by Docker network name. It also
+// reviewConnections returns a problem for each suspended connection, keyed by Docker network name. It also
 // notifies the agent if the set of active connections has changed since the last notification.
-func (k *Keeper) reviewConnections(cluster Cluster) map[string]string {
-	all, problems := k.connections.all(), map[string]string{}
+func (k *Keeper) reviewConnections(cluster Cluster) problems {
+	all, found := k.connections.all(), problems{}
 	for name, c := range all {
-		if problem := c.problem(name, cluster); problem != "" {
-			problems[name] = problem
+		if p := c.problem(name, cluster); p.message != "" {
+			found[name] = p
 		}
 	}
 	if !maps.Equal(all.active(cluster), *k.notified.Load()) {
 		k.notifyConnections()
 	}
-	return problems
+	return found
 }

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
@@ -218,6 +218,7 @@ func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(stri
 				for _, m := range c.Members {
 					if m.Ran && m.Failure != "" && m.Networks[0] == name {
 						saved.FailedStarts = merged(saved.FailedStarts, map[string]string{m.ID: m.failureText()})
+						saved.FailedNames = merged(saved.FailedNames, map[string]string{m.ID: m.Name})
 					}
 				}
 				all[name] = saved.withOutcome(r, now)
@@ -239,7 +240,7 @@ func (k *Keeper) announce(c *conversion) {
 	}
 	if len(c.Members) > 0 {
 		k.converting.Store(new("the agent is changing the addresses of Docker's networks (" + strings.Join(names, ", ") +
-			"), and starts their containers again afterwards; " + restartHint()))
+			"), and starts their containers again afterwards"))
 	}
 }
 
@@ -255,15 +256,15 @@ func (k *Keeper) Manages(network string) bool {
 }
 
 // Problems returns the findings for `stellar check`, in a stable order. It never blocks.
-func (k *Keeper) Problems() []string {
+func (k *Keeper) Problems() []api.Check {
 	if converting := k.converting.Load(); converting != nil {
-		return []string{*converting}
+		return []api.Check{problemf("%s", *converting).withFix(restartHint()).check()}
 	}
-	messages := k.problems.Load().messages()
+	checks := k.problems.Load().checks()
 	if s := k.stalled.Load(); s != nil {
-		return slices.Insert(messages, 0, s.problem()+cause.FixSeparator+restartHint())
+		return slices.Insert(checks, 0, problemf("%s", s.problem()).withFix(restartHint()).check())
 	}
-	return messages
+	return checks
 }
 
 // Await runs a maintenance round, and returns the remaining problem of the named Docker network. It returns "" if there

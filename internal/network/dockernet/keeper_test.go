@@ -162,7 +162,7 @@ func TestStalledConversion(t *testing.T) {
 					t.Errorf("a conversion of %s: got %v, want a conflict", name, err)
 				}
 			}
-			if k.Await(t.Context(), ""); len(k.Problems()) != 1 || !strings.Contains(k.Problems()[0], "no chain") {
+			if k.Await(t.Context(), ""); len(k.Problems()) != 1 || !strings.Contains(k.Problems()[0].Problem, "no chain") {
 				t.Errorf("the problems are %q", k.Problems())
 			}
 

@@ -23,7 +23,7 @@ func (k *Keeper) List(ctx context.Context, hostNetworkID string) (list []api.Doc
 		n.Problem = (*k.problems.Load())[name].message
 		if c, connected := all[name]; connected {
 			c.Seen = h.networks[name].isolation()
-			n.State, n.Network, n.Problem = api.DockerConnected, c.Network, c.problem(name, cluster)
+			n.State, n.Network, n.Problem = api.DockerConnected, c.Network, c.problem(name, cluster).message
 			if clusterErr != nil {
 				n.Problem = "Docker's connected network " + name + " gets no addresses, because " + clusterErr.Error()
 			}

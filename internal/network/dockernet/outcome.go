@@ -63,7 +63,7 @@ func (c *conversion) failureMessages(before, after host) (messages []string) {
 			messages = append(messages, "the container "+m.Name+" ran before its network got new addresses, and another program has removed it; "+
 				"start it again in your usual way, such as by its systemd unit")
 		case m.Failure != "":
-			messages = append(messages, m.failureText())
+			messages = append(messages, m.failureText()+"; "+startFix(m.Name))
 		}
 	}
 	return messages

@@ -1,17 +1,21 @@
 package dockernet
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine/runline"
 )
 
 // problem describes what is wrong with one Docker network or container. The zero value means that nothing is wrong.
 type problem struct {
-	message string
+	// message is the whole text, for commands that show one line. cause and fix are its parts, for `stellar check`.
+	message, cause, fix string
 	// unconnected is true if `stellar docker connect` fixes the problem.
 	unconnected bool
 	// daemonFailure says why dockerd is unavailable, if the agent cannot create the network for that reason.
@@ -22,44 +26,64 @@ type problem struct {
 type problems map[string]problem
 
 func problemf(format string, args ...any) problem {
-	return problem{message: fmt.Sprintf(format, args...)}
+	text := fmt.Sprintf(format, args...)
+	return problem{message: text, cause: text}
+}
+
+// withFix adds a fix that is a sentence.
+func (p problem) withFix(fix string) problem {
+	p.message, p.fix = p.cause+"; "+fix, fix
+	return p
+}
+
+// withCommand adds a fix that consists of one command.
+func (p problem) withCommand(command string) problem {
+	p.message, p.fix = p.cause+"; type `"+command+"`", command
+	return p
+}
+
+func (p problem) check() api.Check {
+	return api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: p.message, Problem: p.cause, Fix: p.fix}
 }
 
 // unconnectedProblem describes a plain Docker network that could be connected to a Stellar network.
 func unconnectedProblem(name, network string) problem {
-	p := problemf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s%s", name, network, connectHint(name))
+	p := problemf("Docker's network %s does not reach other machines: it is not connected to the Stellar network %s", name, network)
 	p.unconnected = true
-	return p
+	return p.withCommand(connectCommand(name))
 }
 
 // uncreatedProblem describes a network that cannot be created while dockerd is unavailable.
-func uncreatedProblem(name, daemonFailure string) problem {
+func uncreatedProblem(name, daemonFailure, fix string) problem {
 	p := problemf("the agent cannot create Docker's network %s: %s", name, daemonFailure)
 	p.daemonFailure = daemonFailure
-	return p
+	return p.withFix(fix)
 }
 
-// connectHint returns a suffix for a problem message. The suffix tells the user to run `stellar docker connect` for the
-// given networks.
-func connectHint(names ...string) string {
+// connectCommand returns the command that connects the given networks.
+func connectCommand(names ...string) string {
 	command := "stellar docker connect"
 	for _, name := range names {
 		command += " " + runline.Quote(name)
 	}
-	return "; type `" + command + "`"
+	return command
 }
 
-// addMessages adds a problem for each message.
-func (all problems) addMessages(messages map[string]string) {
-	for key, message := range messages {
-		all[key] = problem{message: message}
+// addFailedStarts adds a problem for each container that a conversion could not restart.
+func (all problems) addFailedStarts(r record) {
+	for id, message := range r.FailedStarts {
+		all[id] = problemf("%s", message).withFix(startFix(cmp.Or(r.FailedNames[id], id)))
 	}
 }
 
-// messages returns a sorted list of messages. It has one message for all unconnected networks, and one for all networks
+func startFix(container string) string {
+	return "fix the cause, and type `docker start " + container + "`"
+}
+
+// checks returns a sorted list of status checks. It has one check for all unconnected networks, and one for all networks
 // that cannot be created.
-func (all problems) messages() []string {
-	var list, unconnected, uncreated []string
+func (all problems) checks() (list []api.Check) {
+	var unconnected, uncreated []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		switch p := all[name]; {
 		case p.unconnected:
@@ -67,22 +91,24 @@ func (all problems) messages() []string {
 		case p.daemonFailure != "":
 			uncreated = append(uncreated, name)
 		default:
-			list = append(list, p.message)
+			list = append(list, p.check())
 		}
 	}
 	switch {
 	case len(unconnected) == 1:
-		list = append(list, all[unconnected[0]].message)
+		list = append(list, all[unconnected[0]].check())
 	case len(unconnected) > 1:
-		list = append(list, fmt.Sprintf("Docker's networks %s do not reach other machines: they are not connected to their Stellar networks%s",
-			strings.Join(unconnected, ", "), connectHint(unconnected...)))
+		p := problemf("Docker's networks %s do not reach other machines: they are not connected to their Stellar networks", strings.Join(unconnected, ", "))
+		list = append(list, p.withCommand(connectCommand(unconnected...)).check())
 	}
 	switch {
 	case len(uncreated) == 1:
-		list = append(list, all[uncreated[0]].message)
+		list = append(list, all[uncreated[0]].check())
 	case len(uncreated) > 1:
-		list = append(list, fmt.Sprintf("the agent cannot create Docker's networks %s: %s", strings.Join(uncreated, ", "), all[uncreated[0]].daemonFailure))
+		first := all[uncreated[0]]
+		p := problemf("the agent cannot create Docker's networks %s: %s", strings.Join(uncreated, ", "), first.daemonFailure)
+		list = append(list, p.withFix(first.fix).check())
 	}
-	slices.Sort(list)
+	slices.SortFunc(list, func(a, b api.Check) int { return cmp.Compare(a.Reason, b.Reason) })
 	return slices.Compact(list)
 }

@@ -21,6 +21,8 @@ type record struct {
 	Original network `json:"original,omitzero"`
 	// FailedStarts holds an error message for each container that a conversion could not restart, by container ID.
 	FailedStarts map[string]string `json:"failedStarts,omitempty"`
+	// FailedNames holds the names of those containers. Older agents did not save them.
+	FailedNames map[string]string `json:"failedNames,omitempty"`
 }
 
 // records are indexed by the name of the Docker network.
@@ -103,6 +105,7 @@ func (all records) prune(c Cluster, h host, stalled *stall) {
 		for id := range r.FailedStarts {
 			if now := h.container(id); now.id == "" || now.running {
 				r.FailedStarts = without(r.FailedStarts, id)
+				r.FailedNames = without(r.FailedNames, id)
 			}
 		}
 		all[name] = r

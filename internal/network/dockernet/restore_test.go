@@ -132,7 +132,7 @@ func TestHintAfterRejoin(t *testing.T) {
 	cluster := Cluster{ID: "one", Networks: map[string]StellarNetwork{"front": {Name: "front", Project: "shop"}}}
 	c := connection{Network: "front", Cluster: "one", Seen: isolation{ID: "aaaa"}}
 	for name, want := range map[string]string{"shop_front": "`stellar docker connect shop_front --join`", "front": "`stellar docker connect front`"} {
-		if got := c.problem(name, cluster); !strings.Contains(got, want) {
+		if got := c.problem(name, cluster).message; !strings.Contains(got, want) {
 			t.Errorf("the problem is %q, want %s", got, want)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
@@ -26,10 +25,10 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 	found := problems{}
 	defer func() {
 		// The connections are reviewed even if dockerd is down, because their Stellar networks may have changed.
-		found.addMessages(k.reviewConnections(cluster))
+		maps.Copy(found, k.reviewConnections(cluster))
 		maps.Copy(found, k.unconnectedProblems(ctx, cluster))
 		for _, r := range k.store.records() {
-			found.addMessages(r.FailedStarts)
+			found.addFailedStarts(r)
 		}
 		k.problems.Store(&found)
 		done = done && len(found) == 0
@@ -39,7 +38,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 		return true
 	}
 	if k.daemon.DaemonPID() == "" {
-		found = k.problemsWithoutDaemon(wanted, cluster, "dockerd does not run"+cause.FixSeparator+hint.Start("docker").String())
+		found = k.problemsWithoutDaemon(wanted, cluster, "dockerd does not run", hint.Start("docker").String())
 		return false
 	}
 	h, err := k.daemon.observe(ctx)
@@ -47,7 +46,7 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 		err = k.daemon.readInfo(ctx, &h)
 	}
 	if err != nil {
-		found = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v)", err)+cause.FixSeparator+restartHint())
+		found = k.problemsWithoutDaemon(wanted, cluster, fmt.Sprintf("dockerd does not answer (%v)", err), restartHint())
 		return false // dockerd is starting or stopping.
 	}
 	seenErr := k.saveSeen(cluster, h)
@@ -73,13 +72,13 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 // problemsWithoutDaemon returns the problems to report while dockerd is unavailable. There are two kinds:
 //   - An earlier problem is repeated if its network is still wanted or still has a bridge.
 //   - A wanted network without a bridge is reported as missing, provided that Docker is installed.
-func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason string) problems {
+func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, c Cluster, reason, fix string) problems {
 	found := problems{}
 	_, err := os.Stat(k.daemon.Socket())
 	isInstalled := err == nil
 	for name := range wanted {
 		if isInstalled && c.Bridges[dockerstate.BridgeName(name)] == "" {
-			found[name] = uncreatedProblem(name, reason)
+			found[name] = uncreatedProblem(name, reason, fix)
 		}
 	}
 	for name, earlier := range k.networkProblems {
@@ -93,7 +92,7 @@ func (k *Keeper) problemsWithoutDaemon(wanted map[string]api.DockerNetworkSpec, 
 }
 
 func (m *member) failureText() string {
-	return fmt.Sprintf("after a network got new addresses, %s; fix the cause, and type `docker start %s`", m.Failure, m.Name)
+	return "after a network got new addresses, " + m.Failure
 }
 
 // dueRequests returns a request for each Docker network that differs from the wanted state. Release requests come
@@ -134,16 +133,16 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	cannotBeManaged := q.action == api.DockerManage && daemonObstacle(h) != ""
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
-		return problemf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
-			"type `stellar compose up -d` in their project", name, q.spec.Network), nil
+		return problemf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine", name, q.spec.Network).
+			withFix("type `stellar compose up -d` in their project"), nil
 	case needsCommand && canConnect:
 		return unconnectedProblem(name, q.spec.Network), nil
 	case needsCommand && cannotBeManaged && current.isManaged():
-		return problemf("other machines do not reach Docker's managed network %s, because %s; "+
-			"type `stellar compose up -d` in a project that uses it", name, daemonObstacle(h)), nil
+		return problemf("other machines do not reach Docker's managed network %s, because %s", name, daemonObstacle(h)).
+			withFix("type `stellar compose up -d` in a project that uses it"), nil
 	case needsCommand:
-		return problemf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
-			"type `stellar compose up -d` in a project that uses it", name, q.spec.Network), nil
+		return problemf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs", name, q.spec.Network).
+			withFix("type `stellar compose up -d` in a project that uses it"), nil
 	case cannotBeManaged && cluster.Networks[q.spec.Network].Everywhere:
 		return problem{}, k.connectAutomatically(ctx, q.spec, cluster, h)
 	}

@@ -121,7 +121,8 @@ func pathProblem(s *ipam.State, node ipam.Node, n Network) cause.Finding {
 	return problem(n, fix, "the path from node %s to its exit %s is %s, and an exit needs the path tunnel", node.Name, n.Exit, path)
 }
 
+// problem describes a blocked network. The fix must be a change of the cluster's settings.
 func problem(n Network, fix, format string, args ...any) cause.Finding {
 	message := "network " + n.Name + " has no internet access, because " + fmt.Sprintf(format, args...)
-	return cause.Finding{Code: cause.Exit, Subject: n.Name, Message: message, Mend: fix}
+	return cause.Finding{Code: cause.Exit, Subject: n.Name, Message: message, Mend: fix, NeedsServer: true}
 }

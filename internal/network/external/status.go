@@ -63,7 +63,8 @@ func (k *Keeper) Checks() []api.Check {
 	if !isDamaged {
 		return nil
 	}
-	return []api.Check{{Name: checkName, State: api.Err, Reason: damage.Error() + "; " + damage.Hint}}
+	check := api.Check{Name: checkName, State: api.Err, Reason: damage.Error()}
+	return []api.Check{check.WithFix(damage.Hint)}
 }
 
 // Status is the state of a service on its node.

@@ -15,9 +15,10 @@ import (
 // recreates the network with discovery off. The setting is not restored automatically, because an unrelated project may
 // now be using the same name.
 
-func endedDiscoveryText(network string) string {
-	return fmt.Sprintf("discovery of network %s ended when `stellar compose down` or another command deleted the network, so proxies get no updates%s"+
-		"on a server, type `stellar network set %[1]s --discovery`, or `stellar network set %[1]s --discovery=false` to leave it off", network, cause.FixSeparator)
+func endedDiscoveryCheck(network string) api.Check {
+	problem := fmt.Sprintf("discovery of network %s ended when `stellar compose down` or another command deleted the network, so proxies get no updates", network)
+	fix := fmt.Sprintf("on a server, type `stellar network set %s --discovery`, or `stellar network set %[1]s --discovery=false` to leave it off", network)
+	return api.Check{Name: cause.Discovery, State: api.Warn, Reason: problem}.WithFix(fix)
 }
 
 // endedDiscoveryNotices returns a notice for each of the networks whose discovery has ended.
@@ -25,7 +26,7 @@ func (p *Parts) endedDiscoveryNotices(networks []ipam.ProjectNetwork) (notices [
 	p.View(func(s *ipam.State) {
 		for _, n := range networks {
 			if s.DiscoveryEnded(n.Name) {
-				notices = append(notices, endedDiscoveryText(n.Name))
+				notices = append(notices, endedDiscoveryCheck(n.Name).Reason)
 			}
 		}
 	})
@@ -43,7 +44,7 @@ func (b *Backend) EndedDiscoveryChecks() (checks []api.Check) {
 		cluster, _ := s.Cluster()
 		for _, n := range cluster.Networks {
 			if n.Project.Name != "" && s.DiscoveryEnded(n.Name) {
-				checks = append(checks, api.Check{Name: cause.Discovery, State: api.Warn, Reason: endedDiscoveryText(n.Name)})
+				checks = append(checks, endedDiscoveryCheck(n.Name))
 			}
 		}
 	})

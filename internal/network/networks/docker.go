@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
@@ -132,15 +131,12 @@ func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 }
 
 // checkDocker returns one status check for each problem of Docker's networks, because each problem has its own fix.
-func (m *Manager) checkDocker() (checks []api.Check) {
+func (m *Manager) checkDocker() []api.Check {
 	if m.cfg.Docker == nil {
 		return nil
 	}
 	problems := m.cfg.Docker.Problems()
-	for _, problem := range problems[:min(len(problems), maxListed)] {
-		checks = append(checks, api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: problem})
-	}
-	return checks
+	return problems[:min(len(problems), maxListed)]
 }
 
 // DockerPending returns an error if the agent still has to create a Docker network on this node. Each Stellar network

@@ -28,7 +28,7 @@ func (r *Router) status(add addCheck) {
 	}
 	r.Report(add)
 	if off := notForwarding(r.Routes.Status(), os.DirFS("/proc/sys/net/ipv4/conf")); len(off) > 0 {
-		add("forwarding", api.Err, "IP forwarding is off for traffic from the nodes: "+hint.AsRoot("sysctl -w "+strings.Join(off, " ")).String()+", and add the same to /etc/sysctl.d")
+		add("forwarding", api.Err, "IP forwarding is off for traffic from the nodes", hint.AsRoot("sysctl -w "+strings.Join(off, " ")).String()+", and add the same to /etc/sysctl.d")
 	} else {
 		add("forwarding", api.OK, "")
 	}

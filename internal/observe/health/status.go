@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -16,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/plural"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/netsetup"
@@ -48,7 +50,7 @@ type Backend struct {
 	// not a router, or has not joined a cluster.
 	Router func() *Router
 	// Early adds the checks that are available before the node has finished starting.
-	Early func(add func(name string, state api.CheckState, reason string))
+	Early func(add membership.AddCheck)
 	// Mode, HostNames, Docker and DNS are checks that package node supplies. They are called only after the node has started.
 	Mode      func() api.Check
 	HostNames func() []api.Check
@@ -63,28 +65,39 @@ type Backend struct {
 	Config config.Config
 }
 
-type addCheck = func(name string, state api.CheckState, reason string)
+type addCheck = membership.AddCheck
 
 // Status implements server.Agent.
 func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
+	r := b.collect(ctx)
+	for i, c := range r.Checks {
+		if c.State != api.OK { // Without a Problem, readers would search the Reason for a fix.
+			r.Checks[i].Problem = cmp.Or(c.Problem, c.Reason)
+		}
+	}
+	return r, nil
+}
+
+// collect asks each component for its checks.
+func (b *Backend) collect(ctx context.Context) api.StatusReport {
 	r := api.StatusReport{Node: b.Node, IgnoredNamespaces: b.Config.Containerd.IgnoreNamespaces}
-	add := func(name string, state api.CheckState, reason string) {
+	add := func(name string, state api.CheckState, reason string, fixes ...string) {
 		if reason == "" && state != api.OK {
 			reason = "no reason given; see the agent's log" // Always give the operator a next step.
 		}
-		r.Checks = append(r.Checks, api.Check{Name: name, State: state, Reason: reason})
+		r.Checks = append(r.Checks, api.Check{Name: name, State: state, Reason: reason}.WithFix(strings.Join(fixes, "; ")))
 	}
 	if router := b.Router(); router != nil {
 		r.Cluster = router.ClusterID()
 		router.status(add)
-		return r, nil
+		return r
 	}
 	p, notReady := b.Parts()
 	if notReady != nil {
 		add(api.CheckReady, api.Warn, b.Phase())
 		add(api.CheckLeader, api.Warn, "no leader yet: the node is not up")
 		b.Early(add)
-		return r, nil
+		return r
 	}
 	r.Cluster = p.ClusterID()
 	b.checkContainerd(p, add)
@@ -102,13 +115,12 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	if b.Config.DNS.Enabled {
 		r.DNSAddress = p.Gateway()
 	}
-	dns := b.DNS(ctx)
-	add(dns.Name, dns.State, dns.Reason)
+	r.Checks = append(r.Checks, b.DNS(ctx))
 	if err := p.Networks.DockerPending(ctx); err != nil {
 		add(DockerPending, api.Warn, err.Error())
 	}
 	r.Checks = append(r.Checks, b.RecentJoin(r.Checks)...)
-	return r, nil
+	return r
 }
 
 // checkContainerd reports whether containerd is connected, and whether the initial scan of its containers is complete.

@@ -28,7 +28,9 @@ func TestAddressesOfAllNetworks(t *testing.T) {
 		checkAddresses([]networks.Usage{
 			{Network: "default", Subnet: netip.MustParsePrefix("172.16.0.0/22"), Counts: tt.first},
 			{Network: "shop", Subnet: netip.MustParsePrefix("172.20.0.0/29"), Counts: tt.second},
-		}, func(string) int { return 0 }, func(_ string, state api.CheckState, reason string) { got.State, got.Reason = state, reason })
+		}, func(string) int { return 0 }, func(_ string, state api.CheckState, reason string, _ ...string) {
+			got.State, got.Reason = state, reason
+		})
 		if got.State != tt.state || !strings.HasSuffix(got.Reason, tt.ends) {
 			t.Errorf("%+v, %+v: %+v, want %s … %s", tt.first, tt.second, got, tt.state, tt.ends)
 		}
@@ -40,7 +42,7 @@ func TestFinishedContainersFillNoSubnet(t *testing.T) {
 	full := networks.Usage{Network: "default"}
 	full.Bound = 100
 	for reclaimable, want := range map[int]api.CheckState{0: api.Err, 1: api.Warn, 50: api.OK} {
-		checkAddresses([]networks.Usage{full}, func(string) int { return reclaimable }, func(_ string, state api.CheckState, reason string) {
+		checkAddresses([]networks.Usage{full}, func(string) int { return reclaimable }, func(_ string, state api.CheckState, reason string, _ ...string) {
 			if state != want {
 				t.Errorf("%d finished containers: %s (%s), want %s", reclaimable, state, reason, want)
 			}

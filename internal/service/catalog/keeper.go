@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/service/inventory"
@@ -97,7 +98,7 @@ type networkOutcome struct {
 	listing
 	own      *report // this node's report; nil until this process has read the local containers
 	isListed bool    // the network's socket is serving a container list
-	problems []string
+	problems []api.Check
 }
 
 // New returns a Keeper that has not started.

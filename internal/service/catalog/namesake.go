@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
 )
@@ -27,14 +26,14 @@ func (k *Keeper) NamesakeChecks(placements func() []api.Placement) (checks []api
 	networks := k.published.Load().networks
 	placements = sync.OnceValue(placements)
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
-		for _, text := range networks[name].namesakeProblems(placements) {
-			checks = append(checks, api.Check{Name: cause.Discovery, State: api.Warn, Reason: "network " + name + ": " + text})
+		for _, c := range networks[name].namesakeProblems(placements) {
+			checks = append(checks, inNetwork(name, c))
 		}
 	}
 	return checks
 }
 
-func (in listInput) namesakeProblems(placements func() []api.Placement) (problems []string) {
+func (in listInput) namesakeProblems(placements func() []api.Placement) (problems []api.Check) {
 	first, reported := map[string]nodeEntry{}, map[string]bool{}
 	for _, e := range in.entries() {
 		routes := routesOf(e.Labels)

@@ -21,7 +21,7 @@ import (
 )
 
 // problems returns the reasons why the container list on a network's discovery socket is incomplete or may be stale.
-func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []string) {
+func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []api.Check) {
 	if socketErr != nil {
 		list = append(list, problem("check that "+k.cfg.RunDir+" is writable; the agent retries by itself", "cannot open the socket: %v", socketErr))
 	}
@@ -51,7 +51,7 @@ func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error)
 
 // dockerProblems says why this node's report may be wrong about Docker's containers. The argument `own` is that report,
 // or nil. A stopped dockerd is not reported if it has no containers in the cluster.
-func dockerProblems(local *inventory.Snapshot, own *report) []string {
+func dockerProblems(local *inventory.Snapshot, own *report) []api.Check {
 	const text = "Docker's containers on this node may be out of date: %v"
 	listsDocker := own != nil && slices.ContainsFunc(own.Containers, func(e entry) bool { return e.Docker })
 	needsDocker := own == nil || listsDocker
@@ -60,36 +60,44 @@ func dockerProblems(local *inventory.Snapshot, own *report) []string {
 	}
 	switch isStopped := errors.Is(local.DockerErr, inventory.ErrDockerStopped); {
 	case isStopped && needsDocker:
-		return []string{problem(hint.Start("docker").String(), text, local.DockerErr)}
+		return []api.Check{problem(hint.Start("docker").String(), text, local.DockerErr)}
 	case !isStopped && local.DockerErr != nil:
-		return []string{problem(hint.Status("docker").String(), text, local.DockerErr)}
+		return []api.Check{problem(hint.Status("docker").String(), text, local.DockerErr)}
 	case local.DockerMayStart && listsDocker:
-		return []string{problem(hint.Start("docker").String(), text, "dockerd has not started")}
+		return []api.Check{problem(hint.Start("docker").String(), text, "dockerd has not started")}
 	}
 	return nil
 }
 
-// problem formats a message and appends a suggested fix. It replaces the semicolons in the message, so that text quoted
-// from a peer cannot imitate cause.FixSeparator and inject another fix.
-func problem(fix, format string, args ...any) string {
-	return strings.ReplaceAll(fmt.Sprintf(format, args...), ";", ",") + cause.FixSeparator + fix
+// problem returns a warning with a suggested fix. It replaces the semicolons in the message, so that text quoted from a
+// peer cannot imitate a fix where the whole reason is shown.
+func problem(fix, format string, args ...any) api.Check {
+	message := strings.ReplaceAll(fmt.Sprintf(format, args...), ";", ",")
+	return api.Check{Name: cause.Discovery, State: api.Warn, Reason: message}.WithFix(fix)
 }
 
-func (s *subscription) problems(m member) []string {
+// inNetwork begins the message of a check with the network's name.
+func inNetwork(name string, c api.Check) api.Check {
+	prefix := "network " + name + ": "
+	c.Reason, c.Problem = prefix+c.Reason, prefix+cmp.Or(c.Problem, c.Reason)
+	return c
+}
+
+func (s *subscription) problems(m member) []api.Check {
 	hasReported, fix := s.report.Load() != nil, "on node "+m.Name+": stellar check"
 	switch failure := s.failure.Load(); {
 	case hasReported && failure == nil:
 	case m.Version.Level() < ipam.DiscoveryLevel:
-		return []string{problem("upgrade Stellar on node "+m.Name, "node %s (version %s) is too old to report its containers", m.Name, m.Version)}
+		return []api.Check{problem("upgrade Stellar on node "+m.Name, "node %s (version %s) is too old to report its containers", m.Name, m.Version)}
 	case failure != nil:
-		return []string{problem(fix, "the containers of node %s may be missing or out of date: %v", m.Name, *failure)}
+		return []api.Check{problem(fix, "the containers of node %s may be missing or out of date: %v", m.Name, *failure)}
 	case s.overdue():
-		return []string{problem(fix, "node %s has not reported its containers yet", m.Name)}
+		return []api.Check{problem(fix, "node %s has not reported its containers yet", m.Name)}
 	}
 	return nil
 }
 
-func (r *report) problems(m member) (list []string) {
+func (r *report) problems(m member) (list []api.Check) {
 	if r.Omitted > 0 {
 		names := strings.Join(r.OmittedNames, ", ")
 		if more := r.Omitted - len(r.OmittedNames); more > 0 {
@@ -111,19 +119,14 @@ func (k *Keeper) Checks() (checks []api.Check) {
 	networks := k.published.Load().networks
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
 		for _, c := range networks[name].checks() {
-			c.Reason = "network " + name + ": " + c.Reason
-			checks = append(checks, c)
+			checks = append(checks, inNetwork(name, c))
 		}
 	}
 	return checks
 }
 
 func (n networkOutcome) checks() []api.Check {
-	checks := traefikChecks(n.findings)
-	for _, text := range n.problems {
-		checks = append(checks, api.Check{Name: cause.Discovery, State: api.Warn, Reason: text})
-	}
-	return checks
+	return append(traefikChecks(n.findings), n.problems...)
 }
 
 // Describe returns the path, the containers and the problems of a network's discovery socket. If the socket is new,
@@ -143,7 +146,7 @@ func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySoc
 		}
 	}
 	if !n.isListed {
-		out.Problems = append(out.Problems, problem("stellar check", "the socket does not answer yet"))
+		out.Problems = append(out.Problems, problem("stellar check", "the socket does not answer yet").Reason)
 	}
 	for _, c := range n.containers {
 		out.Containers = append(out.Containers, api.DiscoveredContainer{Node: c.Labels[nodeLabel], Name: c.Name, State: c.State})

@@ -81,7 +81,7 @@ func (m member) leftOutDependencies(reports map[ipam.NodeID]*report) (list []tra
 // healthy. The command `stellar check` raises cause.MiddlewareMissing to an error.
 func traefikChecks(findings []traefik.Finding) (checks []api.Check) {
 	for _, f := range findings {
-		check := api.Check{Name: cause.Discovery, State: api.Warn, Reason: problem(strings.ReplaceAll(f.Fix, ";", ","), "%s", f.Problem)}
+		check := problem(strings.ReplaceAll(f.Fix, ";", ","), "%s", f.Problem)
 		switch f.Severity {
 		case traefik.Refusal:
 			check.Name = cause.MiddlewareMissing
