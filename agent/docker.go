@@ -27,6 +27,12 @@ type dockerLookup interface {
 	DockerNetwork(ctx context.Context, name string) (string, error)
 }
 
+// managedLookup is an optional interface of Config.Networks.
+type managedLookup interface {
+	// ManagedNetwork is like dockerLookup.DockerNetwork, but answers from saved state, and so needs no bridge.
+	ManagedNetwork(name string) (string, error)
+}
+
 // DockerLink records that a container is in a Stellar network because it has joined a Docker network. Two kinds of
 // Docker networks have this effect. A managed network was created by the agent and uses the Stellar network's
 // addresses. A connected network is an ordinary Docker network whose containers get an additional interface from
@@ -62,6 +68,35 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 		}
 	}
 	return links, nil
+}
+
+// linksWithoutBridge returns the managed Docker networks in which a container has a lease, although their bridges are
+// missing. links is the result of dockerLinks.
+//
+// After a power cut, containerd still has the records of Docker's containers, but no tasks. The bridges return only when
+// dockerd starts. Until then, a missing bridge does not mean that the container has left the network.
+func (in *inspector) linksWithoutBridge(c *events.Container, links []DockerLink) (missing []DockerLink, err error) {
+	lookup, ok := in.agent.cfg.Networks.(managedLookup)
+	if !ok || c.Docker == nil || stateOf(c.Task) == taskLive {
+		return nil, nil
+	}
+	for _, r := range in.c.shared.records {
+		lease, leased := in.agent.cfg.Leases.Lookup(r.owner)
+		explainsLease := func(l DockerLink) bool { return l.Network == lease.Network }
+		if !leased || slices.ContainsFunc(slices.Concat(links, missing), explainsLease) {
+			continue
+		}
+		for _, name := range c.Docker.Networks {
+			network, err := lookup.ManagedNetwork(name)
+			if err != nil {
+				return nil, err
+			}
+			if network != "" && network == lease.Network {
+				missing = append(missing, DockerLink{Network: network, DockerNetwork: name})
+			}
+		}
+	}
+	return missing, nil
 }
 
 // useDockerLinks merges a container's Docker settings, such as its DNS aliases, into its Stellar configuration. list

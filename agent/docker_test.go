@@ -19,9 +19,13 @@ import (
 type dockerKernel struct {
 	*fakeKernel
 	disturbed atomic.Bool
+	noBridges atomic.Bool // dockerd has not started since the boot
 }
 
 func (k *dockerKernel) DockerNetwork(context.Context, string) (string, error) {
+	if k.noBridges.Load() {
+		return "", nil
+	}
 	return ipam.DefaultNetwork, nil
 }
 

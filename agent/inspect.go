@@ -244,7 +244,11 @@ func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, se
 	if err != nil {
 		return facts{}, &inspectError{err}
 	}
-	in.c.dockerLinks = links
+	withoutBridge, err := in.linksWithoutBridge(c, links)
+	if err != nil {
+		return facts{}, &inspectError{err}
+	}
+	in.c.dockerLinks = append(links, withoutBridge...)
 	in.inheritLeases(ctx, c)
 	in.update(c, seen)
 	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {

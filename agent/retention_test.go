@@ -36,13 +36,20 @@ func (b *outageBed) MustRetain(context.Context, ipam.Owner) bool {
 
 func (b *outageBed) CanBind(context.Context) bool { return !b.expired.Load() && !b.removed.Load() }
 
+// managedNetworks has saved that Docker's network mesh is managed.
+type managedNetworks struct{ *someNetworks }
+
+func (managedNetworks) ManagedNetwork(name string) (string, error) {
+	return map[string]string{"mesh": ipam.DefaultNetwork}[name], nil
+}
+
 func withOutages(t *testing.T, subnet string, test func(*outageBed)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &outageBed{bed: newBed(t, subnet), root: t.TempDir()}
 		networks := &someNetworks{}
 		networks.names.Store(&[]string{ipam.DefaultNetwork, "front", "back"})
-		b.retention, b.networks, b.kernel, b.dir = b, networks, &dockerKernel{fakeKernel: b.k}, t.TempDir()
+		b.retention, b.networks, b.kernel, b.dir = b, managedNetworks{networks}, &dockerKernel{fakeKernel: b.k}, t.TempDir()
 		b.l.fail = func(op string) error {
 			if op == "bind" && !b.CanBind(t.Context()) {
 				return errors.New("no new address")
@@ -105,6 +112,22 @@ func (b *outageBed) whileAgentStopped(fn func()) {
 	b.wait(time.Second)
 }
 
+// cutPower restarts a container as a power cut does. The agent starts before dockerd, and so finds the container's
+// record in containerd, but no task and no bridge.
+func (b *outageBed) cutPower(x *fakeContainer, leases int) *fakeContainer {
+	kernel := b.kernel.(*dockerKernel)
+	b.whileAgentStopped(func() {
+		b.c.exit(x)
+		kernel.noBridges.Store(true)
+	})
+	b.wait(longPause)
+	b.wantLeases(leases)
+	b.c.remove(x)
+	b.wait(time.Second)
+	kernel.noBridges.Store(false)
+	return b.dockerStart(*x.Docker)
+}
+
 // addressesOf returns the addresses on the links of a container's task, sorted.
 func (b *outageBed) addressesOf(x *fakeContainer) (addrs []netip.Addr) {
 	b.k.mu.Lock()
@@ -154,6 +177,8 @@ func TestRetainedLease(t *testing.T) {
 		"Docker's interface": {ID: "db", Networks: []string{"mesh"}},
 		"two networks":       {ID: "db", Labels: map[string]string{labels.Network: "front,back"}},
 		"published port":     {ID: "db", Labels: with(labels.Publish, "8080:80")},
+		"managed, own MTU":   {ID: "db", Networks: []string{"mesh"}, Labels: map[string]string{labels.MTU: "1300"}},
+		"managed and label":  {ID: "db", Networks: []string{"mesh"}, Labels: map[string]string{labels.Network: "front"}},
 	}
 	restarts := map[string]func(b *outageBed, x *fakeContainer, leases int) *fakeContainer{
 		"at once": func(b *outageBed, x *fakeContainer, _ int) *fakeContainer {
@@ -184,6 +209,7 @@ func TestRetainedLease(t *testing.T) {
 			})
 			return x
 		},
+		"after a power cut": (*outageBed).cutPower,
 		"after a reboot": func(b *outageBed, x *fakeContainer, leases int) *fakeContainer {
 			b.whileAgentStopped(func() {
 				b.dockerStop(x)

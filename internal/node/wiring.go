@@ -81,6 +81,11 @@ func (n agentNetworks) ConnectedNetwork(ctx context.Context, name, id string) (s
 // Connections belongs to the same interface as ConnectedNetwork.
 func (n agentNetworks) Connections() map[string]string { return n.docker.Connections() }
 
+// ManagedNetwork implements an optional interface of agent.Networks.
+func (n agentNetworks) ManagedNetwork(name string) (string, error) {
+	return n.docker.ManagedNetwork(name)
+}
+
 // containerd returns the client of containerd's API.
 func (n *Node) containerd() (*events.Client, error) {
 	c := events.DefaultConfig()
