@@ -152,6 +152,8 @@ type JoinAnswer struct {
 	Reached       string         // host:port at which the joiner was called; empty: nobody tried
 	Hidden        bool           // it cannot be called
 	CutOff        []string       // names of the clients that ended with the replaced member
+	// LostServices maps the names of the replaced member's external services to their networks.
+	LostServices map[string]string
 }
 
 // MemberInfo is a member as a joiner is told of it.

@@ -152,7 +152,7 @@ func joinAnswerToPB(a JoinAnswer) *peerv1.JoinResponse {
 		Chain: a.Chain, Ca: a.CA, Cluster: a.Cluster, Generation: a.Generation, Network: a.Network, NetworkPrefix: prefixText(a.NetworkPrefix),
 		Subnet: prefixText(a.Subnet), EpochGeneration: a.Epoch.Generation, EpochCounter: a.Epoch.Counter,
 		Role: a.Role, Leader: string(a.Leader), Index: a.Index, Reached: a.Reached, Hidden: a.Hidden, CutOff: a.CutOff,
-		Members: wire.Each(a.Members, memberToPB), Reserved: wire.Each(a.Reserved, netip.Prefix.String),
+		Members: wire.Each(a.Members, memberToPB), Reserved: wire.Each(a.Reserved, netip.Prefix.String), LostServices: a.LostServices,
 	}
 }
 
@@ -169,7 +169,7 @@ func joinAnswerFromPB(m *peerv1.JoinResponse) (JoinAnswer, error) {
 	if a.Subnet, err = netip.ParsePrefix(m.GetSubnet()); err != nil && a.Role != api.RoleRouter {
 		return JoinAnswer{}, api.Errorf(api.CodeInternal, "the answer has no subnet: %w", err)
 	}
-	a.Members = membersFromPB(m.GetMembers())
+	a.Members, a.LostServices = membersFromPB(m.GetMembers()), m.GetLostServices()
 	for _, s := range m.GetReserved() {
 		if p, err := netip.ParsePrefix(s); err == nil {
 			a.Reserved = append(a.Reserved, p)

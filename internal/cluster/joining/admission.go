@@ -31,6 +31,8 @@ type admission struct {
 	done    bool      // the same join was committed before
 	gone    ipam.Node // the member being replaced, if any
 	cutOff  []string  // the clients that lose access with the replaced member
+	// lostServices holds the replaced member's external services; see project.ExternalServicesOf.
+	lostServices map[string]string
 }
 
 // evaluate returns what a join would do, or why it is refused. It changes nothing and does not block.

@@ -207,7 +207,7 @@ func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinReques
 func (a *Admitter) answerTo(j admission, ca *pki.CA, der []byte) peerapi.JoinAnswer {
 	answer := peerapi.JoinAnswer{
 		Network: ipam.DefaultNetwork, Subnet: j.result.Subnet, Epoch: j.result.Epoch, Role: j.command.Role.String(), Leader: a.id.ID,
-		Reserved: a.reservedWith(j.result.Subnet), CutOff: j.cutOff,
+		Reserved: a.reservedWith(j.result.Subnet), CutOff: j.cutOff, LostServices: j.lostServices,
 		Cluster: ca.Cluster(), Chain: [][]byte{der}, CA: a.member.TLS.Roots()[0].Raw,
 	}
 	a.member.Store.View(func(s *ipam.State) {

@@ -20,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -158,6 +159,7 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("these clients connected through the replaced node and are cut off: %s; add each again: stellar client add NAME",
 			strings.Join(answer.CutOff, ", ")))
 	}
+	out.Warnings = append(out.Warnings, project.LostExternalWarnings(answer.LostServices)...)
 	for _, r := range answer.Reserved {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is used by this host: its subnets will not be allocated", r))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -13,7 +14,8 @@ import (
 // proposeJoin commits a join through Raft.
 //
 // A node that replaces a member inherits the member's compose services. However, WireGuard clients that connected
-// through the old member lose access. proposeJoin lists those clients in j.cutOff.
+// through the old member lose access. proposeJoin lists those clients in j.cutOff, and the old member's external
+// services in j.lostServices.
 //
 // A machine can also replace itself, because it gets a new node ID when its store is damaged. The former argument is
 // then its old ID. Such a machine keeps its address leases and its WireGuard clients.
@@ -31,6 +33,8 @@ func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.No
 		}
 		if c.Resume {
 			held = leasesOf(s, former)
+		} else if j.gone.ID != "" {
+			j.lostServices = project.ExternalServicesOf(s, j.gone.ID)
 		}
 		placements = inheritedPlacements(s, j.gone.ID, c.Node)
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 )
@@ -33,6 +34,10 @@ func testReplaceNamesClients(t *testing.T, otherMember ipam.Version) {
 		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "x", Interface: "eth0"},
 	}
 	lone.Propose(t, p.Store, web, ipam.RegisterNode{Node: ipam.NodeID(strings.Repeat("d", 32)), Name: "d", Mode: ipam.ModeBridge, Version: otherMember})
+	lone.Propose(t, p.Store, ipam.BindLease{
+		Fence: own.Subnet.Fence(), Addr: netip.MustParseAddr("172.16.0.3"),
+		Owner: ipam.Owner{Kind: ipam.OwnerCNI, Namespace: project.ExternalNamespace, ID: "nas", Interface: "eth0"},
+	})
 	gone := ipam.Node{ID: p.Identity().ID}
 	for i, resume := range []bool{true, false} {
 		id := ipam.NodeID(strings.Repeat("bc"[i:i+1], 32))
@@ -49,6 +54,9 @@ func testReplaceNamesClients(t *testing.T, otherMember ipam.Version) {
 		err := p.proposeJoin(t.Context(), &j, former)
 		if err != nil || strings.Join(j.cutOff, " ") != want {
 			t.Errorf("resume %t: %v; cut off: %v", resume, err, j.cutOff)
+		}
+		if lostNAS := j.lostServices["nas"] == ipam.DefaultNetwork; lostNAS == resume || len(j.lostServices) > 1 {
+			t.Errorf("resume %t: the lost external services are %v", resume, j.lostServices)
 		}
 		p.Store.View(func(s *ipam.State) {
 			if l, _ := s.Lease(web.Addr); (l.Hostname == "web") != resume {

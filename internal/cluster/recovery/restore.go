@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -72,7 +73,7 @@ func stagingError(err error) error { return fmt.Errorf("nothing was restored: %w
 //   - A fresh machine that belongs to no cluster.
 //   - The server that made the backup, if its store is damaged.
 func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
-	same := l.self.Identity().ID == b.Node || slices.Contains(l.self.Identity().Former, b.Node)
+	same := l.hasMade(b)
 	_, noJournal := os.Stat(l.self.Path("journal"))
 	used := l.self.HasCluster() || l.self.Lost() != nil || noJournal == nil
 	switch {
@@ -99,6 +100,11 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 		}
 	}
 	return nil
+}
+
+// hasMade reports whether the data directory belongs to the server that made the backup.
+func (l *Local) hasMade(b *Backup) bool {
+	return l.self.Identity().ID == b.Node || slices.Contains(l.self.Identity().Former, b.Node)
 }
 
 // clusterSuffix returns " of cluster ID", or "" for a node without a cluster.
@@ -185,6 +191,9 @@ func (l *Local) restoreWarnings(b *Backup) (out []string) {
 	if len(clients) > 0 && was != now {
 		out = append(out, fmt.Sprintf("WireGuard clients (%s) still dial %s: if that address does not reach this machine, change Endpoint in their configuration to %s",
 			strings.Join(clients, ", "), was, now))
+	}
+	if !l.hasMade(b) {
+		out = append(out, project.LostExternalWarnings(project.ExternalServicesOf(b.state, b.Node))...)
 	}
 	return out
 }

@@ -222,7 +222,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 		c.Env.Warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
 		return left
 	case len(kept) > 0 && len(services) == 0:
-		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar ps`", strings.Join(kept, ", "))
+		c.Env.Warn("keeping %s: containers or external services on this machine still have addresses there; see `stellar ps`", strings.Join(kept, ", "))
 	}
 	c.warnOfExits(existing, left)
 	// An error from cl.Networks is safe to ignore: only the warnings are lost.

@@ -17,15 +17,16 @@ import (
 	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
 // Namespace is the Namespace in the lease owners of external services, and so in their endpoints. The owner's ID is the
 // service's name. No CNI network may have this name.
-const Namespace = "stellar-external"
+const Namespace = project.ExternalNamespace
 
 // IsOwner reports whether a lease of any node belongs to an external service.
-func IsOwner(o ipam.Owner) bool { return o.Kind == ipam.OwnerCNI && o.Namespace == Namespace }
+func IsOwner(o ipam.Owner) bool { return project.IsExternal(o) }
 
 // Service holds the settings of an external service. Its name is unique on its node.
 type Service struct {

@@ -383,3 +383,24 @@ func TestGainedPorts(t *testing.T) {
 		}
 	}
 }
+
+func TestPortWithoutItsExternalService(t *testing.T) {
+	t.Parallel()
+	const addAgain = "on node home: `stellar service add web ADDRESS --network proxy --port 80`"
+	for name, tt := range map[string]struct {
+		steps     []string
+		want, not string
+	}{
+		"following the name": {[]string{"+home/nas external", "-home/nas external"}, addAgain, "start"},
+		"pinned":             {[]string{"+home/nas external", "+attic/blue", "-home/nas external"}, addAgain, "start"},
+		"a container":        {[]string{"+home/blue", "-home/blue"}, "start the container", "service add"},
+		"an unknown target":  {nil, "stellar service add", "on node"},
+	} {
+		b := newPinBed(t)
+		b.round()
+		b.do(tt.steps...)
+		if fix := b.routes["server"].Problem.Mend; !strings.Contains(fix, tt.want) || strings.Contains(fix, tt.not) {
+			t.Errorf("%s: the fix is %q; want %q without %q", name, fix, tt.want, tt.not)
+		}
+	}
+}

@@ -11,6 +11,8 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -217,7 +219,12 @@ func appliedDestination(spec portforward.Spec, f ipam.PortForward, listens bool)
 // explainInactive says why f leads to no container. Package portadmin adds the commands that move the port.
 func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
 	found := cause.Finding{Code: cause.PortForward}
-	switch pin := p.PinOf(f); {
+	pin := p.PinOf(f)
+	switch last := cmp.Or(pin, p.historyOf(f.ListenPort).Present); {
+	case last.External:
+		found.Message = fmt.Sprintf("the port's target, the %s, is missing from network %s", last, f.Network)
+		add := project.AddExternalAgain(last.Name, f.Network, p.targetPorts(f))
+		found.Mend = "if `stellar service ls` does not list it, add it again " + add.On("node "+last.Node).Quoted()
 	case pin.Node != "":
 		found.Message = fmt.Sprintf("the port is pinned to %s, which does not run in network %s", pin, f.Network)
 		found.Mend = "start " + pin.String()
@@ -226,8 +233,23 @@ func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
 	default:
 		found.Message = fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network)
 		found.Mend = "start the container; `stellar dns ls` lists the names"
+		if last.Node == "" { // A new or replaced listener does not know what the target was.
+			found.Mend = "start the container, or add the external service with `stellar service add`; `stellar dns ls` lists the names"
+		}
 	}
 	return found
+}
+
+// targetPorts returns the ports of f's target to which any port is forwarded, as a value for `service add --port`.
+func (d Directory) targetPorts(f ipam.PortForward) string {
+	var ports external.Ports
+	for _, other := range d.Ports {
+		r := external.PortRange{Protocol: other.Protocol, First: other.TargetPort, Last: other.TargetPort + other.Count - 1}
+		if other.Network == f.Network && other.Target == f.Target && !slices.Contains(ports, r) {
+			ports = append(ports, r)
+		}
+	}
+	return ports.String()
 }
 
 // planListener chooses the destination for a port on which this node listens. It returns the port's kernel

@@ -41,7 +41,8 @@ func (b *Backend) DisconnectDocker(ctx context.Context, call api.DockerDisconnec
 		if o.Changed {
 			outcomes[i] = b.withCluster(p, o)
 			p.View(func(s *ipam.State) {
-				result.Notices = slices.Concat(result.Notices, disconnectNotices(s, outcomes[i]), lostExitNotices(s, b.ID, outcomes[i]))
+				result.Notices = slices.Concat(result.Notices, disconnectNotices(s, outcomes[i]), lostExitNotices(s, b.ID, outcomes[i]),
+					keptExternalNotices(s, b.ID, o.Network))
 			})
 		}
 	}
@@ -141,7 +142,7 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	case err != nil:
 		return fmt.Sprintf("this machine keeps its subnet in the Stellar network %s (%v); when `stellar status` shows a leader, type `stellar docker disconnect %s` again",
 			n.Name, err, runline.Quote(o.Name))
-	case len(down.Kept) > 0:
+	case len(down.Kept) > 0 && !m.hasOnlyExternalServices(n):
 		return fmt.Sprintf("this machine stays in the Stellar network %s, where containers still have addresses; see `stellar ps`", n.Name)
 	}
 	return ""

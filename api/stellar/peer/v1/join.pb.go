@@ -369,7 +369,9 @@ type JoinResponse struct {
 	// Nobody reaches the caller: it calls the others.
 	Hidden bool `protobuf:"varint,16,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	// Names of the clients that ended with the replaced member.
-	CutOff        []string `protobuf:"bytes,20,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	CutOff []string `protobuf:"bytes,20,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// The external services that ended with the replaced member: their networks by their names.
+	LostServices  map[string]string `protobuf:"bytes,21,rep,name=lost_services,json=lostServices,proto3" json:"lost_services,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +525,13 @@ func (x *JoinResponse) GetCutOff() []string {
 	return nil
 }
 
+func (x *JoinResponse) GetLostServices() map[string]string {
+	if x != nil {
+		return x.LostServices
+	}
+	return nil
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -625,7 +634,7 @@ const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\x05InUse\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x10\n" +
 	"\x03how\x18\x02 \x01(\tR\x03how\x12\x12\n" +
-	"\x04keep\x18\x03 \x01(\tR\x04keep\"\xf3\x03\n" +
+	"\x04keep\x18\x03 \x01(\tR\x04keep\"\x8a\x05\n" +
 	"\fJoinResponse\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x12\x0e\n" +
 	"\x02ca\x18\x02 \x01(\fR\x02ca\x12\x18\n" +
@@ -646,7 +655,11 @@ const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\breserved\x18\x0e \x03(\tR\breserved\x12\x18\n" +
 	"\areached\x18\x0f \x01(\tR\areached\x12\x16\n" +
 	"\x06hidden\x18\x10 \x01(\bR\x06hidden\x12\x17\n" +
-	"\acut_off\x18\x14 \x03(\tR\x06cutOff\"Z\n" +
+	"\acut_off\x18\x14 \x03(\tR\x06cutOff\x12T\n" +
+	"\rlost_services\x18\x15 \x03(\v2/.stellar.peer.v1.JoinResponse.LostServicesEntryR\flostServices\x1a?\n" +
+	"\x11LostServicesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -667,27 +680,29 @@ func file_stellar_peer_v1_join_proto_rawDescGZIP() []byte {
 	return file_stellar_peer_v1_join_proto_rawDescData
 }
 
-var file_stellar_peer_v1_join_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_stellar_peer_v1_join_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_stellar_peer_v1_join_proto_goTypes = []any{
 	(*JoinRequest)(nil),           // 0: stellar.peer.v1.JoinRequest
 	(*NodeFacts)(nil),             // 1: stellar.peer.v1.NodeFacts
 	(*InUse)(nil),                 // 2: stellar.peer.v1.InUse
 	(*JoinResponse)(nil),          // 3: stellar.peer.v1.JoinResponse
 	(*Member)(nil),                // 4: stellar.peer.v1.Member
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+	nil,                           // 5: stellar.peer.v1.JoinResponse.LostServicesEntry
+	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
 }
 var file_stellar_peer_v1_join_proto_depIdxs = []int32{
 	1, // 0: stellar.peer.v1.JoinRequest.node:type_name -> stellar.peer.v1.NodeFacts
-	5, // 1: stellar.peer.v1.JoinRequest.time:type_name -> google.protobuf.Timestamp
+	6, // 1: stellar.peer.v1.JoinRequest.time:type_name -> google.protobuf.Timestamp
 	2, // 2: stellar.peer.v1.NodeFacts.in_use:type_name -> stellar.peer.v1.InUse
 	4, // 3: stellar.peer.v1.JoinResponse.members:type_name -> stellar.peer.v1.Member
-	0, // 4: stellar.peer.v1.Join.Join:input_type -> stellar.peer.v1.JoinRequest
-	3, // 5: stellar.peer.v1.Join.Join:output_type -> stellar.peer.v1.JoinResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 4: stellar.peer.v1.JoinResponse.lost_services:type_name -> stellar.peer.v1.JoinResponse.LostServicesEntry
+	0, // 5: stellar.peer.v1.Join.Join:input_type -> stellar.peer.v1.JoinRequest
+	3, // 6: stellar.peer.v1.Join.Join:output_type -> stellar.peer.v1.JoinResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_stellar_peer_v1_join_proto_init() }
@@ -701,7 +716,7 @@ func file_stellar_peer_v1_join_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_peer_v1_join_proto_rawDesc), len(file_stellar_peer_v1_join_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
