@@ -10,6 +10,8 @@ type DiscoverySocket struct {
 	LeftOut []DiscoveredContainer `json:"leftOut,omitempty"`
 	// Routes lists the routers of the containers with the label traefik.enable=true.
 	Routes []ProxyRoute `json:"routes,omitempty"`
+	// Notes names the routers that depend on the configuration of the Traefik that reads the socket.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // DiscoveredContainer is a container that a DiscoverySocket lists or leaves out.

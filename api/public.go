@@ -55,7 +55,7 @@ func (p PublicPort) Listen() string { return portSpan(p.HostPort, p.Count) + "/"
 // Destination returns the target and its port, such as "git:22".
 func (p PublicPort) Destination() string { return p.Target + ":" + portSpan(p.ContainerPort, p.Count) }
 
-// Proxy describes what a reverse proxy serves at one port. It lacks the routes in the proxy's own files.
+// Proxy describes what a reverse proxy serves at one port. PublicView.Gaps says why routes may be missing.
 type Proxy struct {
 	Program string `json:"program"` // such as "Traefik"
 	// Discovery is the network whose discovery socket the proxy reads. It is empty if the proxy reads Docker's socket.
@@ -66,7 +66,7 @@ type Proxy struct {
 // AnyHost is the Host of a ProxyRoute whose rule names no host.
 const AnyHost = "*"
 
-// ProxyRoute is one host name of a router that a container's labels define. It omits the router's rule and the
+// ProxyRoute is one host name of a proxy's router. It omits the router's rule and the
 // middlewares' settings, because they can hold secrets.
 type ProxyRoute struct {
 	// Host is a host name, AnyHost, or a regular expression with the prefix "~".
@@ -76,6 +76,8 @@ type ProxyRoute struct {
 	Protocol    string   `json:"protocol"` // http, tcp or udp
 	Router      string   `json:"router"`
 	Middlewares []string `json:"middlewares"` // in the order in which the proxy applies them
-	Container   string   `json:"container"`   // the name of the container with the labels
+	Container   string   `json:"container"`   // the container with the labels; empty for a router in the proxy's own configuration
 	Node        string   `json:"node"`        // that container's node
+	// Refused is true if the router leads to no app, and answers every request with an error.
+	Refused bool `json:"refused,omitempty"`
 }

@@ -53,6 +53,9 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 		fmt.Fprintln(w, "The socket leaves out these labelled containers, so the proxy will not have their routes and middlewares:")
 		printDiscovered(w, socket.LeftOut)
 	}
+	for _, note := range socket.Notes {
+		fmt.Fprintln(w, "Note:", printable(note))
+	}
 	for _, problem := range socket.Problems {
 		fmt.Fprintln(w, "Warning:", printable(problem))
 	}

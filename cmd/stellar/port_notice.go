@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/service/publicports"
 )
 
 // announcePort says what a forwarded port will make public, before the port is added. On a terminal, it then asks for
@@ -50,13 +51,12 @@ func printPortNotice(w io.Writer, p api.PublicPort) {
 		target += " (the LAN device " + p.External + ")"
 	}
 	fmt.Fprintln(w, printable(fmt.Sprintf("Port %s of %s opens %s to %s.", p.Listen(), p.Node, target, clients)))
-	isWebPort := p.ContainerPort == 80 || p.ContainerPort == 443
 	switch {
 	case p.Proxy != nil:
 		fmt.Fprintln(w, printable(proxyText(p)+" serves these host names there, whether or not they have a public DNS record:"))
 		printRoutes(w, p.Proxy.Routes)
-		fmt.Fprintln(w, "This list omits the routes in the proxy's own files. They become public too, and so do the routes that you add later.")
-	case isWebPort:
+		fmt.Fprintln(w, "The routes that you add later become public too.")
+	case publicports.MayBeUnknownProxy(p):
 		fmt.Fprintln(w, printable("If "+p.Target+" is a reverse proxy, that includes each of its sites, whether or not it has a public DNS record."))
 	}
 }
@@ -65,7 +65,7 @@ func printPortNotice(w io.Writer, p api.PublicPort) {
 // with `port ls --public`.
 func printRoutes(w io.Writer, routes []api.ProxyRoute) {
 	if len(routes) == 0 {
-		fmt.Fprintln(w, "  none in the labels of running containers")
+		fmt.Fprintln(w, "  none found")
 		return
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
@@ -74,6 +74,9 @@ func printRoutes(w io.Writer, routes []api.ProxyRoute) {
 		host, router, container := r.Host, r.Router, none
 		if r.Conditional {
 			host += " (some requests)"
+		}
+		if r.Refused {
+			host += " (refused)"
 		}
 		if r.Protocol != "http" {
 			router += " (" + r.Protocol + ")"

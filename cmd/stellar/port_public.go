@@ -57,7 +57,7 @@ func (a *app) listPublicPorts(ctx context.Context, cl *client.Client, stdout, st
 			api.PublicView
 			Complete bool     `json:"complete"`
 			Unseen   []string `json:"unseen"`
-		}{view, len(view.Gaps) == 0, publicports.Unseen()})
+		}{view, len(view.Gaps) == 0, publicports.Unseen(view)})
 	}
 	if err := publicPortList.print(a, stdout, view.Items); err != nil {
 		return err
@@ -121,8 +121,7 @@ func printUnseen(w io.Writer, view api.PublicView) {
 	if len(private) > 0 {
 		fmt.Fprintf(w, "Ports may be missing, because no public address is known: %s.\n", printable(strings.Join(private, ", ")))
 	}
-	fmt.Fprintln(w, "Stellar cannot see:")
-	for _, text := range publicports.Unseen() {
-		fmt.Fprintln(w, "  -", text)
+	for _, text := range publicports.Unseen(view) {
+		fmt.Fprintf(w, "Stellar cannot see %s.\n", printable(text))
 	}
 }

@@ -30,7 +30,7 @@ Traefik in edge on home serves these host names there, whether or not they have 
   HOST                       MIDDLEWARES   ROUTER      CONTAINER
   nas.example                none          nas         nas on home
   a\x1b[2K (some requests)   sso,c\t       b\n (tcp)   d\r on home
-This list omits the routes in the proxy's own files. They become public too, and so do the routes that you add later.
+The routes that you add later become public too.
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

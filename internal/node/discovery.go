@@ -19,7 +19,7 @@ func (n *Node) newCatalog() *catalog.Keeper {
 	return catalog.New(catalog.Config{
 		Node: n.id.ID, Name: n.id.Name, Version: n.opts.Version.Version, RunDir: c.RunDir, DataDir: c.DataDir,
 		BootID: membership.BootID(), Listeners: n.opts.Listeners, Pinner: bridgepin.NewClients(-1, n.applyDiscoveryPins), Logger: n.log,
-		IsConnected: n.docker.Connects,
+		IsConnected: n.docker.Connects, DockerSocket: c.Docker.Address,
 	})
 }
 

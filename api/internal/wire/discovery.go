@@ -14,7 +14,7 @@ func fromDiscoverySocket(s *api.DiscoverySocket) *stellarv1.DiscoverySocket {
 	}
 	return &stellarv1.DiscoverySocket{
 		Path: text(s.Path), Containers: Each(s.Containers, convert), LeftOut: Each(s.LeftOut, convert), Problems: Each(s.Problems, text),
-		Routes: Each(s.Routes, fromProxyRoute),
+		Routes: Each(s.Routes, fromProxyRoute), Notes: Each(s.Notes, text),
 	}
 }
 
@@ -27,6 +27,6 @@ func toDiscoverySocket(m *stellarv1.DiscoverySocket) *api.DiscoverySocket {
 	}
 	return &api.DiscoverySocket{
 		Path: m.GetPath(), Containers: Each(m.GetContainers(), convert), LeftOut: Each(m.GetLeftOut(), convert), Problems: m.GetProblems(),
-		Routes: Each(m.GetRoutes(), toProxyRoute),
+		Routes: Each(m.GetRoutes(), toProxyRoute), Notes: m.GetNotes(),
 	}
 }

@@ -48,13 +48,13 @@ func toPublicPort(m *stellarv1.PublicPort) api.PublicPort {
 func fromProxyRoute(r api.ProxyRoute) *stellarv1.ProxyRoute {
 	return &stellarv1.ProxyRoute{
 		Host: text(r.Host), Conditional: r.Conditional, Protocol: text(r.Protocol), Router: text(r.Router), Middlewares: Each(r.Middlewares, text),
-		Container: text(r.Container), Node: text(r.Node),
+		Container: text(r.Container), Node: text(r.Node), Refused: r.Refused,
 	}
 }
 
 func toProxyRoute(m *stellarv1.ProxyRoute) api.ProxyRoute {
 	return api.ProxyRoute{
 		Host: m.GetHost(), Conditional: m.GetConditional(), Protocol: m.GetProtocol(), Router: m.GetRouter(),
-		Middlewares: append([]string{}, m.GetMiddlewares()...), Container: m.GetContainer(), Node: m.GetNode(),
+		Middlewares: append([]string{}, m.GetMiddlewares()...), Container: m.GetContainer(), Node: m.GetNode(), Refused: m.GetRefused(),
 	}
 }

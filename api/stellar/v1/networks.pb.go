@@ -3016,7 +3016,9 @@ type DiscoverySocket struct {
 	// The containers that have labels for a proxy, but that the socket does not list.
 	LeftOut []*DiscoveredContainer `protobuf:"bytes,4,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// The routers of the containers with the label traefik.enable=true.
-	Routes        []*ProxyRoute `protobuf:"bytes,5,rep,name=routes,proto3" json:"routes,omitempty"`
+	Routes []*ProxyRoute `protobuf:"bytes,5,rep,name=routes,proto3" json:"routes,omitempty"`
+	// The routers that depend on the configuration of the Traefik that reads the socket.
+	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3082,6 +3084,13 @@ func (x *DiscoverySocket) GetLeftOut() []*DiscoveredContainer {
 func (x *DiscoverySocket) GetRoutes() []*ProxyRoute {
 	if x != nil {
 		return x.Routes
+	}
+	return nil
+}
+
+func (x *DiscoverySocket) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -3405,7 +3414,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"containers\x12\x18\n" +
 	"\astopped\x18\x06 \x03(\tR\astopped\x12\x18\n" +
 	"\aproblem\x18\a \x01(\tR\aproblem\x12\x1a\n" +
-	"\bsidecars\x18\b \x03(\tR\bsidecars\"\xee\x01\n" +
+	"\bsidecars\x18\b \x03(\tR\bsidecars\"\x84\x02\n" +
 	"\x0fDiscoverySocket\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12?\n" +
 	"\n" +
@@ -3413,7 +3422,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"containers\x12\x1a\n" +
 	"\bproblems\x18\x03 \x03(\tR\bproblems\x12:\n" +
 	"\bleft_out\x18\x04 \x03(\v2\x1f.stellar.v1.DiscoveredContainerR\aleftOut\x12.\n" +
-	"\x06routes\x18\x05 \x03(\v2\x16.stellar.v1.ProxyRouteR\x06routes\"S\n" +
+	"\x06routes\x18\x05 \x03(\v2\x16.stellar.v1.ProxyRouteR\x06routes\x12\x14\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notes\"S\n" +
 	"\x13DiscoveredContainer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Proxy describes what a reverse proxy serves at one port, without the routes in its own files.
+// Proxy describes what a reverse proxy serves at one port.
 type Proxy struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Program string                 `protobuf:"bytes,1,opt,name=program,proto3" json:"program,omitempty"`
@@ -83,7 +83,7 @@ func (x *Proxy) GetRoutes() []*ProxyRoute {
 	return nil
 }
 
-// ProxyRoute is one host name of a router that a container's labels define.
+// ProxyRoute is one host name of a proxy's router.
 type ProxyRoute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A host name, * for any name, or a regular expression with the prefix ~.
@@ -94,9 +94,11 @@ type ProxyRoute struct {
 	Protocol    string   `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	Router      string   `protobuf:"bytes,4,opt,name=router,proto3" json:"router,omitempty"`
 	Middlewares []string `protobuf:"bytes,5,rep,name=middlewares,proto3" json:"middlewares,omitempty"`
-	// The container with the labels, and its node.
-	Container     string `protobuf:"bytes,6,opt,name=container,proto3" json:"container,omitempty"`
-	Node          string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
+	// The container with the labels, and its node; empty for a router in the proxy's own configuration.
+	Container string `protobuf:"bytes,6,opt,name=container,proto3" json:"container,omitempty"`
+	Node      string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
+	// The router leads to no app, and answers every request with an error.
+	Refused       bool `protobuf:"varint,8,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,13 @@ func (x *ProxyRoute) GetNode() string {
 	return ""
 }
 
+func (x *ProxyRoute) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
 var File_stellar_v1_proxy_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_proxy_proto_rawDesc = "" +
@@ -189,7 +198,7 @@ const file_stellar_v1_proxy_proto_rawDesc = "" +
 	"\x05Proxy\x12\x18\n" +
 	"\aprogram\x18\x01 \x01(\tR\aprogram\x12\x1c\n" +
 	"\tdiscovery\x18\x02 \x01(\tR\tdiscovery\x12.\n" +
-	"\x06routes\x18\x03 \x03(\v2\x16.stellar.v1.ProxyRouteR\x06routes\"\xca\x01\n" +
+	"\x06routes\x18\x03 \x03(\v2\x16.stellar.v1.ProxyRouteR\x06routes\"\xe4\x01\n" +
 	"\n" +
 	"ProxyRoute\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12 \n" +
@@ -198,7 +207,8 @@ const file_stellar_v1_proxy_proto_rawDesc = "" +
 	"\x06router\x18\x04 \x01(\tR\x06router\x12 \n" +
 	"\vmiddlewares\x18\x05 \x03(\tR\vmiddlewares\x12\x1c\n" +
 	"\tcontainer\x18\x06 \x01(\tR\tcontainer\x12\x12\n" +
-	"\x04node\x18\a \x01(\tR\x04nodeB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x04node\x18\a \x01(\tR\x04node\x12\x18\n" +
+	"\arefused\x18\b \x01(\bR\arefusedB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_proxy_proto_rawDescOnce sync.Once

@@ -82,7 +82,7 @@ func describePublic(view api.PublicView, err error) publicPart {
 	}
 	return publicPart{
 		Items: firstOf(view.Items, maxPublicListed), Total: len(view.Items), Gaps: firstOf(view.Gaps, maxProblemsListed), GapCount: len(view.Gaps),
-		Unlisted: firstOf(unlisted, maxSilentListed), UnlistedCount: len(unlisted), Unseen: publicports.Unseen(), Problem: problemOf(err),
+		Unlisted: firstOf(unlisted, maxSilentListed), UnlistedCount: len(unlisted), Unseen: publicports.Unseen(view), Problem: problemOf(err),
 	}
 }
 

@@ -39,6 +39,7 @@ type Config struct {
 	RunDir        string // the directory under which the sockets are created
 	DataDir       string // the directory in which the reports are saved
 	BootID        string // changes with each boot of the machine
+	DockerSocket  string // the path of dockerd's socket
 	Listeners     ListenerStore
 	Pinner        Pinner // optional; Run closes it
 	// IsConnected reports whether a Docker network of this node is connected to the given network. It must not block.
@@ -74,6 +75,7 @@ type Sources struct {
 type Keeper struct {
 	cfg       Config
 	wake      chan struct{}
+	arrivals  chan arrival
 	sources   atomic.Pointer[Sources]            // nil before Connect
 	local     atomic.Pointer[inventory.Snapshot] // nil until the inventory has answered
 	published atomic.Pointer[outcome]
@@ -104,7 +106,8 @@ type networkOutcome struct {
 // New returns a Keeper that has not started.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), file: newStateFile(cfg.DataDir), subscriptions: map[subscriptionKey]*subscription{}}
-	k.sockets = &sockets{cfg: cfg, pinClient: k.pinClient, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
+	k.arrivals = make(chan arrival)
+	k.sockets = &sockets{cfg: cfg, pinClient: k.pinClient, prepareFor: k.prepareFor, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
 	k.published.Store(&outcome{replaced: make(chan struct{})})
 	return k
 }
@@ -133,6 +136,7 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	}
 	k.state = k.state.inBoot(k.cfg.BootID)
 	k.dropReassignedAddresses()
+	var awaited chan struct{} // the channel on which a new reader waits for the next round
 	for ctx.Err() == nil {
 		var retry <-chan time.Time
 		if finished := k.round(ctx); !finished {
@@ -140,10 +144,17 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 		} else if expiry, found := k.state.nextExpiry(); found {
 			retry = time.After(time.Until(expiry))
 		}
+		if awaited != nil {
+			close(awaited)
+			awaited = nil
+		}
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
 		case <-retry:
+		case a := <-k.arrivals:
+			k.addReader(a)
+			awaited = a.applied
 		}
 	}
 	for _, s := range k.subscriptions {
@@ -179,11 +190,13 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	pinned := k.pinAddresses()
 	failures := k.sockets.reconcile(ctx, k.state.Networks)
 	k.state.Removed = k.removedContainers(time.Now())
+	k.state.Readers = k.currentReaders()
 	next := &outcome{networks: map[string]networkOutcome{}, replaced: make(chan struct{})}
 	for name, n := range k.state.Networks {
 		reports := k.state.Reports[name]
 		out := networkOutcome{problems: k.problems(n, local, failures[name]), listInput: listInput{
 			self: k.cfg.Node, network: n, reports: reports, removed: k.state.Removed[name], unreachable: unreachable,
+			readers: k.state.Readers[name],
 			// Until the split projects are known, replicas would be taken for namesakes, and lose their routes.
 			isConnected: n.Splits != nil && k.cfg.IsConnected(name),
 		}}

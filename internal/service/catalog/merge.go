@@ -14,7 +14,7 @@ import (
 
 // nodeLabel is the label that holds the name of a container's node. The node that serves the socket overwrites the
 // label, so no container or peer can forge it.
-const nodeLabel = "stellar.io/node"
+const nodeLabel = traefik.NodeLabel
 
 // unreachableLabel marks a stale container; see entry.Stale. Like nodeLabel, it is set by the node that serves the
 // socket.
@@ -29,6 +29,7 @@ type listInput struct {
 	isConnected bool // The network is a connected Docker network on this node.
 	reports     map[ipam.NodeID]*report
 	removed     []reservation // the removed containers that still keep their names
+	readers     []reader
 	unreachable func(ipam.NodeID) bool
 }
 
@@ -36,6 +37,7 @@ type listInput struct {
 type listing struct {
 	containers   []*dockerapi.Container
 	findings     []traefik.Finding
+	dependents   []*traefik.Dependents
 	reservations []reservation // the existing containers that are to keep their names after a removal
 }
 
@@ -46,14 +48,14 @@ type listing struct {
 // so that a reverse proxy keeps the service's routes and certificates.
 func (in listInput) merge() (out listing) {
 	all := in.entries()
-	out.findings = in.separate(all)
+	out.findings, out.dependents = in.separate(all)
 	dropsAny := false
 	for i, e := range all {
 		all[i].isDropped = e.Stale && in.hasWorkingReplica(e, all)
 		dropsAny = dropsAny || all[i].isDropped
 	}
 	if dropsAny { // Traefik loses the middlewares of the dropped containers, so the routers that use them must refuse.
-		out.findings = in.separate(all)
+		out.findings, out.dependents = in.separate(all)
 	}
 	kept := map[ipam.NodeID][]entry{}
 	for _, e := range all {

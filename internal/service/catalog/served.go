@@ -6,7 +6,7 @@ import "stellar.io/stellar/internal/service/traefik"
 type Served struct {
 	Network string
 	Socket  string // the socket's path
-	// Containers holds the running containers of all nodes, with their labels as served. Do not modify the labels.
+	// Containers holds the containers of all nodes, with their labels as served. Do not modify the labels.
 	Containers []traefik.Labelled
 	IsComplete bool // No node's report is missing or may be out of date.
 }
@@ -15,17 +15,17 @@ type Served struct {
 func (k *Keeper) Served() (all []Served) {
 	for name, n := range k.published.Load().networks {
 		all = append(all, Served{
-			Network: name, Socket: socketPath(k.cfg.RunDir, name), Containers: n.running(), IsComplete: n.isListed && len(n.problems) == 0,
+			Network: name, Socket: socketPath(k.cfg.RunDir, name), Containers: n.labelled(), IsComplete: n.isListed && len(n.problems) == 0,
 		})
 	}
 	return all
 }
 
-func (l listing) running() (running []traefik.Labelled) {
+func (l listing) labelled() (all []traefik.Labelled) {
 	for _, c := range l.containers {
-		if c.HasProcess() {
-			running = append(running, traefik.Labelled{Node: c.Labels[nodeLabel], Name: c.Name, Labels: c.Labels, ExposesPorts: len(c.Ports) > 0})
-		}
+		all = append(all, traefik.Labelled{
+			Node: c.Labels[nodeLabel], Name: c.Name, Labels: c.Labels, ExposesPorts: len(c.Ports) > 0, IsStopped: !c.HasProcess(),
+		})
 	}
-	return running
+	return all
 }

@@ -32,10 +32,11 @@ type socket struct {
 
 // sockets manages the open discovery sockets, one per network.
 type sockets struct {
-	cfg       Config
-	pinClient func(pid int) bool
-	open      map[string]*socket
-	inherited map[string]*net.UnixListener // the previous process's listeners; nil after the first reconcile
+	cfg        Config
+	pinClient  func(pid int) bool
+	prepareFor func(ctx context.Context, network string, pid int, userAgent string) bool
+	open       map[string]*socket
+	inherited  map[string]*net.UnixListener // the previous process's listeners; nil after the first reconcile
 }
 
 // reconcile opens a socket for each of the networks, and removes all other sockets. It returns the errors of the
@@ -53,6 +54,7 @@ func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (f
 		}
 		server := dockerapi.Server{List: dockerapi.NewList(), Node: s.cfg.Name, Version: s.cfg.Version, PinClient: s.pinClient}
 		s.open[name] = &socket{list: server.List, stop: spawn(ctx, func(ctx context.Context) {
+			server.PrepareFor = func(pid int, userAgent string) bool { return s.prepareFor(ctx, name, pid, userAgent) }
 			if err := server.Run(ctx, l); err != nil {
 				s.cfg.Logger.Error("discovery socket failed", "network", name, "err", err)
 			}

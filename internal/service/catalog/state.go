@@ -27,6 +27,8 @@ type state struct {
 	Lost    lostReports                        `json:"lost,omitzero"`
 	// Removed holds, by network, the removed containers that still keep their names.
 	Removed map[string][]reservation `json:"removed,omitempty"`
+	// Readers holds, by network, each Traefik that reads the socket.
+	Readers map[string][]reader `json:"readers,omitempty"`
 	// BootID identifies the boot in which the reports' Docker addresses are valid.
 	BootID string `json:"bootID,omitempty"`
 	// Pins holds the bridge port of each reported Docker address. A restarted agent uses it to detect addresses that
@@ -40,7 +42,7 @@ func (s state) inBoot(bootID string) state {
 	if s.BootID == bootID {
 		return s
 	}
-	next := state{topology: s.topology, Reports: map[string]map[ipam.NodeID]*report{}, Lost: s.Lost, Removed: s.Removed, BootID: bootID}
+	next := state{topology: s.topology, Reports: map[string]map[ipam.NodeID]*report{}, Lost: s.Lost, Removed: s.Removed, Readers: s.Readers, BootID: bootID}
 	for network, reports := range s.Reports {
 		next.Reports[network] = map[ipam.NodeID]*report{}
 		for node, r := range reports {
@@ -114,7 +116,8 @@ func (f *stateFile) has(s state) bool {
 	}
 	sameReports := s.BootID == f.saved.BootID && reflect.DeepEqual(s.Reports, f.saved.Reports) && s.Lost.equal(f.saved.Lost)
 	sameReservations := slices.Equal(s.Pins, f.saved.Pins) && reflect.DeepEqual(s.Removed, f.saved.Removed)
-	return sameReports && sameReservations && reflect.DeepEqual(s.Networks, f.saved.Networks)
+	sameSockets := reflect.DeepEqual(s.Networks, f.saved.Networks) && reflect.DeepEqual(s.Readers, f.saved.Readers)
+	return sameReports && sameReservations && sameSockets
 }
 
 func ignoreMissing(err error) error {

@@ -118,7 +118,8 @@ func (r *report) problems(m member) (list []api.Check) {
 func (k *Keeper) Checks() (checks []api.Check) {
 	networks := k.published.Load().networks
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
-		for _, c := range networks[name].checks() {
+		n := networks[name]
+		for _, c := range append(n.checks(), traefikChecks(k.dependencyFindings(n))...) {
 			checks = append(checks, inNetwork(name, c))
 		}
 	}
@@ -139,9 +140,16 @@ func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySoc
 		now = k.published.Load()
 	}
 	n := now.networks[network]
-	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network), Routes: traefik.EnabledRoutes(n.running())}
+	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network), Routes: traefik.EnabledRoutes(n.labelled(), settingsOf(n.readers))}
 	for _, c := range n.checks() {
 		if c.State != api.OK {
+			out.Problems = append(out.Problems, c.Reason)
+		}
+	}
+	for _, c := range traefikChecks(k.expectedDependencyFindings(n)) {
+		if c.State == api.OK {
+			out.Notes = append(out.Notes, c.Reason)
+		} else {
 			out.Problems = append(out.Problems, c.Reason)
 		}
 	}

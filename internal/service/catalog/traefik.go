@@ -17,8 +17,8 @@ import (
 const shortIDLength = 12
 
 // separate keeps the machines' Traefik definitions apart. It stores the results in the entries.
-func (in listInput) separate(all []nodeEntry) []traefik.Finding {
-	n := traefik.Network{Self: in.self, Connected: in.isConnected, Splits: in.network.Splits}
+func (in listInput) separate(all []nodeEntry) ([]traefik.Finding, []*traefik.Dependents) {
+	n := traefik.Network{Self: in.self, Connected: in.isConnected, Splits: in.network.Splits, Readers: settingsOf(in.readers)}
 	positions := make([]int, len(all)) // the index in n.Containers of each entry
 	for _, m := range in.network.Members {
 		for i, e := range all {
@@ -39,7 +39,7 @@ func (in listInput) separate(all []nodeEntry) []traefik.Finding {
 		all[i].servedLabels, all[i].hasNamesake = result.Labels[position], result.HasNamesake[position]
 		all[i].keepAfterRemoval = result.KeepAfterRemoval[position]
 	}
-	return result.Findings
+	return result.Findings, result.Dependents
 }
 
 func (e nodeEntry) traefikState(isNodeUnreachable bool) traefik.State {

@@ -5,21 +5,19 @@ package catalog
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/traefiktest"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -32,30 +30,31 @@ func TestTraefikReadsSeparatedLabels(t *testing.T) {
 		header = " http.middlewares.auth.headers.customrequestheaders.login="
 		admin  = "Host(`w`)&&PathPrefix(`/admin`)"
 	)
-	stopped := webServer(t, "a", "stopped", "http.routers.stopped.rule="+admin)
+	lab := newTraefikLab(t)
+	stopped := lab.webServer("a", "stopped", "http.routers.stopped.rule="+admin)
 	stopped.State = api.ServiceStopped
 	in := inputOf(map[ipam.NodeID]*report{
 		"a": reportOf(
-			webServer(t, "a", "panel", ""), stopped,
-			webServer(t, "a", "vault", "http.routers.vault.rule=Host(`vault`) http.routers.locked.rule=Host(`vault`)&&Path(`/admin`) http.routers.locked.middlewares=auth"),
-			webServer(t, "a", "front", "http.routers.front.rule=Host(`front`) http.routers.front.service=app"),
+			lab.webServer("a", "panel", ""), stopped,
+			lab.webServer("a", "vault", "http.routers.vault.rule=Host(`vault`) http.routers.locked.rule=Host(`vault`)&&Path(`/admin`) http.routers.locked.middlewares=auth"),
+			lab.webServer("a", "front", "http.routers.front.rule=Host(`front`) http.routers.front.service=app"),
 		),
 		"b": reportOf(
-			webServer(t, "b", "panel", "http.routers.panel.rule=Host(`panel-b`)"),
-			webServer(t, "b", "wiki", "http.routers.wiki.rule=Host(`w`) http.routers.admin.rule="+admin+" http.routers.admin.middlewares=auth"),
-			webServer(t, "b", "films", "http.routers.app.rule=Host(`b`) http.routers.app.middlewares=auth http.services.app.loadbalancer.passhostheader=true"+header+"ben"),
+			lab.webServer("b", "panel", "http.routers.panel.rule=Host(`panel-b`)"),
+			lab.webServer("b", "wiki", "http.routers.wiki.rule=Host(`w`) http.routers.admin.rule="+admin+" http.routers.admin.middlewares=auth"),
+			lab.webServer("b", "films", "http.routers.app.rule=Host(`b`) http.routers.app.middlewares=auth http.services.app.loadbalancer.passhostheader=true"+header+"ben"),
 		),
 		"c": reportOf(
-			webServer(t, "c", "panel", ""),
-			webServer(t, "c", "films", "http.routers.app.rule=Host(`c`) http.routers.app.middlewares=auth http.services.app.loadbalancer.passhostheader=true"+header+"cy"),
+			lab.webServer("c", "panel", ""),
+			lab.webServer("c", "films", "http.routers.app.rule=Host(`c`) http.routers.app.middlewares=auth http.services.app.loadbalancer.passhostheader=true"+header+"cy"),
 		),
 	}, "")
 	in.isConnected, in.network.Members = true, nil
 	for _, name := range []string{"a", "b", "c"} {
-		in.network.Members = append(in.network.Members, member{ID: ipam.NodeID(name), Name: name, Subnet: netip.MustParsePrefix("127.0.0.0/8")})
+		in.network.Members = append(in.network.Members, member{ID: ipam.NodeID(name), Name: name, Subnet: netip.MustParsePrefix("10.1.0.0/16")})
 	}
 	const fromFile = "http: {routers: {file: {rule: 'Host(`file`)', middlewares: [auth@docker], service: vault@docker}}}"
-	visit := startTraefik(t, in.merge().containers, fromFile)
+	visit := lab.startTraefik(lab.serve(in.merge().containers), fromFile).Visit
 	wait.Until(t, "Traefik has read the socket and its file", func() error {
 		if got := visit("file", "/"); got != "status 403" {
 			return fmt.Errorf("the plain name of the two logins answers %q", got)
@@ -81,69 +80,69 @@ func TestTraefikReadsSeparatedLabels(t *testing.T) {
 	}
 }
 
+// traefikLab is a network namespace for Traefik and its backends. It has the addresses of all nodes' containers.
+type traefikLab struct {
+	t   *testing.T
+	ns  *testx.NetNS
+	dir string
+}
+
+// routesFile is the file of Traefik's file provider, in traefikLab.dir.
+const routesFile = "routes.yaml"
+
+func newTraefikLab(t *testing.T) traefikLab {
+	lab := traefikLab{t: t, ns: testx.NewNetNS(t), dir: t.TempDir()}
+	lab.ns.Run(t, "ip", "address", "add", "10.1.0.1/16", "dev", "lo")
+	return lab
+}
+
 // webServer returns a container whose port answers with its name, its node and the request's header "Login".
-func webServer(t *testing.T, node, name, labels string) inventory.Container {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func (lab traefikLab) webServer(node, name, labels string) inventory.Container {
+	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, name+"@"+node)
 		if login := r.Header.Get("Login"); login != "" {
 			fmt.Fprint(w, " "+login)
 		}
-	}))
-	t.Cleanup(server.Close)
+	})}}
+	err := lab.ns.Do(func() (err error) {
+		server.Listener, err = net.Listen("tcp", fmt.Sprintf("10.1.%d.2:0", node[0]-'a'))
+		return err
+	})
+	if err != nil {
+		lab.t.Fatal(err)
+	}
+	server.Start()
+	lab.t.Cleanup(server.Close)
 	at := netip.MustParseAddrPort(server.Listener.Addr().String())
 	c := labelled(running(name, at.Addr().String()), labels)
 	c.ExposedPorts = []string{fmt.Sprint(at.Port())}
 	return c
 }
 
-// startTraefik serves the containers on a socket, and starts Traefik with that socket and one dynamic configuration
-// file. The returned function requests a page, and returns its text or its status.
-func startTraefik(t *testing.T, containers []*dockerapi.Container, file string) (visit func(host, path string) string) {
-	program, dir := testx.Unpacked(t, "traefik")+"/usr/bin/traefik", t.TempDir()
-	socket, err := net.Listen("unix", filepath.Join(dir, "s"))
+// serve serves the containers on a socket, and returns the socket's path.
+func (lab traefikLab) serve(containers []*dockerapi.Container) string {
+	socket, err := net.Listen("unix", filepath.Join(lab.dir, "s"))
 	if err != nil {
-		t.Fatal(err)
+		lab.t.Fatal(err)
 	}
 	list := dockerapi.NewList()
 	list.Set(dockerapi.Network{ID: derivedID("proxy"), Name: "proxy"}, containers)
-	t.Cleanup(spawn(t.Context(), func(ctx context.Context) {
+	lab.t.Cleanup(spawn(lab.t.Context(), func(ctx context.Context) {
 		if err := (dockerapi.Server{List: list}).Run(ctx, socket); err != nil {
-			t.Error(err)
+			lab.t.Error(err)
 		}
 	}))
-	if err := os.WriteFile(filepath.Join(dir, "routes.yaml"), []byte(file), 0o600); err != nil {
-		t.Fatal(err)
+	return socket.Addr().String()
+}
+
+// startTraefik starts Traefik with a socket and with the given content of routesFile.
+func (lab traefikLab) startTraefik(socket, file string, flags ...string) *traefiktest.Traefik {
+	path := filepath.Join(lab.dir, routesFile)
+	if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
+		lab.t.Fatal(err)
 	}
-	// Other tests listen on 127.0.0.1, so this address is free in spite of its fixed port.
-	pid := os.Getpid()
-	address := fmt.Sprintf("127.%d.%d.%d:18080", 128+pid>>16&63, pid>>8&255, pid&255)
-	traefik := exec.CommandContext(t.Context(), program, "--global.checknewversion=false", "--entrypoints.web.address="+address,
-		"--providers.docker.endpoint=unix://"+socket.Addr().String(), "--providers.file.filename="+filepath.Join(dir, "routes.yaml"),
-		"--providers.providersthrottleduration=10ms")
-	traefik.Stdout, traefik.Stderr = t.Output(), t.Output()
-	if err := traefik.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = traefik.Wait() }) // The end of the test's context kills Traefik.
-	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
-	return func(host, path string) string {
-		request, err := http.NewRequest(http.MethodGet, "http://"+address+path, nil)
-		if err != nil {
-			return err.Error()
-		}
-		request.Host = host
-		response, err := client.Do(request)
-		if err != nil {
-			return err.Error()
-		}
-		defer response.Body.Close()
-		body, err := io.ReadAll(response.Body)
-		switch {
-		case err != nil:
-			return err.Error()
-		case response.StatusCode != http.StatusOK:
-			return fmt.Sprint("status ", response.StatusCode)
-		}
-		return string(body)
-	}
+	return traefiktest.Start(lab.t, lab.ns, traefiktest.Options{Dir: lab.dir, Flags: append([]string{
+		"--global.checknewversion=false", "--entrypoints.web.address=:80", "--providers.providersthrottleduration=10ms",
+		"--providers.docker.endpoint=unix://" + socket, "--providers.file.filename=" + path,
+	}, flags...)})
 }

@@ -47,6 +47,9 @@ type Server struct {
 	// pin each address to its current container, so that the client cannot reach the wrong container if Docker reuses
 	// the address. If it returns false, the server sends Stellar's addresses instead.
 	PinClient func(pid int) bool
+	// PrepareFor is an optional hook that runs before a connection first gets anything from List. It may block until
+	// List suits the client. If it returns false, the request fails with status 503.
+	PrepareFor func(pid int, userAgent string) bool
 }
 
 type handler struct {
@@ -61,6 +64,7 @@ type handler struct {
 type connection struct {
 	pid        int  // the client's process; 0 if it is unknown
 	isPinned   bool // Server.PinClient has succeeded
+	isPrepared bool // Server.PrepareFor has succeeded
 	hasListed  bool
 	eventCount int // snapshot.eventCount when the client last listed the containers
 }
@@ -164,7 +168,13 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) err
 			return unavailable("Stellar is still collecting the containers; `stellar check` names the cause if this lasts")
 		}
 	}
-	return answer(w, r, h.snapshotFor(connectionOf(r), path))
+	c := connectionOf(r)
+	if h.PrepareFor != nil && !c.isPrepared {
+		if c.isPrepared = h.PrepareFor(c.pid, r.UserAgent()); !c.isPrepared {
+			return unavailable("Stellar's discovery socket is closing")
+		}
+	}
+	return answer(w, r, h.snapshotFor(c, path))
 }
 
 // snapshotFor returns the current snapshot as the connection's client may see it.

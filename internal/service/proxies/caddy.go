@@ -2,6 +2,8 @@ package proxies
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,11 +25,68 @@ var (
 	directiveName = regexp.MustCompile(`^(?:\d+_)?(.*?)(?:_\d+)?$`)
 )
 
-// caddyEndpoints returns the addresses of the Docker APIs that caddy-docker-proxy reads.
-func caddyEndpoints(proc process) []string {
-	flag := traefik.StaticFromFlags(proc.arguments())["docker-sockets"]
-	list := cmp.Or(proc.getenv("CADDY_DOCKER_SOCKETS"), flag, proc.getenv("DOCKER_HOST"), "unix:///var/run/docker.sock")
-	return strings.Split(list, ",")
+// harmlessGlobalOptions lists the usual options of a Caddyfile's global block that add no site and move no port.
+var harmlessGlobalOptions = []string{
+	"acme_ca", "acme_ca_root", "acme_dns", "acme_eab", "auto_https", "cert_issuer", "debug", "default_sni", "dns", "email",
+	"grace_period", "key_type", "local_certs", "log", "metrics", "on_demand_tls", "order", "servers", "skip_install_trust", "storage",
+}
+
+// caddyLabels says which labels caddy-docker-proxy reads.
+type caddyLabels struct {
+	prefix       string // empty for the default prefix
+	scansStopped bool
+}
+
+// selectFrom returns the containers that the proxy reads. Each has only the proxy's labels, with the default prefix.
+func (l caddyLabels) selectFrom(containers []traefik.Labelled) (selected []traefik.Labelled) {
+	const defaultPrefix = "caddy"
+	for _, c := range containers {
+		if c.IsStopped && !l.scansStopped {
+			continue
+		}
+		labels := map[string]string{}
+		for key, value := range c.Labels {
+			if rest, isOwn := strings.CutPrefix(key, cmp.Or(l.prefix, defaultPrefix)); isOwn {
+				labels[defaultPrefix+rest] = value
+			}
+		}
+		c.Labels = labels
+		selected = append(selected, c)
+	}
+	return selected
+}
+
+// caddyLabelGaps reports the containers whose labels may define sites that caddyRoutes misses.
+func caddyLabelGaps(containers []traefik.Labelled) (gaps []Gap) {
+	for _, c := range containers {
+		for _, key := range slices.Sorted(maps.Keys(c.Labels)) {
+			if construct := unfollowedConstruct(key, c.Labels); construct != "" {
+				reason := fmt.Sprintf("Stellar does not follow %s in the labels of %.128s on node %s", construct, c.Name, c.Node)
+				gaps = append(gaps, Gap{Reason: reason, Fix: fixAskCaddy})
+				break
+			}
+		}
+	}
+	return gaps
+}
+
+// unfollowedConstruct describes how one of a container's labels may add sites or ports, or returns "".
+func unfollowedConstruct(key string, labels map[string]string) string {
+	block, path, _ := strings.Cut(key, ".")
+	if !siteLabel.MatchString(block) {
+		return ""
+	}
+	directive, _, _ := strings.Cut(path, ".")
+	option := directiveName.ReplaceAllString(directive, "$1")
+	switch addresses := labels[block]; {
+	case strings.Contains(addresses, "{"):
+		return "a template or a variable"
+	case strings.HasPrefix(addresses, "import "):
+		return "an import"
+	case addresses == "" && option != "" && !slices.Contains(harmlessGlobalOptions, option):
+		return fmt.Sprintf("the global option %.64s", option)
+	}
+	return ""
 }
 
 // caddyRoutes implements Proxy.Routes for caddy-docker-proxy. A site's directives take the place of middlewares.
@@ -37,7 +96,7 @@ func caddyRoutes(first, last int, containers []traefik.Labelled) (routes []api.P
 	for _, c := range containers {
 		for key, addresses := range c.Labels {
 			isSnippet := strings.HasPrefix(addresses, "(")
-			if !siteLabel.MatchString(key) || isSnippet {
+			if !siteLabel.MatchString(key) || isSnippet || unfollowedConstruct(key, c.Labels) != "" {
 				continue
 			}
 			for address := range strings.FieldsSeq(strings.ReplaceAll(addresses, ",", " ")) {

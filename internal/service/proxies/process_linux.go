@@ -2,11 +2,13 @@ package proxies
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -109,6 +111,43 @@ func (p process) readFile(name string) (text []byte, modified time.Time, err err
 	}
 	text, err = io.ReadAll(io.LimitReader(file, maxFileBytes))
 	return text, info.ModTime(), err
+}
+
+// readDir returns at most limit entries of a directory of the process, sorted by name.
+func (p process) readDir(name string, limit int) (entries []fs.DirEntry, modified time.Time, err error) {
+	root, err := os.OpenRoot(string(p) + "/root")
+	if err != nil {
+		return nil, modified, err
+	}
+	defer root.Close()
+	directory, err := root.OpenFile(cmp.Or(p.belowRoot(name), "."), os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, modified, err
+	}
+	defer directory.Close()
+	info, err := directory.Stat()
+	if err != nil {
+		return nil, modified, err
+	}
+	if entries, err = directory.ReadDir(limit); err != nil && !errors.Is(err, io.EOF) {
+		return nil, modified, err
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return cmp.Compare(a.Name(), b.Name()) })
+	return entries, info.ModTime(), nil
+}
+
+// hasFile reports whether the process's file system has a path. The answer is unknown behind an absolute link.
+func (p process) hasFile(name string) (exists, isKnown bool) {
+	root, err := os.OpenRoot(string(p) + "/root")
+	if err != nil {
+		return false, false
+	}
+	defer root.Close()
+	info, err := root.Stat(p.belowRoot(name))
+	if err != nil {
+		return false, errors.Is(err, fs.ErrNotExist)
+	}
+	return !info.IsDir(), true // Docker creates a directory if the source of a bind mount is missing.
 }
 
 // socket returns the file behind an address such as "unix:///var/run/docker.sock", or nil if there is none.

@@ -1,17 +1,19 @@
 // Package proxies finds the reverse proxies that run on this machine and route by labels, and says what they serve.
 //
 // It identifies a proxy by its process, because an image can have any name. It reads the proxy's settings where the proxy
-// does: in its command line, its environment and its static configuration file. These can hold secrets, so no error
-// quotes them. It does not read the files in which a proxy defines further routes.
+// does: in its command line, its environment and Traefik's files. These can hold secrets, so no message quotes them.
+// Every source of routes that the package does not follow is a Gap.
 //
 // The package runs in the agent. Start reading at proxy.go.
 package proxies
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/service/traefik"
@@ -31,19 +33,55 @@ type Proxy struct {
 	ReadsLabels bool
 	// Sockets has the Unix socket of each Docker API from which the proxy reads labels. An item is nil for TCP or SSH.
 	Sockets []fs.FileInfo
-	// Err says why the proxy's settings are unknown. Routes then assumes the settings that publish the most.
-	Err error
+	// Traefik is the configuration of a Traefik. If its static configuration is unknown, Routes assumes the settings that
+	// publish the most.
+	Traefik traefik.Installation
 
-	static traefik.Static
+	caddy caddyLabels
+	gaps  []Gap // the gaps that do not depend on labels
+}
+
+// Gap is a reason why a proxy may serve routes that Proxy.Routes omits.
+type Gap struct {
+	Reason string // a clause in which "it" is the proxy
+	Fix    string
+}
+
+// unfollowed returns the gap for the named settings, if there are any.
+func unfollowed(settings []string, fix string) []Gap {
+	if len(settings) == 0 {
+		return nil
+	}
+	return []Gap{{Reason: fmt.Sprintf("it may get routes through settings that Stellar does not follow: %.300s", strings.Join(settings, ", ")), Fix: fix}}
 }
 
 // Routes returns what the proxy serves at the ports from first to last. The protocol is "tcp" or "udp". The second result
 // is false if the proxy listens at none of these ports.
 func (p Proxy) Routes(protocol string, first, last int, containers []traefik.Labelled) (routes []api.ProxyRoute, listens bool) {
-	if p.Program == Caddy {
-		return caddyRoutes(first, last, containers)
+	if p.Program == Traefik {
+		return p.Traefik.Routes(protocol, first, last, containers)
 	}
-	return p.static.Routes(protocol, first, last, containers)
+	return caddyRoutes(first, last, p.caddy.selectFrom(containers))
+}
+
+// Gaps returns the reasons why Routes may be incomplete, given the containers whose labels the proxy reads.
+func (p Proxy) Gaps(containers []traefik.Labelled) []Gap {
+	gaps := slices.Clone(p.gaps)
+	if p.Program == Caddy {
+		return append(gaps, caddyLabelGaps(p.caddy.selectFrom(containers))...)
+	}
+	if p.Traefik.Static.GuessesHostNames(containers) {
+		gaps = append(gaps, Gap{Reason: "Stellar cannot evaluate its defaultRule", Fix: fixAskTraefik})
+	}
+	return gaps
+}
+
+// FixAskProxy returns the advice for a gap that the user need not remove: where the proxy itself lists its routes.
+func (p Proxy) FixAskProxy() string {
+	if p.Program == Caddy {
+		return fixAskCaddy
+	}
+	return fixAskTraefik
 }
 
 // Find returns the proxies among the processes in procDir, which is normally "/proc".
@@ -60,6 +98,9 @@ func Find(procDir string) (all []Proxy, err error) {
 	return all, err
 }
 
+// Inspect returns the proxy that runs in the given process.
+func Inspect(pid int) (p Proxy, isProxy bool) { return inspect(process("/proc/" + strconv.Itoa(pid))) }
+
 func inspect(proc process) (p Proxy, isProxy bool) {
 	switch proc.name() {
 	case "traefik":
@@ -67,27 +108,24 @@ func inspect(proc process) (p Proxy, isProxy bool) {
 		if len(args) > 0 && args[0] == "healthcheck" {
 			return p, false
 		}
-		p = Proxy{Program: Traefik}
-		p.static, p.Err = readStatic(proc, args)
-		p.Sockets = []fs.FileInfo{proc.socket(p.static.Endpoint())}
-		if p.Err != nil {
-			p.static = nil
-		}
-		p.ReadsLabels = p.static.ReadsLabels()
+		p = inspectTraefik(proc, args)
 	case "caddy":
 		args := proc.arguments()
 		if !slices.Contains(args, "docker-proxy") {
 			return p, false
 		}
-		p = Proxy{Program: Caddy, ReadsLabels: true}
-		for _, endpoint := range caddyEndpoints(proc) {
-			p.Sockets = append(p.Sockets, proc.socket(endpoint))
-		}
+		p = inspectCaddy(proc)
 	default:
 		return p, false
 	}
 	p.NetNS = proc.netNS()
 	return p, p.NetNS != 0
+}
+
+// IsSocketAt returns a function that reports whether an item of Proxy.Sockets is the socket at a path of the host.
+func IsSocketAt(path string) func(fs.FileInfo) bool {
+	file, err := os.Stat(path)
+	return func(socket fs.FileInfo) bool { return err == nil && os.SameFile(file, socket) }
 }
 
 // NetNSOf returns the inode of a process's network namespace, or 0 if the process has exited.

@@ -110,8 +110,8 @@ func TestUnreadableConfiguration(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := findOne(t, procDir)
-		if p.Err == nil || strings.Contains(p.Err.Error(), "secret") || len(hostsAt(p, 1234, app)) != 1 {
-			t.Errorf("%s: error %v, hosts %q", name, p.Err, hostsAt(p, 1234, app))
+		if len(p.gaps) == 0 || strings.Contains(fmt.Sprint(p.gaps), "secret") || len(hostsAt(p, 1234, app)) != 1 {
+			t.Errorf("%s: gaps %v, hosts %q", name, p.gaps, hostsAt(p, 1234, app))
 		}
 	}
 }
@@ -160,15 +160,15 @@ func TestEditedConfiguration(t *testing.T) {
 	procDir, root := fakeProcess(t, "traefik", "", map[string]string{
 		file: "providers: {docker: {exposedByDefault: false, endpoint: 'unix:///own.sock'}}", "/own.sock": "",
 	})
-	if p := findOne(t, procDir); p.Err != nil || len(hostsAt(p, 80, app)) > 0 {
-		t.Errorf("before the edit: error %v, hosts %q", p.Err, hostsAt(p, 80, app))
+	if p := findOne(t, procDir); len(p.gaps) > 0 || len(hostsAt(p, 80, app)) > 0 {
+		t.Errorf("before the edit: gaps %v, hosts %q", p.gaps, hostsAt(p, 80, app))
 	}
 	if err := os.Chtimes(root+file, time.Time{}, time.Now().Add(2*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	p := findOne(t, procDir)
-	if !errors.Is(p.Err, ErrEdited) || len(hostsAt(p, 80, app)) != 1 || p.Sockets[0] == nil {
-		t.Errorf("after the edit: error %v, hosts %q, sockets %v", p.Err, hostsAt(p, 80, app), p.Sockets)
+	if !strings.Contains(fmt.Sprint(p.gaps), fixRestart) || len(hostsAt(p, 80, app)) != 1 || p.Sockets[0] == nil {
+		t.Errorf("after the edit: gaps %v, hosts %q, sockets %v", p.gaps, hostsAt(p, 80, app), p.Sockets)
 	}
 }
 

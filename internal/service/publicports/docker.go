@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/internal/service/proxies"
 )
 
-// dockerContainer is a running container in dockerd's listing. It need not be in any of Stellar's networks.
+// dockerContainer is a container in dockerd's listing. It need not be in any of Stellar's networks.
 type dockerContainer struct {
 	dockerstate.Listed
 	Ports []dockerPort
@@ -30,12 +30,16 @@ type dockerPort struct {
 	Type                    string
 }
 
-// listDocker returns Docker's running containers. It does not connect to a stopped dockerd, which systemd would start.
+func (c dockerContainer) isStopped() bool {
+	return slices.Contains([]string{"created", "exited", "dead"}, c.State)
+}
+
+// listDocker returns all of Docker's containers. It does not connect to a stopped dockerd, which systemd would start.
 func (s *scan) listDocker(ctx context.Context) (all []dockerContainer) {
 	const missing = "so the ports and host names of its containers are missing"
 	node := s.backend.Name
 	if s.backend.Docker.DaemonPID() != "" {
-		if err := s.backend.Docker.Get(ctx, "/containers/json", "", &all); err != nil {
+		if err := s.backend.Docker.Get(ctx, "/containers/json?all=1", "", &all); err != nil {
 			s.addGap(cause.DockerUnreadable, hint.Status("docker").String(), "dockerd on node %s does not answer, "+missing, node)
 			return nil
 		}
@@ -49,6 +53,20 @@ func (s *scan) listDocker(ctx context.Context) (all []dockerContainer) {
 		s.addGap(cause.DockerUnreadable, hint.Start("docker").String(), "dockerd on node %s is stopped, "+missing, node)
 	}
 	return nil
+}
+
+// readSwarmState reports whether dockerd runs and is a member of a swarm.
+func (s *scan) readSwarmState(ctx context.Context) bool {
+	if s.backend.Docker.DaemonPID() == "" {
+		return false
+	}
+	var info struct {
+		Swarm struct{ LocalNodeState string }
+	}
+	if err := s.backend.Docker.Get(ctx, "/info", "", &info); err != nil {
+		s.addGap(cause.DockerUnreadable, "docker info", "dockerd on node %s does not say whether it is in a swarm, so host names may be missing", s.backend.Name)
+	}
+	return info.Swarm.LocalNodeState == "active"
 }
 
 // dockerPorts returns the public ports that Docker publishes.
@@ -78,6 +96,9 @@ func (s *scan) inspectNetNS(ctx context.Context, c dockerContainer) uint64 {
 // published returns the container's published TCP and UDP ports as ranges. Docker lists a port once for each IP version.
 // A port at both 0.0.0.0 and :: becomes one port without an address.
 func (c dockerContainer) published() []api.PublishedPort {
+	if c.isStopped() {
+		return nil // After a crash of dockerd, a stopped container can still list its former ports.
+	}
 	bound := map[publish.Port]bool{}
 	for _, p := range c.Ports {
 		protocol := map[string]uint8{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}[p.Type]

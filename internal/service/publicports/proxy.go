@@ -1,10 +1,7 @@
 package publicports
 
 import (
-	"errors"
-	"io/fs"
 	"net/netip"
-	"os"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -24,26 +21,25 @@ func (s *scan) findProxies() []proxies.Proxy {
 
 // proxyAt describes the proxy that listens at a port's target port in a network namespace. It returns nil if there is none.
 func (s *scan) proxyAt(netNS uint64, port api.PublicPort) *api.Proxy {
+	var found []*api.Proxy
 	for _, p := range s.proxies() {
 		if p.NetNS != netNS {
 			continue
 		}
-		containers, discovery := s.labelsSeenBy(p)
-		routes, listens := p.Routes(port.Protocol, port.ContainerPort, port.ContainerPort+port.Count-1, containers)
-		if !listens {
+		source := s.labelsSeenBy(p)
+		routes, listens := p.Routes(port.Protocol, port.ContainerPort, port.ContainerPort+port.Count-1, source.containers)
+		gaps := append(p.Gaps(source.containers), source.gaps...)
+		// Each of Caddy's sites names its own port, so an unknown site may listen anywhere.
+		if mayListen := p.Program == proxies.Caddy && len(gaps) > 0; !listens && !mayListen {
 			continue
 		}
-		if p.Err != nil {
-			fix := "make the file a regular, valid file of at most 128 KiB"
-			if errors.Is(p.Err, proxies.ErrEdited) {
-				fix = "restart Traefik"
-			}
-			s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.Discovery, fix,
-				"the settings of %s on node %s are unknown, so its host names may be wrong: %v", port.Target, s.backend.Name, p.Err))
+		for _, gap := range gaps {
+			s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.Discovery, gap.Fix,
+				"the proxy %s on node %s may serve further host names, because %s", port.Target, s.backend.Name, gap.Reason))
 		}
-		return &api.Proxy{Program: p.Program, Discovery: discovery, Routes: routes}
+		found = append(found, &api.Proxy{Program: p.Program, Discovery: source.discovery, Routes: routes})
 	}
-	return nil
+	return joinProxies(found)
 }
 
 // hostProxy describes the proxy behind a target port of the host itself. That is a process of the host, or a container
@@ -63,6 +59,11 @@ func (s *scan) hostProxy(port api.PublicPort) *api.Proxy {
 			found = append(found, s.proxyAt(s.dockerNetNS(c), inner))
 		}
 	}
+	return joinProxies(found)
+}
+
+// joinProxies returns the first proxy that is not nil with the routes of all proxies, or nil.
+func joinProxies(found []*api.Proxy) *api.Proxy {
 	found = slices.DeleteFunc(found, func(p *api.Proxy) bool { return p == nil })
 	if len(found) == 0 {
 		return nil
@@ -88,29 +89,45 @@ func behindPublished(port api.PublicPort, published []api.PublishedPort) (inner 
 	return inner
 }
 
-// labelsSeenBy returns the containers whose labels a proxy reads. If it reads a discovery socket, network names that
-// socket's network. Any other endpoint, such as a socket proxy, is assumed to lead to this machine's dockerd; see Unseen.
-func (s *scan) labelsSeenBy(p proxies.Proxy) (containers []traefik.Labelled, network string) {
+// labelSource describes the containers whose labels a proxy reads.
+type labelSource struct {
+	containers []traefik.Labelled
+	discovery  string // the network whose discovery socket the proxy reads, if any
+	gaps       []proxies.Gap
+}
+
+// labelsSeenBy follows a proxy's Docker endpoints. An endpoint that is neither a discovery socket nor dockerd's socket
+// is a gap. Such an endpoint is usually a socket proxy, so the result then has the containers of this machine's dockerd.
+func (s *scan) labelsSeenBy(p proxies.Proxy) (source labelSource) {
 	if !p.ReadsLabels {
-		return nil, ""
+		return source
 	}
-	discoverySockets := 0
+	remaining := slices.Clone(p.Sockets)
 	for _, served := range s.backend.Served() {
-		socket, err := os.Stat(served.Socket)
-		if err != nil || !slices.ContainsFunc(p.Sockets, func(read fs.FileInfo) bool { return os.SameFile(socket, read) }) {
+		isServed := proxies.IsSocketAt(served.Socket)
+		if !slices.ContainsFunc(remaining, isServed) {
 			continue
 		}
 		if !served.IsComplete {
 			s.addGap(cause.Discovery, "stellar check", "the discovery socket of network %s on node %s may lack containers, and so host names", served.Network, s.backend.Name)
 		}
-		containers, network = append(containers, served.Containers...), served.Network
-		discoverySockets++
+		source.containers, source.discovery = append(source.containers, served.Containers...), served.Network
+		remaining = slices.DeleteFunc(remaining, isServed)
 	}
-	if discoverySockets == len(p.Sockets) {
-		return containers, network
+	if len(remaining) == 0 {
+		return source
 	}
 	for _, c := range s.docker() {
-		containers = append(containers, traefik.Labelled{Node: s.backend.Name, Name: c.Name(), Labels: c.Labels, ExposesPorts: len(c.Ports) > 0})
+		source.containers = append(source.containers, traefik.Labelled{
+			Node: s.backend.Name, Name: c.Name(), Labels: c.Labels, ExposesPorts: len(c.Ports) > 0, IsStopped: c.isStopped(),
+		})
 	}
-	return containers, network
+	if unknown := slices.DeleteFunc(remaining, proxies.IsSocketAt(s.backend.Docker.Socket())); len(unknown) > 0 {
+		const reason = "its Docker endpoint is neither Docker's socket nor a discovery socket, and the list only assumes that the endpoint leads to that node's Docker"
+		source.gaps = append(source.gaps, proxies.Gap{Reason: reason, Fix: p.FixAskProxy()})
+	}
+	if p.Program == proxies.Caddy && s.isInSwarm() {
+		source.gaps = append(source.gaps, proxies.Gap{Reason: "it also reads Swarm's services and configs", Fix: p.FixAskProxy()})
+	}
+	return source
 }

@@ -11,9 +11,11 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/internal/service/traefik"
+	"stellar.io/stellar/ipam"
 )
 
 const proxyNetNS = 7
@@ -22,9 +24,12 @@ const proxyNetNS = 7
 func scanWith(proxy proxies.Proxy, ports ...dockerPort) *scan {
 	c := dockerContainer{Ports: ports}
 	c.Labels = map[string]string{"caddy": "local.example"}
-	proxy.NetNS, proxy.ReadsLabels, proxy.Sockets = proxyNetNS, true, append(proxy.Sockets, nil)
+	const dockerSocket = "/" // Any file can stand for the socket, because only its identity matters.
+	socket, _ := os.Stat(dockerSocket)
+	proxy.NetNS, proxy.ReadsLabels, proxy.Sockets = proxyNetNS, true, append(proxy.Sockets, socket)
 	return &scan{
-		backend:     &Backend{Name: "home", Served: func() []catalog.Served { return nil }},
+		backend:     &Backend{Name: "home", Docker: dockerstate.NewAPI(dockerSocket), Served: func() []catalog.Served { return nil }},
+		isInSwarm:   func() bool { return false },
 		endpoints:   func() []agent.Endpoint { return nil },
 		docker:      func() []dockerContainer { return []dockerContainer{c} },
 		dockerNetNS: func(dockerContainer) uint64 { return proxyNetNS },
@@ -68,15 +73,49 @@ func TestProxyBehindPublishedPortOfHost(t *testing.T) {
 	}
 }
 
-func TestEditedFileAsksForRestart(t *testing.T) {
+func TestGapsOfProxyWithDockersSocket(t *testing.T) {
 	t.Parallel()
-	s := scanWith(proxies.Proxy{Program: proxies.Traefik, Err: proxies.ErrEdited})
-	if s.proxyAt(proxyNetNS, portTo(443, 1)) == nil || len(s.gaps) != 1 || s.gaps[0].Mend != "restart Traefik" {
-		t.Errorf("got the gaps %+v, want a proxy and a gap that asks for a restart", s.gaps)
+	complexRule := traefik.Installation{Static: traefik.Static{"providers.docker.defaultrule": "{{ trunc 3 .Name }}"}}
+	for _, tt := range []struct {
+		proxy     proxies.Proxy
+		isInSwarm bool
+		want      string
+	}{
+		{proxies.Proxy{Program: proxies.Caddy}, false, "[]"},
+		{proxies.Proxy{Program: proxies.Caddy}, true, "Swarm's services"},
+		{proxies.Proxy{Program: proxies.Traefik, Traefik: complexRule}, false, "cannot evaluate its defaultRule"},
+	} {
+		s := scanWith(tt.proxy, dockerPort{PrivatePort: 80})
+		s.isInSwarm = func() bool { return tt.isInSwarm }
+		if s.proxyAt(proxyNetNS, portTo(80, 1)) == nil || !strings.Contains(fmt.Sprint(s.gaps), tt.want) {
+			t.Errorf("got the gaps %+v, want a proxy and %q", s.gaps, tt.want)
+		}
 	}
 }
 
-// A socket proxy is a healthy setup. It causes no gap, and Unseen states the assumption.
+func TestProxyOfOlderReleaseIsGap(t *testing.T) {
+	t.Parallel()
+	withProxy := api.PublicView{Items: []api.PublicPort{{Proxy: &api.Proxy{}}}}
+	older, current := ipam.Node{Version: "old"}, ipam.Node{Version: ipam.VersionOf("new")}
+	count := func(report api.PublicView, node ipam.Node) int { return len(withGapOfOlderRelease(report, node).Gaps) }
+	if got := fmt.Sprint(count(withProxy, older), count(api.PublicView{}, older), count(withProxy, current)); got != "1 0 0" {
+		t.Errorf("got %s gaps, want one only for the proxy of the older node", got)
+	}
+}
+
+func TestUnseenNamesOnlyLimitsThatApply(t *testing.T) {
+	t.Parallel()
+	known, unknown := portTo(443, 1), portTo(80, 1)
+	known.Proxy, unknown.Target = &api.Proxy{}, "nginx"
+	if got := Unseen(api.PublicView{Items: []api.PublicPort{known, portTo(22, 1)}}); len(got) != 1 {
+		t.Errorf("without an unknown web server: %q", got)
+	}
+	if got := Unseen(api.PublicView{Items: []api.PublicPort{unknown, unknown}}); len(got) != 2 || !strings.HasSuffix(got[1], "by nginx") {
+		t.Errorf("with an unknown web server: %q", got)
+	}
+}
+
+// A socket proxy may lead anywhere, so it is a gap. The list still has the sites of the machine's own Docker.
 func TestDiscoverySocketBesideSocketProxy(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
@@ -85,13 +124,11 @@ func TestDiscoverySocketBesideSocketProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := scanWith(proxies.Proxy{Program: proxies.Caddy, Sockets: []fs.FileInfo{socket}})
+	s.proxies()[0].Sockets[1] = nil
 	remote := []traefik.Labelled{{Labels: map[string]string{"caddy": "remote.example"}}}
 	s.backend.Served = func() []catalog.Served { return []catalog.Served{{Socket: path, IsComplete: true, Containers: remote}} }
-	if got := hostsOf(s.proxyAt(proxyNetNS, portTo(443, 1))); got != "local.example remote.example" || len(s.gaps) > 0 {
-		t.Errorf("got the hosts %q and the gaps %+v, want both sources and no gap", got, s.gaps)
-	}
-	if unseen := fmt.Sprint(Unseen()); !strings.Contains(unseen, "socket proxy") || !strings.Contains(unseen, "other providers") {
-		t.Errorf("%s does not name the unknown sources of routes", unseen)
+	if got := hostsOf(s.proxyAt(proxyNetNS, portTo(443, 1))); got != "local.example remote.example" || len(s.gaps) != 1 {
+		t.Errorf("got the hosts %q and the gaps %+v, want both sources and a gap", got, s.gaps)
 	}
 }
 

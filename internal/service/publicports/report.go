@@ -33,6 +33,7 @@ type scan struct {
 	endpoints   func() []agent.Endpoint
 	docker      func() []dockerContainer
 	dockerNetNS func(dockerContainer) uint64
+	isInSwarm   func() bool
 	proxies     func() []proxies.Proxy
 	gaps        []api.CheckFinding
 }
@@ -41,6 +42,7 @@ func (b *Backend) newScan(ctx context.Context, p *service.Parts) *scan {
 	s := &scan{Parts: p, backend: b, hidesPrivate: isFromNonServer(ctx), endpoints: sync.OnceValue(p.Agent.Endpoints)}
 	s.dockerNetNS = func(c dockerContainer) uint64 { return s.inspectNetNS(ctx, c) }
 	s.docker = sync.OnceValue(func() []dockerContainer { return s.listDocker(ctx) })
+	s.isInSwarm = sync.OnceValue(func() bool { return s.readSwarmState(ctx) })
 	s.proxies = sync.OnceValue(s.findProxies)
 	if !chans.Closed(p.Agent.Settled()) {
 		s.addGap(cause.ContainerdDown, "stellar status", "node %s has not read its containers yet", b.Name)

@@ -10,6 +10,8 @@ package publicports
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,19 +35,30 @@ const (
 	peerTimeout   = reportTimeout + membership.RelayTimeout
 	// reportLevel is the lowest ipam.Level at which a node reports its public ports.
 	reportLevel = 6
-	// codeOlderRelease is the code of the gap for a node below reportLevel.
+	// sourcesLevel is the lowest ipam.Level at which a node reports a gap for each source of routes that it omits.
+	sourcesLevel = 7
+	// codeOlderRelease is the code of the gap for a node below one of these levels.
 	codeOlderRelease = "older-release"
 )
 
-// Unseen returns what no view covers, as phrases for users.
-func Unseen() []string {
-	return []string{
-		"firewalls, such as a provider's, which may close a listed port",
-		"programs of the hosts, such as sshd and Stellar's own port, and containers in host mode",
-		"ports that a router or a tunnel service forwards, and ports of plain nerdctl, podman or Swarm",
-		"routes in a proxy's own files or from Traefik's other providers, and the sites of proxies that do not route by labels",
-		"where a socket proxy or a tcp:// or ssh:// address leads, so the list assumes the Docker of the proxy's machine",
+// Unseen returns what a view does not cover even without gaps, as phrases for users. The first phrase holds for every view.
+func Unseen(view api.PublicView) []string {
+	phrases := []string{"firewalls, and the ports that other programs or your router open"}
+	var targets []string
+	for _, p := range view.Items {
+		if MayBeUnknownProxy(p) && p.Inactive == "" && !slices.Contains(targets, p.Target) {
+			targets = append(targets, p.Target)
+		}
 	}
+	if len(targets) > 0 {
+		phrases = append(phrases, fmt.Sprintf("which host names are served by %.200s", strings.Join(targets, ", ")))
+	}
+	return phrases
+}
+
+// MayBeUnknownProxy reports whether a port leads to a web server that Stellar does not recognize as a reverse proxy.
+func MayBeUnknownProxy(p api.PublicPort) bool {
+	return p.Proxy == nil && (p.ContainerPort == 80 || p.ContainerPort == 443)
 }
 
 // Backend implements server.PublicPorts. ID and Name identify the local node.
@@ -109,7 +122,17 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*c
 	if report, err = call(c, ctx); err != nil {
 		return api.PublicView{}, new(newGap(node.Name, cause.AgentDown, "on node "+node.Name+": stellar status", "node %s sent no report (%v)", node.Name, err))
 	}
-	return report, nil
+	return withGapOfOlderRelease(report, node), nil
+}
+
+// withGapOfOlderRelease adds a gap to a report that describes a proxy, if the reporting node is below sourcesLevel.
+func withGapOfOlderRelease(report api.PublicView, node ipam.Node) api.PublicView {
+	hasProxy := slices.ContainsFunc(report.Items, func(p api.PublicPort) bool { return p.Proxy != nil })
+	if hasProxy && node.Version.Level() < sourcesLevel {
+		report.Gaps = append(report.Gaps, newGap(node.Name, codeOlderRelease, "upgrade Stellar on node "+node.Name,
+			"node %s runs an older release (version %s), which lists only the host names in labels", node.Name, node.Version))
+	}
+	return report
 }
 
 // replicatedReport stands in for the report of a silent node. That node's kernel keeps forwarding its ports.

@@ -1,27 +1,29 @@
 package traefik
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// ruleText returns a router's rule. For an HTTP router without a rule, it returns Traefik's default rule. The static
-// configuration can change that default, but its template is then usually built from the same name.
+// ruleText returns a router's rule. For an HTTP router without a rule, it returns the reader's default rule, or
+// Traefik's built-in default if the reader's default rule is unknown.
 func (d owned) ruleText() string {
-	if rule := d.option("rule"); rule != "" || d.name.protocol() != httpProtocol {
-		return rule
+	if !d.usesDefaultRule() {
+		return d.option("rule")
 	}
-	return "Host(`" + d.container.derivedName + "`)"
+	return cmp.Or(d.container.defaultRule, "Host(`"+d.container.derivedName+"`)")
 }
 
 // priority returns a router's priority. Traefik's default is the length of the rule.
-func (d owned) priority() int {
-	if explicit, _ := strconv.Atoi(d.option("priority")); explicit != 0 {
-		return explicit
-	}
-	return len(d.ruleText())
+func (d owned) priority() int { return cmp.Or(d.explicitPriority(), len(d.ruleText())) }
+
+// explicitPriority returns the priority in a router's labels, or 0 if the labels set none.
+func (d owned) explicitPriority() int {
+	priority, _ := strconv.Atoi(d.option("priority")) // Traefik ignores a container with a malformed priority.
+	return priority
 }
 
 // sharesEntryPointWith reports whether two routers may listen on one entry point. A router that names no entry point
@@ -69,7 +71,7 @@ func (ns *namespace) routesByRule() map[string][]route {
 		for _, d := range c.definitions {
 			router := owned{d, c}
 			lacksRule := d.name.protocol() == tcpProtocol && router.ruleText() == ""
-			if d.name.kind() != routerKind || lacksRule {
+			if d.name.kind() != routerKind || lacksRule || ns.reader.ignores(c) {
 				continue
 			}
 			for _, a := range parseRule(router.ruleText()) {
@@ -134,7 +136,7 @@ func (ns *namespace) servedRule(router owned, g *group, conflicts []conflict) (r
 			kept = append(kept, text)
 		}
 	}
-	if router.option("rule") == "" {
+	if !router.hasKnownRule() {
 		return "", changed // The real default rule is unknown, so it cannot be narrowed.
 	}
 	return strings.Join(kept, " || "), changed

@@ -30,18 +30,23 @@ func (c *container) String() string { return onNode(c.Name, c.NodeName) }
 
 // referenceFindings examines the middlewares and the service of each router of a running container. A name that no
 // container defines causes no finding, because the router would also fail with Docker's own socket.
-func (ns *namespace) referenceFindings() (findings []Finding) {
-	for _, c := range ns.containers {
-		for _, d := range c.definitions {
-			if d.name.kind() != routerKind || !c.isConfigured() {
-				continue
+func (ns *namespace) referenceFindings(routers []servedRouter) (findings []Finding) {
+	for _, r := range routers {
+		if !ns.isActive(r) {
+			continue
+		}
+		for _, t := range ns.targetsOf(r.owned) {
+			if f, found := ns.examine(r.owned, t); found {
+				findings = append(findings, f)
 			}
-			router := owned{d, c}
-			for _, t := range ns.targetsOf(router) {
-				if f, found := ns.examine(router, t); found {
-					findings = append(findings, f)
-				}
-			}
+		}
+		if ns.isBarredFromService(r.group, "service", r.option("service")) && !ns.reader.HasExited {
+			findings = append(findings, Finding{
+				Problem: r.String() + " leads to an internal service of Traefik, such as the dashboard, " +
+					"and this node's Traefik refuses such a router of another node",
+				Fix:      "to reach that service of this node's Traefik, define a router in the labels of a container on this node",
+				Severity: Note,
+			})
 		}
 	}
 	return findings
@@ -106,7 +111,7 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
 	case t.isDownFor(ns.groupOf(router.name, user.Node)):
 		problem := fmt.Sprintf("%s of %s, which is not running or not healthy, so the router refuses every request", subject, t.group.definitions[0].container)
-		return Finding{Problem: problem, Fix: "start that container, or give " + user.String() + " the middleware's labels", Severity: Note}, true
+		return Finding{Problem: problem, Fix: ns.fixForDownMiddleware(t), Severity: Refusal}, true
 	case t.group == nil || t.name.kind() != middlewareKind || !user.isEnabled:
 		return Finding{}, false
 	}
@@ -121,6 +126,28 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 	problem := subject + " of " + definer + ", which lacks traefik.enable=true and is ignored with exposedbydefault=false, " +
 		"so another router may serve its requests without that middleware"
 	return Finding{Problem: problem, Fix: copyFrom(definer)}, true
+}
+
+// fixForDownMiddleware says how to bring back a middleware whose containers are not ready.
+func (ns *namespace) fixForDownMiddleware(t target) string {
+	definer := t.group.definitions[0].container
+	var successor *container // another machine's container with a middleware of the same name
+	for _, g := range ns.groups[t.name] {
+		if i := slices.IndexFunc(g.definitions, func(d owned) bool { return d.container.isConfigured() }); i >= 0 {
+			successor = g.definitions[i].container
+		}
+	}
+	switch {
+	case definer.State == Removed && successor != nil:
+		return fmt.Sprintf("wait up to %.0f minutes: that container was removed, and the middleware of %s then takes its place", RemovalGrace.Minutes(), successor)
+	case definer.State == Removed:
+		return "that container was removed: create it again, or take the middleware out of the router's labels"
+	case definer.State != Stopped:
+		return fmt.Sprintf("if this lasts, find out why %s is paused or fails its health check", definer)
+	case successor != nil:
+		return fmt.Sprintf("if the middleware has moved to %s, remove the stopped container %s, and otherwise start that container", successor, definer)
+	}
+	return "start the container " + definer.String()
 }
 
 // unreachableHostOf returns the container outside the network that one of a group's URLs names, or nil. g may be nil.
@@ -163,6 +190,9 @@ func (ns *namespace) conflictFindings(conflicts []conflict) (findings []Finding)
 		}
 		f := Finding{Problem: fmt.Sprintf("the router %.128s of %s has the same %s as the router %.128s of %s, so this node's discovery socket %s",
 			c.lost.name.Short(), loser, same, c.rival.name.Short(), rival, result)}
+		if ns.isHarmless(c) {
+			f.Severity = Note
+		}
 		switch rival.State {
 		case Running:
 			f.Fix = "give one of the routers another " + same + ", or give both containers the same label stellar.io/service if they are replicas"
@@ -176,6 +206,13 @@ func (ns *namespace) conflictFindings(conflicts []conflict) (findings []Finding)
 		findings = append(findings, f)
 	}
 	return findings
+}
+
+// isHarmless reports whether a conflict is between catch-all routers, such as the redirects to HTTPS of two Traefiks,
+// and leaves no Traefik without such a router.
+func (ns *namespace) isHarmless(c conflict) bool {
+	isCatchAll := c.lost.name.protocol() == httpProtocol && len(c.lost.hosts) == 0
+	return isCatchAll && (c.rival.group.has(ns.Self) || ns.reader.HasExited)
 }
 
 // ownerlessNotes reports the middlewares whose plain name refuses every request. A router in labels that uses such a

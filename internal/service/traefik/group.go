@@ -44,6 +44,7 @@ func (g *group) hasContainer(c *container) bool {
 // namespace holds the definitions of all containers of a network, divided into groups.
 type namespace struct {
 	Network
+	reader     Reader // the settings that all of Network.Readers share
 	containers []*container
 	groups     map[Name][]*group
 	leftOut    map[Name][]LeftOut
@@ -52,11 +53,13 @@ type namespace struct {
 
 func newNamespace(n Network) *namespace {
 	ns := &namespace{Network: n, groups: map[Name][]*group{}, leftOut: map[Name][]LeftOut{}, rules: map[serviceOnNode][]string{}}
+	ns.reader = commonSettings(n.Readers)
 	for _, l := range n.LeftOut {
 		ns.leftOut[l.Middleware] = append(ns.leftOut[l.Middleware], l)
 	}
 	for _, c := range n.Containers {
-		parsed := &container{c, Parse(c.Name, c.Labels)}
+		parsed := &container{Container: c, Config: Parse(c.Name, c.Labels)}
+		parsed.defaultRule = ns.reader.expandDefaultRule(parsed)
 		ns.containers = append(ns.containers, parsed)
 		ns.indexRules(parsed)
 		for _, d := range parsed.definitions {

@@ -120,9 +120,12 @@ func splitKey(path string) (name Name, option string, ok bool) {
 		return "", "", false
 	}
 	protocol, kind := strings.ToLower(parts[0]), strings.ToLower(parts[1])
-	knownProtocol := protocol == httpProtocol || protocol == tcpProtocol || protocol == udpProtocol
 	knownKind := kind == routerKind || kind == serviceKind || kind == middlewareKind
-	return newName(protocol, kind, parts[2]), parts[3], knownProtocol && knownKind
+	return newName(protocol, kind, parts[2]), parts[3], isProtocol(protocol) && knownKind
+}
+
+func isProtocol(name string) bool {
+	return name == httpProtocol || name == tcpProtocol || name == udpProtocol
 }
 
 // derivedName returns the name that Traefik gives to a container's default router and services.

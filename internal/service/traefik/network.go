@@ -20,6 +20,8 @@ type Network struct {
 	// The order of the other machines must be stable, because it decides the suffix of a name that several machines share.
 	Containers []Container
 	LeftOut    []LeftOut
+	// Readers has the settings of each Traefik that reads the socket.
+	Readers []Reader
 }
 
 // Container is a container of the network.
@@ -66,6 +68,7 @@ type LeftOut struct {
 type container struct {
 	Container
 	Config
+	defaultRule string // see Reader.expandDefaultRule
 }
 
 // isConfigured reports whether Traefik reads the container's labels now.

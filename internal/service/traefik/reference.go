@@ -13,7 +13,7 @@ func referredKind(option string) string {
 	switch option {
 	case "middlewares", "chain.middlewares":
 		return middlewareKind
-	case "service", "errors.service":
+	case "service", "errors.service", "tap.request.service", "tap.response.service":
 		return serviceKind
 	}
 	return ""

@@ -2,65 +2,74 @@ package traefik
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 )
 
-// Labelled is a running container whose labels a proxy can read.
+// Labelled is a container whose labels a proxy can read.
 type Labelled struct {
 	Node, Name   string
 	Labels       map[string]string
 	ExposesPorts bool
+	IsStopped    bool
 }
 
 // EnabledRoutes returns the routes of the containers with the label traefik.enable=true, on all entry points.
-func EnabledRoutes(containers []Labelled) []api.ProxyRoute {
-	explicit := Static{"providers.docker.exposedbydefault": "false"}
-	return Sorted(explicit.routesAt(entryPoint{isUnknown: true}, containers))
+func EnabledRoutes(containers []Labelled, readers []Reader) []api.ProxyRoute {
+	explicit := Static{"providers.docker.exposedbydefault": "false", "providers.docker.defaultrule": commonSettings(readers).DefaultRule}
+	var routes []api.ProxyRoute
+	for _, c := range containers {
+		routes = append(routes, explicit.routesAt(entryPoint{isUnknown: true}, explicit.routersOf(c), c)...)
+	}
+	return Sorted(routes)
 }
 
-// Routes returns the routes that Traefik serves at the ports from first to last. The protocol is "tcp" or "udp". The
-// second result is false if Traefik listens at none of these ports.
+// Routes returns the routes that Traefik serves at the ports from first to last: from labels, from its files and from
+// its static configuration. The protocol is "tcp" or "udp". The second result is false if Traefik listens at none of
+// these ports.
 //
 // The result may include routers that Traefik skips, for example because of the provider's constraints.
-func (s Static) Routes(protocol string, first, last int, containers []Labelled) (routes []api.ProxyRoute, listens bool) {
-	if !s.ReadsLabels() {
-		containers = nil
-	}
+func (i Installation) Routes(protocol string, first, last int, containers []Labelled) (routes []api.ProxyRoute, listens bool) {
+	s := i.Static
 	for _, e := range s.entryPoints() {
 		if !e.listensAt(protocol, first, last) {
 			continue
 		}
 		listens = true
-		routes = append(routes, s.routesAt(e, containers)...)
-		if e.name == internalEntryPoint && s.flag("api.insecure", false) {
-			routes = append(routes, api.ProxyRoute{Host: api.AnyHost, Protocol: httpProtocol, Router: "dashboard@internal"})
+		routes = append(routes, s.routesAt(e, slices.Concat(i.Files.routers, s.internalRouters()), Labelled{})...)
+		for _, c := range containers {
+			routes = append(routes, s.routesAt(e, s.routersOf(c), c)...)
 		}
 	}
 	return Sorted(routes), listens
 }
 
-func (s Static) routesAt(e entryPoint, containers []Labelled) (routes []api.ProxyRoute) {
-	for _, c := range containers {
-		config := Parse(c.Name, c.Labels)
-		isExposed := config.isEnabled || s.flag("providers.docker.exposedbydefault", true)
-		mayHavePort := c.ExposesPorts || config.HasLabels // Traefik skips a container without a port.
-		if !isExposed || !mayHavePort {
+// routersOf returns the routers that Traefik reads from a container's labels, except the guards.
+func (s Static) routersOf(c Labelled) []*definition {
+	config := Parse(c.Name, c.Labels)
+	isExposed := s.ReadsLabels() && (config.isEnabled || s.exposesByDefault())
+	mayHavePort := c.ExposesPorts || config.HasLabels // Traefik skips a container without a port.
+	isRead := !c.IsStopped || config.allowsNonRunning
+	if !isExposed || !mayHavePort || !isRead {
+		return nil
+	}
+	return slices.DeleteFunc(config.definitions, func(d *definition) bool { return d.name.kind() != routerKind || d.isGuard() })
+}
+
+// routesAt returns the routes of the routers that an entry point serves. c is zero for routers that are not in labels.
+func (s Static) routesAt(e entryPoint, routers []*definition, c Labelled) (routes []api.ProxyRoute) {
+	for _, router := range routers {
+		if !e.serves(router) {
 			continue
 		}
-		for _, router := range config.definitions {
-			if router.name.kind() != routerKind || !e.serves(router) {
-				continue
-			}
-			route := api.ProxyRoute{Protocol: router.name.protocol(), Router: router.name.Short(), Container: c.Name, Node: c.Node}
-			route.Middlewares = e.middlewaresOf(router)
-			for _, match := range s.hostsOf(router, c) {
-				route.Host, route.Conditional = match.host, match.conditional
-				routes = append(routes, route)
-			}
+		route := api.ProxyRoute{
+			Protocol: router.name.protocol(), Router: router.name.Short(), Container: c.Name, Node: c.Node,
+			Middlewares: e.middlewaresOf(router), Refused: router.refusesEverything(),
+		}
+		for _, match := range s.hostsOf(router, c) {
+			route.Host, route.Conditional = match.host, match.conditional
+			routes = append(routes, route)
 		}
 	}
 	return routes
@@ -74,36 +83,10 @@ func (s Static) hostsOf(router *definition, c Labelled) []hostMatch {
 	case rule != "":
 		return matchedHosts(rule)
 	case protocol == httpProtocol:
-		return matchedHosts(expandRule(cmp.Or(s["providers.docker.defaultrule"], builtInRule), c))
+		rule, _ = expandRule(s.defaultRule(), c) // GuessesHostNames reports a rule that is not exact.
+		return matchedHosts(rule)
 	}
 	return nil // Traefik skips a TCP router without a rule.
-}
-
-// builtInRule is the default of the Docker provider's setting defaultRule.
-const builtInRule = "Host(`{{ normalize .Name }}`)"
-
-var (
-	templateAction = regexp.MustCompile(`\{\{-?\s*(.*?)\s*-?\}\}`)
-	labelLookup    = regexp.MustCompile(`^index \.Labels "([^"]*)"$`)
-)
-
-// expandRule fills in the template of a default rule. It evaluates the usual actions, and writes "*" for any other.
-func expandRule(template string, c Labelled) string {
-	return templateAction.ReplaceAllStringFunc(template, func(text string) string {
-		action := strings.Join(strings.Fields(templateAction.FindStringSubmatch(text)[1]), " ")
-		switch action {
-		case ".Name", "normalize .Name":
-			return derivedName(c.Name, c.Labels)
-		case ".ContainerName":
-			return c.Name
-		case "normalize .ContainerName":
-			return normalizeName(c.Name)
-		}
-		if lookup := labelLookup.FindStringSubmatch(action); lookup != nil {
-			return c.Labels[lookup[1]]
-		}
-		return api.AnyHost
-	})
 }
 
 // Sorted sorts routes by host name, and keeps only the first of the routes that differ only in their container. It
@@ -112,7 +95,7 @@ func Sorted(routes []api.ProxyRoute) []api.ProxyRoute {
 	compare := func(a, b api.ProxyRoute) int {
 		return cmp.Or(
 			cmp.Compare(a.Host, b.Host), cmp.Compare(a.Router, b.Router), cmp.Compare(a.Protocol, b.Protocol),
-			slices.Compare(a.Middlewares, b.Middlewares), compareConditional(a, b),
+			slices.Compare(a.Middlewares, b.Middlewares), compareBools(a.Conditional, b.Conditional), compareBools(a.Refused, b.Refused),
 		)
 	}
 	slices.SortFunc(routes, func(a, b api.ProxyRoute) int {
@@ -121,11 +104,11 @@ func Sorted(routes []api.ProxyRoute) []api.ProxyRoute {
 	return slices.CompactFunc(routes, func(a, b api.ProxyRoute) bool { return compare(a, b) == 0 })
 }
 
-func compareConditional(a, b api.ProxyRoute) int {
+func compareBools(a, b bool) int {
 	switch {
-	case a.Conditional == b.Conditional:
+	case a == b:
 		return 0
-	case a.Conditional:
+	case a:
 		return 1
 	}
 	return -1

@@ -99,22 +99,22 @@ func TestRoutes(t *testing.T) {
 		},
 		{"a default rule", entryPoints + "--providers.docker.defaultRule=Host(`{{.ContainerName}}.x`)", "tcp", 80, []string{"mqtt []", notes, "shop-db-1.x []"}},
 		{"no entry points", "--providers.docker", "tcp", 80, []string{"db-shop []", notes}},
-		{"the dashboard", explicit + "--api.insecure=true", "tcp", 8080, []string{"* []"}},
+		{"the API and the dashboard", explicit + "--api.insecure=true", "tcp", 8080, []string{"* []", "* []"}},
 		{"no Docker provider", entryPoints + "--providers.file.directory=/x", "tcp", 80, nil},
 	} {
-		got, listens := StaticFromFlags(strings.Fields(tt.flags)).Routes(tt.protocol, tt.port, tt.port, homeContainers())
+		got, listens := Installation{Static: StaticFromFlags(strings.Fields(tt.flags))}.Routes(tt.protocol, tt.port, tt.port, homeContainers())
 		if diff := cmp.Diff(tt.want, routeLines(got)); diff != "" || !listens {
 			t.Errorf("%s: listens %v (-want +got):\n%s", tt.name, listens, diff)
 		}
 	}
-	if _, listens := StaticFromFlags(strings.Fields(explicit)).Routes("tcp", 81, 7999, homeContainers()); listens {
+	if _, listens := (Installation{Static: StaticFromFlags(strings.Fields(explicit))}).Routes("tcp", 81, 7999, homeContainers()); listens {
 		t.Error("Traefik listens at a port without an entry point")
 	}
 }
 
 func TestUnknownConfigurationListsEveryRouter(t *testing.T) {
 	t.Parallel()
-	got, _ := Static(nil).Routes("tcp", 1, 1, homeContainers())
+	got, _ := Installation{}.Routes("tcp", 1, 1, homeContainers())
 	want := []string{"* []", "db-shop []", "mqtt []", "nas []", "notes [sso@file gzip]"}
 	if diff := cmp.Diff(want, routeLines(got)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -124,8 +124,8 @@ func TestUnknownConfigurationListsEveryRouter(t *testing.T) {
 func TestExpandRule(t *testing.T) {
 	t.Parallel()
 	c := labelled("my_app", "com.docker.compose.service=web", "com.docker.compose.project=shop")
-	got := expandRule(`{{ normalize  .Name }} {{- index .Labels "com.docker.compose.service" -}} {{normalize .ContainerName}} {{ trimPrefix "/" .Name }}`, c)
-	if want := "web-shop web my-app *"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	got, isExact := expandRule(`{{ normalize  .Name }} {{- index .Labels "com.docker.compose.service" -}} {{normalize .ContainerName}} {{ trunc 3 .Name }}`, c)
+	if want := "web-shopwebmy-app *"; got != want || isExact {
+		t.Errorf("got %q, exact %v; want %q, not exact", got, isExact, want)
 	}
 }

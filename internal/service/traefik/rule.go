@@ -30,7 +30,25 @@ func (a alternative) hasOtherHostsThan(other alternative) bool {
 	return len(a.hosts) > 0 && len(other.hosts) > 0 && !a.sharesHostWith(other)
 }
 
+// hasOtherPathsThan reports whether the alternatives require paths of which neither begins with the other.
+func (a alternative) hasOtherPathsThan(other alternative) bool {
+	own, others := a.pathPrefix(), other.pathPrefix()
+	return !strings.HasPrefix(own, others) && !strings.HasPrefix(others, own)
+}
+
+// pathPrefix returns a text with which the path of every matching request begins. The text may be empty.
+func (a alternative) pathPrefix() string {
+	for _, condition := range a.conditions {
+		if match := pathMatcher.FindStringSubmatch(condition); match != nil {
+			return match[1]
+		}
+	}
+	return ""
+}
+
 var (
+	// pathMatcher matches a normalized matcher for one literal path, and captures the path.
+	pathMatcher = regexp.MustCompile("^path(?:prefix)?\\(`([^`{]*)`\\)$")
 	// ruleToken matches a quoted string, an operator, or any other single character.
 	ruleToken = regexp.MustCompile("`[^`]*`|\"(?:[^\"\\\\]|\\\\.)*\"|&&|\\|\\||(?s:.)")
 	// hostMatcher matches a normalized matcher for host names, and captures its arguments.

@@ -36,12 +36,16 @@ type Result struct {
 	// another container uses. See RemovalGrace.
 	KeepAfterRemoval []bool
 	Findings         []Finding
+	// Dependents lists what the routers need from Traefik's own configuration; see Installation.Examine.
+	Dependents []*Dependents
 }
 
 // Separate returns the labels with which each machine's routers keep their own services and middlewares.
 func Separate(n Network) (r Result) {
 	ns := newNamespace(n)
 	conflicts := ns.findConflicts()
+	routers := ns.servedRouters(conflicts)
+	guards := ns.guards(routers)
 	inConflict := map[*group]bool{}
 	for _, c := range conflicts {
 		inConflict[c.lost.group], inConflict[c.rival.group] = true, true
@@ -54,6 +58,11 @@ func Separate(n Network) (r Result) {
 			g := ns.groupOf(d.name, c.Node)
 			ns.write(&edit, owned{d, c}, g, conflicts)
 			hasNamesake = hasNamesake || len(ns.groups[d.name]) > 1 || inConflict[g]
+		}
+		for _, g := range guards[c] {
+			ns.declareDerivedRouter(&edit, g.router.owned, g.router.group)
+			g.write(&edit)
+			r.Findings = append(r.Findings, g.findings...)
 		}
 		// Traefik has one store for its default certificate, and deletes the store if two containers define it
 		// differently. The store has no name to change, so the socket's own machine keeps it.
@@ -69,7 +78,9 @@ func Separate(n Network) (r Result) {
 		r.Labels, r.HasNamesake = append(r.Labels, edit.result()), append(r.HasNamesake, hasNamesake)
 		r.KeepAfterRemoval = append(r.KeepAfterRemoval, hasNamesake || isDependedOn[c])
 	}
-	r.Findings = slices.Concat(ns.referenceFindings(), ns.conflictFindings(conflicts), ns.ownerlessNotes())
+	r.Findings = slices.Concat(r.Findings,
+		ns.referenceFindings(routers), ns.conflictFindings(conflicts), ns.ownerlessNotes(), ns.defaultRuleFindings(routers))
+	r.Dependents = ns.dependents(routers)
 	return r
 }
 
@@ -108,7 +119,11 @@ func (ns *namespace) write(edit *labelEdit, d owned, g *group, conflicts []confl
 	}
 	isRenamed := g.served != d.name
 	for option, old := range d.options {
-		if value := ns.translate(g, option, old.value, rename); isRenamed || value != old.value {
+		value := ns.translate(g, option, old.value, rename)
+		if ns.isBarredFromService(g, option, value) {
+			value = refusingService
+		}
+		if isRenamed || value != old.value {
 			set(option, value)
 		}
 	}
@@ -117,8 +132,8 @@ func (ns *namespace) write(edit *labelEdit, d owned, g *group, conflicts []confl
 	case kind == serviceKind && isDerived:
 		// An empty port declares the service under its new name, and still lets Traefik choose the exposed port.
 		set("loadbalancer.server.port", "")
-	case kind == routerKind && isDerived:
-		set("service", ns.translate(g, "service", d.container.serviceOf(d.definition), rename))
+	case kind == routerKind:
+		ns.declareDerivedRouter(edit, d, g)
 	case kind == middlewareKind && ns.ownerOf(d.name) == nil:
 		// No machine keeps the plain name, but Traefik's static configuration or its files may refer to it.
 		edit.defineRefusal(d.name)
@@ -136,6 +151,16 @@ func (ns *namespace) write(edit *labelEdit, d owned, g *group, conflicts []confl
 		set("rule", rule)
 		set("priority", strconv.Itoa(d.priority())) // The default priority would change with the rule's length.
 	}
+}
+
+// declareDerivedRouter writes a label for a router of group g if the router has no labels. Traefik derives a router only
+// under the container's own name, and only while the container's labels define no other router, not even a guard.
+func (ns *namespace) declareDerivedRouter(edit *labelEdit, d owned, g *group) {
+	if len(d.options) > 0 {
+		return
+	}
+	rename := func(name Name) string { return ns.servedReference(edit, name, g) }
+	edit.set(string(g.served)+".service", ns.translate(g, "service", d.container.serviceOf(d.definition), rename))
 }
 
 // servedReference returns the short name by which the definitions of a group refer to a name on the socket.

@@ -44,11 +44,12 @@ func unready(c Container) Container {
 	return c
 }
 
-// changes lists the labels that Separate has added or changed, as "NAME@NODE KEY=VALUE".
+// changes lists the labels that Separate has added or changed, as "NAME@NODE KEY=VALUE". TestGuards covers the guards.
 func changes(t *testing.T, n Network) (list []string) {
 	t.Helper()
 	r := Separate(n)
 	for i, c := range n.Containers {
+		maps.DeleteFunc(r.Labels[i], func(key, _ string) bool { return strings.Contains(key, guardPrefix) })
 		for _, key := range slices.Sorted(maps.Keys(r.Labels[i])) {
 			if old, had := c.Labels[key]; !had || old != r.Labels[i][key] {
 				list = append(list, fmt.Sprintf("%s@%s %s=%s", c.Name, c.Node, strings.TrimPrefix(key, "traefik."), r.Labels[i][key]))
@@ -377,14 +378,7 @@ func TestFindings(t *testing.T) {
 			[]Severity{Refusal, Note}, "the router web of web on node a uses the middleware auth, which one on node b and two on node c define differently",
 		},
 	} {
-		var severities []Severity
-		var text string
-		for _, f := range Separate(Network{Self: "a", Connected: true, Containers: tt.containers}).Findings {
-			severities, text = append(severities, f.Severity), text+f.Problem+" "+f.Fix+"\n"
-		}
-		if !slices.Equal(severities, tt.severities) || !strings.Contains(text, tt.want) || strings.Contains(text, "secret") {
-			t.Errorf("%s: got %v:\n%s", tt.name, severities, text)
-		}
+		wantFindings(t, tt.name, findingsWith(nil, tt.containers...), tt.want, tt.severities...)
 	}
 }
 
@@ -399,7 +393,7 @@ func FuzzSeparate(f *testing.F) {
 	f.Fuzz(func(t *testing.T, key, value string) {
 		own, other := app("a/p/web", key+"="+value), app("b/p/web", key+"="+value)
 		before := maps.Clone(other.Labels)
-		r := Separate(Network{Self: "a", Connected: true, Containers: []Container{own, other}})
+		r := Separate(Network{Self: "a", Connected: true, Containers: []Container{own, other}, Readers: []Reader{{MajorVersion: 3, DefaultRule: value}}})
 		if !maps.Equal(r.Labels[0], before) || !maps.Equal(other.Labels, before) {
 			t.Errorf("own labels %v, input %v; want %v", r.Labels[0], other.Labels, before)
 		}

@@ -66,9 +66,9 @@ func (s Static) addTree(key string, value any, depth int) {
 		return
 	}
 	switch value := value.(type) {
-	case map[string]any:
+	case map[string]any, map[any]any:
 		s.add(key, "true")
-		for child, v := range value {
+		for child, v := range childrenOf(value) {
 			s.addTree(key+"."+child, v, depth+1)
 		}
 	case []any:
@@ -112,6 +112,8 @@ func (s Static) hasSection(name string) bool {
 // ReadsLabels reports whether the Docker provider is enabled.
 func (s Static) ReadsLabels() bool { return s == nil || s.hasSection("providers.docker") }
 
+func (s Static) exposesByDefault() bool { return s.flag("providers.docker.exposedbydefault", true) }
+
 // Endpoint returns the address of the Docker API that Traefik reads, such as "unix:///var/run/docker.sock".
 func (s Static) Endpoint() string {
 	return cmp.Or(s["providers.docker.endpoint"], "unix:///var/run/docker.sock")
@@ -121,7 +123,7 @@ func (s Static) Endpoint() string {
 type entryPoint struct {
 	isUnknown   bool // It stands for all entry points of an unknown configuration. The other fields are zero.
 	name        string
-	port        int
+	port        int // 0 if it is unknown
 	isUDP       bool
 	hasHTTP3    bool // It is a TCP entry point that also serves its HTTP routers over UDP.
 	isDefault   bool // It serves the routers that name no entry point.
@@ -141,7 +143,7 @@ func (s Static) entryPoints() (all []entryPoint) {
 	if hasOwn := slices.ContainsFunc(slices.Collect(maps.Keys(addresses)), isUserEntryPoint); !hasOwn {
 		addresses["http"] = ":80"
 	}
-	if s.flag("api.insecure", false) {
+	if slices.ContainsFunc(s.internalRouters(), entryPoint{name: internalEntryPoint}.serves) {
 		addresses[internalEntryPoint] = cmp.Or(addresses[internalEntryPoint], ":8080")
 	}
 	hasDefaults := false
@@ -163,16 +165,24 @@ func isUserEntryPoint(name string) bool { return name != internalEntryPoint }
 func (s Static) entryPoint(name, address string) entryPoint {
 	prefix := "entrypoints." + name + "."
 	address, protocol, _ := strings.Cut(address, "/")
-	port, _ := strconv.Atoi(address[strings.LastIndexByte(address, ':')+1:]) // Traefik does not start with a malformed port.
+	port := parsePort(address[strings.LastIndexByte(address, ':')+1:])
 	return entryPoint{
 		name: name, port: port, isUDP: strings.EqualFold(protocol, udpProtocol), hasHTTP3: s.hasSection(prefix + "http3"),
 		isDefault: s.flag(prefix+"asdefault", false), middlewares: splitList(s[prefix+"http.middlewares"]),
 	}
 }
 
+// parsePort returns the number of a port that is given by its number or by a usual name, and 0 for any other text.
+func parsePort(text string) int {
+	if port, err := strconv.Atoi(text); err == nil {
+		return port
+	}
+	return map[string]int{"http": 80, "https": 443}[text]
+}
+
 func (e entryPoint) listensAt(protocol string, first, last int) bool {
 	hasProtocol := e.isUDP == (protocol == udpProtocol) || e.hasHTTP3
-	hasPort := first <= e.port && e.port <= last
+	hasPort := e.port == 0 || first <= e.port && e.port <= last
 	return e.isUnknown || hasProtocol && hasPort
 }
 

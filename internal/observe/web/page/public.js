@@ -21,17 +21,22 @@ function port(p) {
     p.inactive ? h('p', { class: 'reason remark' }, `Inactive: ${printable(p.inactive)}`) : null);
 }
 
+function protection({ refused, middlewares }) {
+  if (refused) return tag('refused');
+  return middlewares?.length ? middlewares.map((name) => tag(name)) : chip('WARN', 'no middleware');
+}
+
 function route(r) {
   const source = `${r.protocol === 'http' ? 'router' : `${r.protocol} router`} ${r.router}${r.container ? `, ${r.container} on ${r.node}` : ''}`;
   return h('li', {},
     h('p', {}, h('span', { class: 'host' }, r.host === '*' ? 'any host name' : text(r.host)), r.conditional ? tag('some requests') : null),
-    h('p', { class: 'middlewares' }, r.middlewares?.length ? r.middlewares.map((name) => tag(name)) : chip('WARN', 'no middleware')),
+    h('p', { class: 'middlewares' }, protection(r)),
     h('p', { class: 'soft' }, printable(source)));
 }
 
 function hostNames({ program, discovery, routes }, key, wasOpen) {
   const proxy = printable(discovery ? `${program}, with the discovery of ${discovery},` : program);
-  if (!routes?.length) return h('p', { class: 'help' }, `${proxy} has no host names in the labels of running containers.`);
+  if (!routes?.length) return h('p', { class: 'help' }, `${proxy} has no host names that Stellar knows of.`);
   const count = new Set(routes.map((r) => r.host)).size;
   return h('details', { 'data-list': key, open: wasOpen.get(key) ?? routes.length <= OPEN_ROUTES },
     h('summary', {}, `${proxy} serves ${plural(count, 'host name')}`), h('ul', { class: 'routes' }, routes.map(route)));
@@ -54,7 +59,7 @@ function limits({ unlisted, unlistedCount, unseen }) {
   const more = unlistedCount > unlisted.length ? ` and ${number(unlistedCount - unlisted.length)} more` : '';
   return h('div', { class: 'help limits' },
     unlistedCount ? h('p', {}, `Ports may be missing, because no public address is known: ${printable(unlisted.join(', '))}${more}.`) : null,
-    h('p', {}, `Stellar cannot see: ${unseen.join('; ')}.`));
+    unseen.map((phrase) => h('p', {}, `Stellar cannot see ${printable(phrase)}.`)));
 }
 
 function content(data, wasOpen) {

@@ -1,0 +1,90 @@
+package traefik
+
+import (
+	"fmt"
+	"strings"
+)
+
+// fileProvider is the suffix with which a reference names Traefik's file provider.
+const fileProvider = "@file"
+
+// Files holds what Stellar reads from the files of Traefik's file provider: the routers, and the names of all other
+// definitions. The zero value stands for a Traefik without such files.
+type Files struct {
+	IsPartial bool // At least one file could not be read, so Traefik may have further definitions.
+
+	names   map[Name]bool
+	routers []*definition
+}
+
+// FileProvider returns the path that the file provider reads, or "" if Traefik has no file provider. As in Traefik, a
+// directory takes precedence over a single file.
+func (s Static) FileProvider() (path string, isDirectory bool) {
+	if directory := s["providers.file.directory"]; directory != "" {
+		return directory, true
+	}
+	return s["providers.file.filename"], false
+}
+
+// WatchesFiles reports whether the file provider reads its files again when they change.
+func (s Static) WatchesFiles() bool { return s.flag("providers.file.watch", true) }
+
+// Add reads a decoded YAML or TOML file. As in Traefik, the first definition of a name counts.
+func (f *Files) Add(document map[string]any) {
+	if f.names == nil {
+		f.names = map[Name]bool{}
+	}
+	for protocol, kinds := range document {
+		for kind, definitions := range childrenOf(kinds) {
+			for short, options := range childrenOf(definitions) {
+				name := newName(strings.ToLower(protocol), strings.ToLower(kind), short)
+				if isProtocol(name.protocol()) && name.kind() == routerKind && !f.names[name] {
+					f.addRouter(name, childrenOf(options))
+				}
+				f.names[name] = true
+			}
+		}
+	}
+}
+
+func (f *Files) addRouter(name Name, options map[string]any) {
+	router := &definition{name: name + fileProvider, options: map[string]label{}}
+	for option, value := range options {
+		router.options[strings.ToLower(option)] = label{value: optionText(value)}
+	}
+	// A router with parents listens at no entry point. It only divides the requests of its parents, which are listed.
+	if router.option("parentrefs") == "" && !router.usesDefaultRule() {
+		f.routers = append(f.routers, router)
+	}
+}
+
+// optionText writes a decoded value as a label would.
+func optionText(value any) string {
+	switch value := value.(type) {
+	case nil:
+		return ""
+	case []any:
+		items := make([]string, len(value))
+		for i, item := range value {
+			items[i] = fmt.Sprint(item)
+		}
+		return strings.Join(items, ",")
+	}
+	return fmt.Sprint(value)
+}
+
+// childrenOf returns the entries of a decoded mapping, or nil for any other value. YAML allows keys that are no strings,
+// as for a router called 404.
+func childrenOf(value any) map[string]any {
+	switch value := value.(type) {
+	case map[string]any:
+		return value
+	case map[any]any:
+		children := make(map[string]any, len(value))
+		for key, child := range value {
+			children[fmt.Sprint(key)] = child
+		}
+		return children
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package traefik
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// wantFindings compares the findings' severities, and looks for a text in their problems and fixes.
+func wantFindings(t *testing.T, name string, findings []Finding, want string, wantSeverities ...Severity) {
+	t.Helper()
+	var severities []Severity
+	var text string
+	for _, f := range findings {
+		severities, text = append(severities, f.Severity), text+f.Problem+" "+f.Fix+"\n"
+	}
+	if !slices.Equal(severities, wantSeverities) || !strings.Contains(text, want) || strings.Contains(text, "secret") {
+		t.Errorf("%s: got %v:\n%s", name, severities, text)
+	}
+}
+
+func findingsWith(readers []Reader, containers ...Container) []Finding {
+	return Separate(Network{Self: "a", Connected: true, Containers: containers, Readers: readers}).Findings
+}
+
+func TestLoginThatIsDown(t *testing.T) {
+	t.Parallel()
+	web, login, moved := app("b/q/web", host("web", "w"), uses("web", "auth")), app("b/p/sso", annsLogin, host("sso", "s")), app("a/r/sso", bensLogin)
+	wantFindings(t, "stopped", findingsWith(nil, inState(Stopped, login), web), "start the container sso on node b", Refusal)
+	wantFindings(t, "unhealthy", findingsWith(nil, unready(login), web), "fails its health check", Refusal)
+	wantFindings(t, "removed", findingsWith(nil, inState(Removed, login), web), "create it again", Refusal)
+	wantFindings(t, "moved", findingsWith(nil, moved, inState(Stopped, login), web), "moved to sso on node a, remove the stopped container sso on node b", Refusal)
+	wantFindings(t, "moved and removed", findingsWith(nil, moved, inState(Removed, login), web), "wait up to 5 minutes", Refusal)
+	wantFindings(t, "after the wait", findingsWith(nil, moved, web), "")
+	wantFindings(t, "the app is stopped too", findingsWith(nil, inState(Stopped, login), inState(Stopped, web)), "")
+}
+
+func TestEqualCatchAllRouters(t *testing.T) {
+	t.Parallel()
+	const redirect, raw = "http.routers.all.rule=HostRegexp(`.+`)", "tcp.routers.all.rule=HostSNI(`*`)"
+	a, b, c, reader := app("a/p/traefik", redirect), app("b/p/traefik", redirect), app("c/p/traefik", redirect), []Reader{{}}
+	wantFindings(t, "the own router wins", findingsWith(reader, a, b), "serves only the second", Note)
+	wantFindings(t, "a third machine without Traefik", findingsWith(nil, b, c), "serves neither", Note, Note)
+	wantFindings(t, "a third machine with Traefik", findingsWith(reader, b, c), "serves neither", Warning, Warning)
+	wantFindings(t, "TCP", findingsWith(reader, app("a/p/db", raw), app("b/p/db", raw)), "serves only the second", Warning)
+}
+
+func TestDefaultRuleFindings(t *testing.T) {
+	t.Parallel()
+	own, other := app("a/site/wiki", "enable=true"), app("b/family/wiki", "enable=true")
+	byService := Reader{DefaultRule: "Host(`{{ index .Labels \"com.docker.compose.service\" }}.secret`)", OnlyEnabled: true}
+	wantFindings(t, "a conflict", findingsWith([]Reader{byService, byService}, own, other), "wiki-family of wiki on node b has the same rule", Warning)
+	wantFindings(t, "an ignored container", findingsWith([]Reader{byService}, app("a/site/wiki"), other), "")
+	wantFindings(t, "unreadable", findingsWith([]Reader{{}}, own, other), "cannot read the defaultRule", Warning)
+	wantFindings(t, "too complex", findingsWith([]Reader{{DefaultRule: "{{ secret }}"}}, own, other), "cannot evaluate the defaultRule", Warning)
+	wantFindings(t, "two readers", findingsWith([]Reader{byService, {DefaultRule: builtInRule}}, own, other), "different settings", Warning)
+	wantFindings(t, "a reader that has exited", findingsWith([]Reader{{HasExited: true}}, own, other), "")
+	wantFindings(t, "explicit rules", findingsWith([]Reader{{}}, app("a/p/one", host("one", "a")), app("b/q/two", host("two", "b"))), "")
+}
+
+func TestGuardTiesWithRouter(t *testing.T) {
+	t.Parallel()
+	vault := func(labels ...string) []Finding {
+		return findingsWith([]Reader{{}}, app("b/q/vault", append(labels, host("admin", "w")+"&&Path(`/admin`)", uses("admin", "x@file"))...))
+	}
+	const open, admin = "http.routers.open.priority=", "http.routers.admin.priority="
+	wantFindings(t, "a tie", vault(host("open", "w"), open+"1", admin+"2"), "traefik."+admin+"3", Warning)
+	wantFindings(t, "after the fix", vault(host("open", "w"), open+"1", admin+"3"), "")
+	wantFindings(t, "another host", vault(host("open", "x"), open+"1", admin+"2"), "")
+	wantFindings(t, "another path that is one letter shorter", vault(host("open", "w")+"&&Path(`/auth`)"), "")
+}
+
+func TestDependencies(t *testing.T) {
+	t.Parallel()
+	dependents := func(place string) []*Dependents {
+		vault := app(place, host("admin", "w"), uses("admin", "all"), "http.middlewares.all.chain.middlewares=lan@file")
+		return Separate(Network{Self: "a", Containers: []Container{vault}}).Dependents
+	}
+	own, other := dependents("a/p/vault"), dependents("b/p/vault")
+	lacking, having := Installation{Static: Static{}}, Installation{Static: Static{}}
+	having.Files.Add(map[string]any{"http": map[string]any{"middlewares": map[string]any{"lan": "secret"}}})
+	partial, constrained := Installation{Static: Static{}, Files: Files{IsPartial: true}}, Installation{Static: Static{"providers.docker.constraints": "x"}}
+	const usage = "the router admin of vault on node b uses the middleware lan@file"
+	wantFindings(t, "missing", lacking.Examine(other), usage+", which this node's Traefik lacks", Refusal)
+	wantFindings(t, "missing for an own router", lacking.Examine(own), "other routers may serve", Refusal)
+	wantFindings(t, "defined", having.Examine(other), usage+", and this node's Traefik applies its own definition", Note)
+	wantFindings(t, "defined for an own router", having.Examine(own), "")
+	wantFindings(t, "an unreadable file", partial.Examine(other), "cannot tell", Note)
+	wantFindings(t, "constraints", constrained.Examine(other), usage, Note)
+	wantFindings(t, "no Traefik", DependencyNotes(other), usage, Note)
+}
