@@ -78,14 +78,14 @@ func traefikExample(t testing.TB, name string) string {
 }
 
 // offlineTraefikExample returns examples/traefik/compose.yaml, adapted to the test machine m. Traefik runs as an
-// ordinary user, has an additional TCP entry point, and calls no service on the internet.
+// ordinary user, has an additional TCP entry point and an unpublished API, and calls no service on the internet.
 func offlineTraefikExample(m *dockerBed) string {
 	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(m.t, "compose.yaml"), "")
 	const nextFlag = "\n      - "
 	return strings.NewReplacer(
 		"docker.io/library/traefik:3", testx.BusyboxName+"\n    pull_policy: never\n    entrypoint: [/traefik]\n    user: '1000'\n    stop_signal: SIGKILL",
 		"tls.certresolver=letsencrypt", "tls=true"+nextFlag+"--global.checknewversion=false"+nextFlag+"--entrypoints.raw.address=:7000"+
-			nextFlag+"--providers.providersthrottleduration=10ms",
+			nextFlag+"--providers.providersthrottleduration=10ms"+nextFlag+"--api.insecure",
 		`"80:80"`, `"80:80", "7000:7000"`,
 		"/run/stellar", filepath.Join(m.dir, "run"),
 		`"certificates:/data"`, `"`+strings.Join(traefikMounts(m.t), `", "`)+`"`,

@@ -95,6 +95,7 @@ services:
     restart: unless-stopped
     command:
       - --global.checknewversion=false
+      - --api.insecure
       - --providers.docker.network=proxy
       - --entrypoints.web.address=:80
       - --entrypoints.websecure.address=:443

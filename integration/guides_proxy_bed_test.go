@@ -68,6 +68,8 @@ func (h *guideHomelab) addPhotosLabels(excerpt string) {
 // the forwarded ports expose the NAS too.
 func (h *guideHomelab) restrictNAS() {
 	h.internetGets("nas", "nas")
+	h.home.publicListHasRoutersOf("traefik")
+	h.server.says("/", "stellar port add 8443 traefik:443 --dry-run", 0, "nas.example.com", "nas@file")
 	h.home.addToFile("traefik/dynamic/routers.yaml", readSection(h.t, proxyGuide, "Restrict private apps")[2].script)
 	h.internetGets("nas", "Forbidden")
 	h.lanGets("nas", "nas")

@@ -15,15 +15,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// fileRouterHost is the host name of the router in traefikFileProvider.
-const fileRouterHost = "file.test"
-
-// traefikFileProvider refers to names in Docker's labels. Each Traefik must find its own host's definitions under them.
-const traefikFileProvider = `http:
-  routers:
-    file: {rule: 'Host("` + fileRouterHost + `")', service: app@docker, middlewares: [auth@docker]}
-`
-
 // namesakeBed runs the generated hosts on a public server and on a machine behind a NAT. Each has its own Traefik.
 type namesakeBed struct {
 	namesakeHosts
@@ -59,8 +50,9 @@ func newNamesakeBed(t *testing.T, g namesakeHosts) *namesakeBed {
 	for i, m := range b.machines {
 		m.useResolver(hostResolver)
 		m.traefik = m.project("traefik", "")
-		m.traefik.write("routes.yaml", traefikFileProvider)
-		commands[i] = append(m.startCommands(g.hosts[i]), m.traefikCommand(m.daemon.socket()+":/socket/docker.sock"))
+		m.traefik.write("routes.yaml", g.hosts[i].fileProvider())
+		m.traefik.write("users", basicAuthUser(g.hosts[i].password))
+		commands[i] = append(m.startCommands(g.hosts[i]), m.traefikCommand(g.hosts[i], m.daemon.socket()+":/socket/docker.sock"))
 	}
 	b.dockerOnBoth(commands)
 	for _, m := range b.machines {
@@ -87,18 +79,21 @@ func (m *namesakeMachine) startCommands(h *namesakeHost) [][]string {
 
 // traefikCommand writes Traefik's compose file, and returns the Docker command that applies it. The mount must provide
 // /socket/docker.sock.
-func (m *namesakeMachine) traefikCommand(socketMount string) []string {
+func (m *namesakeMachine) traefikCommand(h *namesakeHost, socketMount string) []string {
 	command := []string{
-		"/traefik", "--global.checknewversion=false", "--log.nocolor", "--providers.providersthrottleduration=10ms",
+		"/traefik", "--global.checknewversion=false", "--log.nocolor", "--api.insecure", "--providers.providersthrottleduration=10ms",
 		"--providers.docker.endpoint=unix:///socket/docker.sock", "--providers.docker.exposedbydefault=false", "--providers.docker.network=proxy",
 		"--providers.file.filename=/routes.yaml", "--providers.file.watch=false", "--entrypoints." + webEntryPoint.name + ".asdefault=true",
+	}
+	if h.hasCustomDefaultRule {
+		command = append(command, "--providers.docker.defaultrule="+customDefaultRule)
 	}
 	var ports []string
 	for _, e := range slices.Concat([]entryPoint{webEntryPoint}, tcpEntryPoints, udpEntryPoints) {
 		command = append(command, fmt.Sprintf("--entrypoints.%s.address=:%s/%s", e.name, e.port, e.protocol))
 		ports = append(ports, fmt.Sprintf("%s:%[1]s/%s", e.port, e.protocol))
 	}
-	volumes := append(traefikMounts(m.t), socketMount, "./routes.yaml:/routes.yaml:ro")
+	volumes := append(traefikMounts(m.t), socketMount, "./routes.yaml:/routes.yaml:ro", "./users:"+h.usersFile()+":ro")
 	list := func(items []string) string { return `["` + strings.Join(items, `", "`) + `"]` }
 	m.traefik.write("compose.yaml", fmt.Sprintf(`networks: {proxy: {external: true}}
 services:
@@ -162,7 +157,10 @@ func (b *namesakeBed) formCluster() {
 
 // switchToDiscovery follows docs/guides/traefik.md for both Traefiks.
 func (b *namesakeBed) switchToDiscovery() {
-	b.machines[0].cli("network", "set", "proxy", "--discovery")
+	server := b.machines[0]
+	server.cli("network", "set", "proxy", "--discovery")
+	server.awaitOutput("shared@file", "network", "inspect", "proxy", "-o", "json") // The home has reported its containers.
+	b.checkNamesDependencies(server.output(server.command("/", binary, "network", "set", "proxy", "--discovery")))
 	var commands [2][][]string
 	for i, m := range b.machines {
 		socket := m.discoverySocket("proxy")
@@ -170,7 +168,7 @@ func (b *namesakeBed) switchToDiscovery() {
 			_, err := m.daemon.do("-H", "unix://"+socket, "ps")
 			return err
 		})
-		commands[i] = [][]string{m.traefikCommand(filepath.Dir(socket) + ":/socket:ro")}
+		commands[i] = [][]string{m.traefikCommand(b.hosts[i], filepath.Dir(socket)+":/socket:ro")}
 	}
 	b.dockerOnBoth(commands)
 }

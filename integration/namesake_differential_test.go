@@ -18,10 +18,10 @@ func TestNamesakes(t *testing.T) {
 // runNamesakes sets up two Docker hosts apart, each with its own Traefik and with names from the same small pools. It
 // records what each name and each host name reaches under plain Docker. It then connects both hosts, and switches both
 // Traefiks to discovery. Every request must reach the same containers behind the same logins, also while a container
-// restarts and while the other machine is off.
+// restarts and while the other machine is off. With an odd seed, both Traefiks have a custom default rule.
 func runNamesakes(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	g := generateNamesakeHosts(r)
+	g := generateNamesakeHosts(r, seed%2 == 1)
 	defer func() {
 		if t.Failed() {
 			t.Logf("seed %d; repeat it with %s=%d and TestNamesakeSeeds\n%v", seed, faults.EnvSeed, seed, g)
@@ -50,6 +50,10 @@ func runNamesakes(t *testing.T, seed uint64) {
 	b.during("during the switch to discovery", atTraefik, b.switchToDiscovery)
 	b.await("until the other host's routes have arrived", atTraefik)
 	b.await("after the switch to discovery", o.allRunning())
+	server := b.machines[0]
+	b.checkDashboards()
+	b.checkNamesDependencies(server.output(server.command("/", binary, "check")))
+	server.publicListHasRoutersOf("traefik")
 
 	for _, restart := range restarts {
 		b.stopAndStart(o, restart)

@@ -26,6 +26,8 @@ type namesakeHost struct {
 	containers []*namesakeContainer
 	hostNames  []string // the host names for which the labels may define an HTTP router
 
+	hasCustomDefaultRule bool // The host's Traefik uses customDefaultRule.
+
 	// The entry points of the host's TCP router and of its UDP router.
 	tcpEntryPoint, udpEntryPoint entryPoint
 
@@ -60,10 +62,10 @@ type namesakeHosts struct {
 	panelHostName string
 }
 
-func generateNamesakeHosts(r *rand.Rand) namesakeHosts {
+func generateNamesakeHosts(r *rand.Rand, hasCustomDefaultRule bool) namesakeHosts {
 	g := namesakeHosts{borrower: r.IntN(2), panelHostName: drawOne(r, "panel.test", "panel.test", "panel-panel")}
 	for i, name := range []string{"server", "home"} {
-		h := &namesakeHost{name: name, password: passwordPool[i]}
+		h := &namesakeHost{name: name, password: passwordPool[i], hasCustomDefaultRule: hasCustomDefaultRule}
 		h.drawContainers(r)
 		labels := drawTraefikLabels(r, h, g.panelHostName)
 		if i == g.borrower {
@@ -141,12 +143,17 @@ func (c *namesakeContainer) name() string {
 	return cmp.Or(c.containerName, c.project+"-"+c.service+"-1")
 }
 
-// derivedName returns the name that Traefik uses for the container's default router, default service and default rule.
+// derivedName returns the name that Traefik uses for the container's default router, default service and built-in rule.
 func (c *namesakeContainer) derivedName() string {
 	if c.project == "" {
 		return c.containerName
 	}
 	return c.service + "-" + c.project
+}
+
+// defaultHostName returns the host name that Traefik's default rule gives to the container.
+func (c *namesakeContainer) defaultHostName() string {
+	return cmp.Or(c.labels["site"], c.derivedName())
 }
 
 // dnsNames returns the names that may lead to a container of either host.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha1"
 	"encoding/base64"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -49,10 +50,13 @@ func drawTraefikLabels(r *rand.Rand, h *namesakeHost, panelHostName string) *tra
 		r: r, host: h, serviceOf: map[*namesakeContainer]string{},
 		routers: takenNames{}, services: takenNames{}, middlewares: takenNames{}, hostNames: takenNames{},
 	}
-	for _, c := range h.proxied() {
+	for i, c := range h.proxied() {
 		c.labels["traefik.enable"] = "true"
+		if h.hasCustomDefaultRule {
+			c.labels["site"] = fmt.Sprintf("site%d.test", i)
+		}
 		l.routers[c.derivedName()], l.services[c.derivedName()] = true, true
-		h.hostNames = append(h.hostNames, c.derivedName())
+		h.hostNames = append(h.hostNames, c.defaultHostName())
 	}
 	l.drawServices()
 	l.drawMiddlewares()
@@ -64,10 +68,13 @@ func drawTraefikLabels(r *rand.Rand, h *namesakeHost, panelHostName string) *tra
 			l.drawVaultRouters()
 		case h.app:
 			l.drawAppRouters()
+		case h.containers[3]: // With a custom default rule, this container has the same host name on both hosts.
+			l.drawRouters(c, c.defaultHostName())
 		default:
 			l.drawRouters(c, l.drawHostName(c))
 		}
 	}
+	l.drawRoutersWithDependencies()
 	l.drawTCPRouter()
 	l.drawUDPRouter()
 	return l
@@ -84,6 +91,9 @@ func (l *traefikLabeller) set(c *namesakeContainer, section, name, option, value
 
 // reference returns a name as a label may refer to it: with or without the provider.
 func (l *traefikLabeller) reference(name string) string {
+	if strings.Contains(name, "@") {
+		return name
+	}
 	return name + drawOne(l.r, "", "", "@docker")
 }
 
@@ -143,8 +153,12 @@ func (l *traefikLabeller) drawMiddlewares() {
 }
 
 func (l *traefikLabeller) defineLogin(c *namesakeContainer, name, password string) {
+	l.set(c, "HTTP.Middlewares", name, "basicAuth.users", basicAuthUser(password))
+}
+
+func basicAuthUser(password string) string {
 	hash := sha1.Sum([]byte(password))
-	l.set(c, "HTTP.Middlewares", name, "basicAuth.users", loginUser+":{SHA}"+base64.StdEncoding.EncodeToString(hash[:]))
+	return loginUser + ":{SHA}" + base64.StdEncoding.EncodeToString(hash[:])
 }
 
 func (l *traefikLabeller) drawVaultRouters() {
@@ -164,17 +178,17 @@ func (l *traefikLabeller) drawAppRouters() {
 func (l *traefikLabeller) drawHostName(c *namesakeContainer) string {
 	switch {
 	case oneIn(l.r, 2):
-		return c.derivedName()
+		return c.defaultHostName()
 	case oneIn(l.r, 3):
 		return c.derivedName() + "." + l.host.name + ".test"
 	}
 	return l.hostNames.draw(l.r, hostNamePool...)
 }
 
-// drawRouters serves a container at a host name. For its derived name, the container relies on Traefik's default rule.
+// drawRouters serves a container at a host name. For its default host name, the container relies on Traefik's default rule.
 func (l *traefikLabeller) drawRouters(c *namesakeContainer, hostName string) {
 	service := l.serviceOf[c]
-	if hostName != c.derivedName() {
+	if hostName != c.defaultHostName() {
 		rule := l.hostRule(hostName)
 		l.addRouter(c, rule, service, l.drawMiddlewareList())
 		if oneIn(l.r, 2) {

@@ -210,8 +210,11 @@ func (o *namesakeOracle) resultIn(record plainRecord, r namesakeRequest) (result
 		}
 		r.client = o.hosts[owner].panel // This container is only in the network proxy.
 	}
+	isRemote := r.host != owner
 	r.host = owner
-	result, recorded = record[r]
+	if result, recorded = record[r]; isRemote {
+		result = o.atOtherTraefik(r, result)
+	}
 	return result, recorded
 }
 
@@ -241,16 +244,18 @@ func (o *namesakeOracle) checkMeaningful() error {
 		behindAuth := reachResult{arrivals: []arrival{{h.vault.id, h.password}}}
 		onlyPanel := reachResult{arrivals: []arrival{{container: h.panel.id}}}
 		for fact, holds := range map[string]bool{
-			"auth protects /admin":            page(h.vaultHostName(), "/admin").equal(behindAuth),
-			"the page beside /admin is open":  slices.Contains(page(h.vaultHostName(), "/").arrivals, arrival{container: h.vault.id}),
-			"the service app is served":       page(h.appHostName(), "/").reaches(h.app),
-			"the shared rule is served":       page(o.panelHostName, "/").reaches(h.panel),
-			"the file's router is served":     page(fileRouterHost, "/").reaches(h.app),
-			"the name panel has its owner":    o.running[namesakeRequest{host: i, client: h.vault, name: "panel"}].equal(onlyPanel),
-			"the borrowed login has no route": !page(borrowedLoginHost, "/").works(),
-			"the lent login needs a password": i == o.borrower || page(lentLoginHost, "/").needsPassword(),
-			"20 requests to Traefik work":     o.running.countWorking(i, false) >= 20,
-			"40 requests to names work":       o.running.countWorking(i, true) >= 40,
+			"auth protects /admin":             page(h.vaultHostName(), "/admin").equal(behindAuth),
+			"the local login protects /admin":  page(h.localLoginHostName(), "/admin").equal(behindAuth),
+			"the file's login protects /admin": page(h.sharedLoginHostName(), "/admin").equal(behindAuth),
+			"the page beside /admin is open":   slices.Contains(page(h.vaultHostName(), "/").arrivals, arrival{container: h.vault.id}),
+			"the service app is served":        page(h.appHostName(), "/").reaches(h.app),
+			"the shared rule is served":        page(o.panelHostName, "/").reaches(h.panel),
+			"the file's router is served":      page(fileRouterHost, "/").reaches(h.app),
+			"the name panel has its owner":     o.running[namesakeRequest{host: i, client: h.vault, name: "panel"}].equal(onlyPanel),
+			"the borrowed login has no route":  !page(borrowedLoginHost, "/").works(),
+			"the lent login needs a password":  i == o.borrower || page(lentLoginHost, "/").needsPassword(),
+			"20 requests to Traefik work":      o.running.countWorking(i, false) >= 20,
+			"40 requests to names work":        o.running.countWorking(i, true) >= 40,
 		} {
 			if !holds {
 				problems = append(problems, fmt.Errorf("on %s it is not true that %s", h.name, fact))

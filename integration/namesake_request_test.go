@@ -252,7 +252,7 @@ func (d namespaceDialer) callHTTP(address, hostName, path string) (o reachResult
 			case id != "":
 			case status == http.StatusUnauthorized:
 				refused = true
-			case status == http.StatusForbidden, status == http.StatusInternalServerError:
+			case status == http.StatusForbidden, status == http.StatusTeapot, status == http.StatusInternalServerError:
 				// Traefik admits nobody, for example because the server of a forward authentication is stopped.
 			case status != http.StatusNotFound:
 				o.failure = fmt.Sprintf("status %d, %v", status, err)

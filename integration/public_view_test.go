@@ -21,6 +21,7 @@ import (
 // Traefik exposes containers by default.
 const homeTraefikFile = `
 global: {checkNewVersion: false}
+api: {insecure: true}
 entryPoints:
   web: {address: ":80"}
   lan: {address: ":8000"}
@@ -73,13 +74,15 @@ func TestPublicView(t *testing.T) {
 	b.server.cli("port", "add", "2224", "nas:80", "--allow-from", "private")
 	const homeHosts = " nas-apps.example.com[] photos.example.com[lan-only]"
 	b.lists(
-		"80/tcp published traefik-traefik-1:80 on a", "443/tcp published traefik-traefik-1:443 on a wiki.example.com[]",
+		"80/tcp published traefik-traefik-1:80 on a *[redirect-web-to-websecure]", "443/tcp published traefik-traefik-1:443 on a wiki.example.com[]",
 		"2222/tcp forwarded nas:80 on b 203.0.113.7/32", "7000/tcp published traefik-traefik-1:7000 on a",
 		"8080/tcp forwarded edge:80 on b"+homeHosts+" wiki.example.com[]", "9000/tcp published plain:80 on a",
 	)
+	b.home.publicListHasRoutersOf("edge")
+	b.server.publicListHasRoutersOf("traefik-traefik-1")
 	b.serves("https://wiki.example.com/", "wiki")
 	b.serves("http://wiki.example.com:7000/", noRoute) // The example makes 443 the only default entry point.
-	b.server.says("/", "stellar port ls --public", 0, "with the discovery of public", "no public address is known: b.", "a provider's")
+	b.server.says("/", "stellar port ls --public", 0, "with the discovery of public", "no public address is known: b.", "Stellar cannot see firewalls")
 	b.server.says("/", "stellar network set public --discovery", 0, "wiki.example.com   none")
 	b.admitsSilentNodes()
 }
@@ -102,7 +105,7 @@ func (b publicBed) startHomeTraefik() {
 
 func (b publicBed) asksBeforeForwarding() {
 	const add, question = "stellar port add 8080 edge:80", "Really forward port 8080/tcp to edge?"
-	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "own files. They become public too"}
+	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "add later become public too"}
 	b.server.awaitOutput("8080", "port", "add", "8080", "edge:80", "--dry-run")
 	b.server.awaitOutput("2222", "port", "add", "2222", "nas:80", "--dry-run")
 	b.server.says("/", add+" --dry-run", 0, notice...)
