@@ -54,6 +54,7 @@ func TestDockerNames(t *testing.T) {
 	}
 	bothWork()
 	b.dockerTakesPort53(bothWork)
+	b.cacheKeepsOverride()
 	b.checkAsksAsDocker()
 
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
@@ -85,6 +86,33 @@ func (b *dockerBed) dockerTakesPort53(namesWork func()) {
 		b.t.Errorf("check beside the filter:\n%s", out)
 	}
 	b.docker("rm", "-f", "filter")
+}
+
+// cacheKeepsOverride asks a caching dnsmasq in a container for a private name's IPv4 address, after other types for which
+// the upstream resolver answers NXDOMAIN.
+func (b *dockerBed) cacheKeepsOverride() {
+	const name, address = "print.private.example.", "192.0.2.77"
+	b.cli("dns", "set", "*.private.example", address)
+	for _, flag := range []string{"--network=mesh", "--label=stellar.io/network=true"} {
+		b.docker("run", "-d", "--name", "cache", flag, "resolvers", "dnsmasq", "-dh", "--user=", "--group=", "--neg-ttl=1800",
+			"--bind-interfaces", "--listen-address=127.0.0.1")
+		ask := func(kind, name string) string {
+			return b.docker("exec", "cache", "sh", "-c", "nslookup -type=$0 $1 127.0.0.1 2>&1 || true", kind, name)
+		}
+		attempt := 0
+		b.eventually("the cache resolves the wildcard", func() error {
+			attempt++ // The cache would keep an early failure for the same name.
+			if out := ask("a", fmt.Sprint(attempt, name)); !strings.Contains(out, address) {
+				return errors.New(out)
+			}
+			return nil
+		})
+		others := ask("mx", name) + ask("txt", name) + ask("srv", name)
+		if out := ask("a", name); !strings.Contains(out, address) || strings.Contains(others, "NXDOMAIN") {
+			b.t.Errorf("%s: the cache answers the other types with\n%s\nand then the address with\n%s", flag, others, out)
+		}
+		b.docker("rm", "-f", "cache")
+	}
 }
 
 // checkAsksAsDocker breaks one container's names, and keeps another container from starting.

@@ -33,7 +33,7 @@ func (n recordNotice) print(stderr io.Writer) {
 		fmt.Fprintf(stderr, "%s keeps its public address, even below a wildcard.\n", name)
 		return
 	}
-	fmt.Fprintf(stderr, "Containers, laptops and phones now get this record in place of the public address of %s.\n", name)
+	fmt.Fprintf(stderr, "Laptops, phones and the containers that reach the target now get this record in place of the public address of %s.\n", name)
 	targetKey := api.SettingName + strings.TrimSuffix(n.record.Target, "."+zone.Domain)
 	isRecord := slices.ContainsFunc(n.settings, func(s api.Setting) bool { return s.Key == api.SettingName+target || s.Key == targetKey })
 	network := zone.LastLabel(strings.TrimSuffix(n.record.Target, "."+zone.Domain))
@@ -68,7 +68,7 @@ func explainTargetNetwork(network string, grants []api.NetworkGrant, stderr io.W
 			askers = append(askers, g.From)
 		}
 	}
-	fmt.Fprintf(stderr, "The name has an address only in the networks that reach its target: %s.\n", strings.Join(askers, ", "))
+	fmt.Fprintf(stderr, "These networks reach its target: %s. Containers in other networks keep the public address.\n", strings.Join(askers, ", "))
 	if !slices.Contains(askers, ipam.DefaultNetwork) {
 		fmt.Fprintf(stderr, "To let laptops and phones connect by HTTPS: stellar network allow %s %s --port tcp/443\n", ipam.DefaultNetwork, network)
 	}

@@ -20,9 +20,10 @@ func (a *app) dnsSetCommand() *cobra.Command {
 		Long: "Containers on all nodes can then resolve NAME or NAME.stellar.internal. The record points\n" +
 			"to IPv4 or IPv6 addresses, or to one other name. A container with the same name in the\n" +
 			"client's network takes precedence.\n\n" +
-			"NAME may lie under your own domain, and may be a wildcard. Containers, laptops and phones\n" +
-			"then get the record in place of the public address. Other types of records, such as MX and\n" +
-			"TXT, stay public. If the last label of NAME is a network, NAME is a name in that network.",
+			"NAME may lie under your own domain, and may be a wildcard. Laptops, phones and the\n" +
+			"containers that reach the target then get the record in place of the public address. Other\n" +
+			"types of records, such as MX and TXT, stay public. If the last label of NAME is a network,\n" +
+			"NAME is a name in that network.",
 		Example: "  stellar dns set printer 192.168.1.7\n" +
 			"  stellar dns set db.default orders-db.default.stellar.internal\n" +
 			"  stellar dns set '*.home.example.com' traefik.proxy",

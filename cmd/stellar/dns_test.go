@@ -63,8 +63,9 @@ func TestDNSQueryNetworks(t *testing.T) {
 		"nobody":                    "stellar dns ls",
 		"db --network nowhere":      `no network "nowhere"`,
 
-		"A.example.com. --network far": "10.9.4.2",
-		"a.example.com":                `a record overrides "a.example.com", and gives this client no A record`,
+		"A.example.com. --network far":     "10.9.4.2",
+		"a.example.com":                    `no name "a.example.com"`, // This is the public answer.
+		"a.example.com AAAA --network far": `a record overrides "a.example.com", and gives this client no AAAA record`,
 	} {
 		var out strings.Builder
 		a := &app{stdout: &out, stderr: &out, getenv: func(string) string { return "" }}

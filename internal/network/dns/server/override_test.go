@@ -90,12 +90,14 @@ func TestOverrideAnswers(t *testing.T) {
 	b.expect(inDefault, "album.example.com.", dns.TypeA, dns.RcodeSuccess, publicAddr)
 }
 
-// TestOverrideNeverGoesUpstream checks that no query can reveal the public address, with and without an agent. An error
+// TestOverrideNeverGoesUpstream checks that no query of a laptop reveals the public address, with and without an agent. An error
 // code would do so too, because the client would ask its next name server.
 func TestOverrideNeverGoesUpstream(t *testing.T) {
 	b := startServer(t, "", "127.0.3.41")
 	asked := b.upstream("127.0.3.41", says("A "+publicAddr))
-	b.Apply(overrideZone(t, defaultSubnet))
+	u := overrideZone(t, defaultSubnet)
+	u.Settings.Laptops = []netip.Addr{addr(inDefault)}
+	b.Apply(u)
 	for _, current := range []bool{true, false} {
 		b.Apply(zone.Update{Current: &current})
 		for _, kind := range []uint16{dns.TypeAAAA, dns.TypeHTTPS, dns.TypeSVCB} {
@@ -110,9 +112,9 @@ func TestOverrideNeverGoesUpstream(t *testing.T) {
 			b.expect(inDefault, label+".example.com.", dns.TypeA, dns.RcodeSuccess, "")
 		}
 		// The network vault is internal, and has no grant to the proxy's network.
-		b.expect(inVault, "a.home.example.com.", dns.TypeA, dns.RcodeSuccess, "")
+		b.expect(inVault, "a.home.example.com.", dns.TypeA, dns.RcodeNameError, "")
 		b.expect(inVault, "secret.example.com.", dns.TypeA, dns.RcodeSuccess, "127.0.1.3")
-		b.expect(inVault, "secret.example.com.", dns.TypeTXT, dns.RcodeNameError, "")
+		b.expect(inVault, "secret.example.com.", dns.TypeTXT, dns.RcodeSuccess, "")
 	}
 	if n := asked.Load(); n != 0 {
 		t.Errorf("the upstream resolver was asked %d times", n)
@@ -160,6 +162,7 @@ func TestOverrideInDocker(t *testing.T) {
 		{"mail.home.example.com.", dns.TypeA, docker},
 		{"mail.home.example.com.", dns.TypeHTTPS, ""},
 		{"example.com.", dns.TypeA, docker},
+		{"secret.example.com.", dns.TypeA, docker},
 	} {
 		got := docker
 		if a, ours := s.answerInDocker(dns.Question{Name: tt.name, Qtype: tt.kind, Qclass: dns.ClassINET}, app); ours {

@@ -179,6 +179,7 @@ func (r *relay) takeAnswer(raw []byte) {
 	}
 	config := r.config.Load()
 	raw = withoutAddrs(raw, r.server.strayAddrs(config))
+	raw = r.server.keepOverride(raw, config.Client)
 	if isUnresolved(raw) {
 		q := &query{raw: p.raw, client: config.Client, network: "udp"}
 		if final, ok := q.read(); ok && final == nil {

@@ -115,6 +115,7 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 	}
 	name, _, _ := splitDockerName(question.Name, config)
 	reply := withoutAddrs(t.askDocker(q, config.DockerHas(name)), s.strayAddrs(config))
+	reply = s.keepOverride(reply, config.Client)
 	if len(reply) >= headerSize && isUnresolved(reply) {
 		if a, found := s.answerBySearch(question, config); found {
 			return q.pack(q.reply(a))

@@ -104,11 +104,13 @@ func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
 }
 
 // askUpstream passes a query to the client's own resolvers, or else to the host's.
-func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []byte, network string) ([]byte, error) {
+func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []byte, network string) (reply []byte, err error) {
 	if servers, chosen := s.zone.ResolversOf(client); chosen {
-		return s.host.exchangeWith(ctx, servers, question, network)
+		reply, err = s.host.exchangeWith(ctx, servers, question, network)
+	} else {
+		reply, err = s.host.exchange(ctx, question, network)
 	}
-	return s.host.exchange(ctx, question, network)
+	return s.keepOverride(reply, client), err
 }
 
 // exchange sends a query that the server has built itself to the client's upstream resolvers. It retries over TCP if the UDP
@@ -142,7 +144,10 @@ func (s *Server) leftToFallback(q *query, a zone.Answer) bool {
 	}
 	// Strip the cluster's search domain. The client appends it after Docker has answered NXDOMAIN for a stopped container.
 	name := strings.TrimSuffix(strings.ToLower(q.msg.Question[0].Name), "."+zone.Domain)
-	return !a.Ours || slices.Contains(names, strings.TrimSuffix(name, "."))
+	// Docker's reply would not pass keepOverride.
+	mustForward := a.OverridesOtherTypes && s.policyOf(q.client) == forwarded
+	isExternal := !a.Ours && !mustForward
+	return isExternal || slices.Contains(names, strings.TrimSuffix(name, "."))
 }
 
 func (q *query) refused() []byte { return q.pack(q.reply(zone.Answer{Code: dns.RcodeRefused})) }

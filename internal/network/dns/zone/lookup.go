@@ -20,6 +20,8 @@ type Answer struct {
 	Follow string // the last name of rrs is an alias of this one, which is not ours
 	// Override is true if the answer takes the place of a public record; see override.go.
 	Override bool
+	// OverridesOtherTypes is true if the query goes upstream, although an override gives the client the name's addresses.
+	OverridesOtherTypes bool
 }
 
 const Reverse = ".in-addr.arpa."
@@ -53,7 +55,7 @@ func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
 	v := z.viewOf(client)
 	expanded := z.expand(full, v)
 	if expanded == "" {
-		return z.override(q, full)
+		return z.override(q, full, v)
 	}
 	return z.find(q, expanded, v, client)
 }

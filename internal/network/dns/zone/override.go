@@ -13,7 +13,7 @@ import (
 // challenge, still come from the upstream resolvers.
 //
 // An override never fails with an error code, because a client would then try its next name server and get the public
-// address. If the target has no address for the client, the answer is empty.
+// address. If the target has no address for the client, the answer is empty. override_reach.go selects the clients.
 
 // LastLabel returns the last label of a name, which may end with a dot.
 func LastLabel(name string) string {
@@ -55,21 +55,29 @@ func matchOverride(name string, recordsAt func(full string) []Record) []Record {
 	return records
 }
 
+// overrideOf is matchOverride for the zone's records. The caller has locked z.
+func (z *Zone) overrideOf(name string) []Record {
+	return matchOverride(name, func(full string) []Record { return z.records[full] })
+}
+
 // override answers a query for a name outside Domain if an override covers the name and the query's type. name is
 // q.Name in lower case. For a record with a target, Resolve completes the answer. The caller has locked z.
-func (z *Zone) override(q dns.Question, name string) Answer {
+func (z *Zone) override(q dns.Question, name string, v view) Answer {
 	// HTTPS and SVCB records carry address hints and other host names, which would lead a client the public way.
 	isServiceBinding := q.Qtype == dns.TypeHTTPS || q.Qtype == dns.TypeSVCB
 	isAddress := q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeANY
-	if len(z.records) == 0 || !isServiceBinding && !isAddress {
+	if len(z.records) == 0 {
 		return Answer{}
 	}
 	for isServiceBinding && strings.HasPrefix(name, "_") { // The name has a port prefix, such as _8443._https.
 		name = parent(name)
 	}
-	records := matchOverride(name, func(full string) []Record { return z.records[full] })
-	if records == nil || !z.isPublic(name) {
+	records := z.overrideOf(name)
+	if records == nil || !z.isPublic(name) || !z.appliesTo(records, v) {
 		return Answer{}
+	}
+	if !isServiceBinding && !isAddress {
+		return Answer{OverridesOtherTypes: true}
 	}
 	out := Answer{Ours: true, Override: true}
 	switch target := records[0].Target; {

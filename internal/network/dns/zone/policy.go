@@ -58,8 +58,11 @@ func (a Answer) NeedsUpstream() bool { return !a.Ours || a.Follow != "" || a.Uns
 
 // WithoutUpstream returns the answer for a client that may not resolve external names: such a name gets NXDOMAIN. Only
 // NXDOMAIN makes glibc, musl and Go all try the next search domain immediately. After REFUSED or SERVFAIL, these
-// resolvers retry and wait for their other servers.
+// resolvers retry and wait for their other servers. An overridden name exists, and gets an empty answer.
 func (a Answer) WithoutUpstream() Answer {
+	if a.OverridesOtherTypes {
+		return Answer{Ours: true, Override: true}
+	}
 	if !a.Ours || a.Follow != "" {
 		a.Code = dns.RcodeNameError
 	}
