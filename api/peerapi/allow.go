@@ -87,6 +87,7 @@ var rules = []Rule{
 	routers(itself(peerv1connect.PeerRenewCertificateProcedure)),
 	routers(members(peerv1connect.PeerWatchSubnetsProcedure)),
 	servers(peerv1connect.PeerHostRangesProcedure), // who leads hands out subnets
+	members(peerv1connect.PeerPublicAddressesProcedure),
 	members(peerv1connect.PeerHostsProcedure),
 	members(peerv1connect.PeerWatchContainersProcedure),
 	itself(peerv1connect.PeerProveLinkProcedure), // packets go to the caller alone

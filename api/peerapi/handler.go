@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 
 	"connectrpc.com/connect"
 
@@ -79,6 +80,8 @@ type Config struct {
 	Logger *slog.Logger // nil discards
 	// Containers reports this node's containers for discovery; nil: the call is refused.
 	Containers ContainersFunc
+	// PublicAddresses returns the host's public addresses; nil: the call is refused.
+	PublicAddresses func() ([]netip.Addr, error)
 }
 
 // Handler serves members: the Peer service, Join for those who pass it on, and
@@ -87,6 +90,7 @@ type Config struct {
 func Handler(cfg Config) http.Handler {
 	h := newHandler(cfg.Backend, cfg.Logger)
 	h.hosts, h.containers, h.currentCaller = cfg.Hosts, cfg.Containers, cfg.Caller
+	h.publicAddresses = cfg.PublicAddresses
 	if cfg.Gate != nil {
 		h.gate = cfg.Gate
 	}
@@ -121,6 +125,8 @@ type handler struct {
 
 	containers    ContainersFunc
 	currentCaller func(context.Context) (Caller, bool) // Config.Caller
+
+	publicAddresses func() ([]netip.Addr, error)
 }
 
 func newHandler(b Backend, log *slog.Logger) *handler {

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/cluster/routers"
+	"stellar.io/stellar/internal/linux/exitlock"
 	"stellar.io/stellar/ipam"
 )
 
@@ -123,7 +124,10 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 	if m.Port != nil {
 		log, gate := logs.Collected(m.Logger()), m.admitter.Gate
 		backend := peerBackend{m.Member, m.Watcher.Reclaimer, m.admitter, m.discovery, m.feed}
-		m.HandleAPI(peerapi.Config{Backend: backend, Relay: relay, Hosts: hosts, Containers: containers, Gate: gate, Logger: log})
+		m.HandleAPI(peerapi.Config{
+			Backend: backend, Relay: relay, Hosts: hosts, Containers: containers, Gate: gate, Logger: log,
+			PublicAddresses: exitlock.PublicAddresses,
+		})
 		m.Port.HandleJoin(peerapi.JoinHandler(m.admitter, gate, log))
 		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
 	}

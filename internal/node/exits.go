@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/internal/linux/exitlock"
 	"stellar.io/stellar/internal/network/exits"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
@@ -48,7 +49,13 @@ func (p *parts) followExits() {
 		}
 		return nil
 	}
-	p.Exits.Follow(exits.Sources{Cluster: p.Member, Peers: peers, RoleChanged: p.Forwards.Changed})
+	addresses := func(ctx context.Context, node ipam.Node) ([]netip.Addr, error) {
+		if p.Port == nil {
+			return nil, errors.New("this node has no port for other nodes")
+		}
+		return p.Client(node.ID, node.Address).PublicAddresses(ctx)
+	}
+	p.Exits.Follow(exits.Sources{Cluster: p.Member, Peers: peers, RoleChanged: p.Forwards.Changed, PublicAddresses: addresses})
 }
 
 // exitsFirst is the kernel for the networks' manager. It applies the exits before containers can use a new subnet or a

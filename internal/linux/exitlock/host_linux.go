@@ -21,9 +21,17 @@ const minLinkBits = 8
 
 // Observe reads the host's interfaces.
 func (l *Lock) Observe() (exitroute.Host, error) {
-	c, err := nlx.Dial(l.ns, unix.NETLINK_ROUTE)
+	h, err := l.readHost()
 	if err != nil {
 		return exitroute.Host{}, err
+	}
+	return exitroute.Host{Links: h.Links, Bridges: bridgesOf(h), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
+}
+
+func (l *Lock) readHost() (uplinks.Host, error) {
+	c, err := nlx.Dial(l.ns, unix.NETLINK_ROUTE)
+	if err != nil {
+		return uplinks.Host{}, err
 	}
 	defer c.Close()
 	var h uplinks.Host
@@ -36,10 +44,32 @@ func (l *Lock) Observe() (exitroute.Host, error) {
 		h.Routes, err = append(h.Routes, routes...), errors.Join(err, routesErr)
 	}
 	if err != nil {
-		return exitroute.Host{}, err
+		return uplinks.Host{}, err
 	}
 	h.Rules, _ = c.PolicyRules() // Apply reports a kernel without policy routing.
-	return exitroute.Host{Links: h.Links, Bridges: bridgesOf(h), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
+	return h, nil
+}
+
+// PublicAddresses returns the addresses at which the internet may reach this host, sorted with IPv4 first.
+//
+// Containers' bridges and VPNs may use public ranges that belong to others, so such an interface counts only if it has a
+// default route.
+func PublicAddresses() (addrs []netip.Addr, err error) {
+	l := New(-1)
+	defer l.Close()
+	h, err := l.readHost()
+	isInternal := map[int]bool{}
+	for _, link := range h.Links {
+		isVirtual := slices.Contains([]string{"bridge", "veth", "tun", "wireguard"}, link.Kind)
+		isInternal[link.Index] = isVirtual && !hasDefaultRoute(h, link.Index)
+	}
+	for _, a := range h.Addrs {
+		if addr := a.Prefix.Addr(); addr.IsGlobalUnicast() && !publish.IsPrivate(addr) && !isInternal[a.Index] {
+			addrs = append(addrs, addr)
+		}
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return slices.Compact(addrs), err
 }
 
 func bridgesOf(h uplinks.Host) (bridges []exitroute.Bridge) {

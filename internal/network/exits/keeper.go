@@ -50,12 +50,15 @@ type Config struct {
 	Logger    *slog.Logger
 }
 
-// Sources holds the dependencies that exist only once the node has opened the cluster's state. None of them may block.
+// Sources holds the dependencies that exist only once the node has opened the cluster's state. Only
+// PublicAddresses may block.
 type Sources struct {
 	Cluster replica.Reader
 	Peers   func() []routes.Peer
 	// RoleChanged is called when the result of State.Role has changed.
 	RoleChanged func()
+	// PublicAddresses asks a node for the public addresses of its host. It is optional.
+	PublicAddresses func(context.Context, ipam.Node) ([]netip.Addr, error)
 }
 
 // State is the result of the Keeper's last round.
@@ -80,6 +83,9 @@ type Keeper struct {
 	ipv6    atomic.Pointer[netip.Prefix] // the last valid argument of SetIPv6
 	state   atomic.Pointer[State]        // never nil
 
+	gatewayChanged chan struct{}
+	reported       atomic.Pointer[exitAddresses] // the exit node's last answer to this process
+
 	mu        sync.Mutex // serializes the rounds, and guards the fields below
 	file      stateFile
 	current   saved
@@ -92,6 +98,7 @@ type Keeper struct {
 // New returns a Keeper with the state that a previous agent has saved. It does not change the kernel.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), wake: make(chan struct{}, 1), file: stateFile{path: cfg.File}}
+	k.gatewayChanged = make(chan struct{}, 1)
 	if err := k.file.load(); err != nil {
 		cfg.Logger.Error("cannot read the saved exits; after a reboot, their networks use this machine's address until a leader answers", "err", err)
 	}
@@ -159,6 +166,10 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 // Run applies changes and repairs the locks until ctx ends. It leaves the locks in the kernel.
 func (k *Keeper) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		k.followAddresses(ctx)
+		return nil
+	})
 	watch := sync.OnceFunc(func() { g.Go(func() error { return k.lock.Watch(ctx, k.Changed) }) })
 	for attempt := 0; ctx.Err() == nil; {
 		var again <-chan time.Time

@@ -4,8 +4,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
@@ -76,13 +78,34 @@ func withoutSubnet(s *ipam.State, id ipam.NodeID, members map[string]string, las
 		if i := slices.IndexFunc(last.Networks, func(old Network) bool { return old.Name == n.Name }); i >= 0 && keepsSubnets {
 			n.Subnets = last.Networks[i].Subnets
 		}
-		if len(n.Subnets) > 0 || slices.Contains(slices.Collect(maps.Values(members)), n.Name) {
-			n.Problem = problem(n, "to use this machine's own address: `stellar network set "+n.Name+" --exit none`",
-				"it has the exit %s, and this node holds no subnet in the network", n.Exit)
-			networks = append(networks, n)
+		reconnect := reconnectFix(s, n.Name, members)
+		if len(n.Subnets) == 0 && reconnect == "" {
+			continue
 		}
+		n.Problem = problem(n, "to use this machine's own address: `stellar network set "+n.Name+" --exit none`",
+			"it has the exit %s, and this node holds no subnet in the network", n.Exit)
+		if len(n.Subnets) == 0 {
+			n.Problem.Mend, n.Problem.NeedsServer = reconnect, false
+		}
+		networks = append(networks, n)
 	}
 	return networks
+}
+
+// reconnectFix says how the node's Docker network gets a subnet in a Stellar network again, as after a reset. It returns
+// "" if no Docker network belongs to that network.
+func reconnectFix(s *ipam.State, network string, members map[string]string) string {
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if members[name] != network {
+			continue
+		}
+		command := "stellar docker connect " + runline.Quote(name)
+		if n, _ := s.Network(network); n.Project.Name != "" && strings.HasPrefix(name, n.Project.Name+"_") {
+			command += " --join" // Other machines have the project.
+		}
+		return "connect the network again: `" + command + "`"
+	}
+	return ""
 }
 
 // lostInRecovery returns the networks of the last plan whose exits are newer than the backup from which the cluster was
@@ -128,9 +151,11 @@ func (s saved) spec(members map[string]string, tunnel string, h exitroute.Host) 
 		}
 	}
 	local := slices.Concat(exitroute.NonPublic(), s.Cluster, h.OnLink)
-	if public := s.Gateway.Public; public.IsValid() {
-		// The exit node forwards nothing to its own addresses. It knows this node's address anyway.
-		local = append(local, netip.PrefixFrom(public, public.BitLen()))
+	// The exit node forwards nothing to its own addresses. It knows this node's address anyway.
+	for _, public := range append([]netip.Addr{s.Gateway.Public}, s.ExitAddresses.Addrs...) {
+		if public.IsValid() {
+			local = append(local, netip.PrefixFrom(public, public.BitLen()))
+		}
 	}
 	spec.Local = noderules.Outermost(local)
 	return spec

@@ -135,6 +135,9 @@ func TestNodeWithoutSubnetStaysLocked(t *testing.T) {
 	if got := state.spec(members, "stellar-wg", exitroute.Host{}).Treatment(mailBridge, netip.Addr{}); got != exitroute.Blocked {
 		t.Errorf("the bridge of a suspended connection has the treatment %d", got)
 	}
+	if f := state.Networks[0].Problem; !strings.Contains(f.Mend, "`stellar docker connect mail_default`") || f.NeedsServer {
+		t.Errorf("the fix does not restore the exit: %+v", f)
+	}
 }
 
 func TestRestoredBackupKeepsTheLocks(t *testing.T) {

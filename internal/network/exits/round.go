@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/exitroute"
@@ -36,6 +37,7 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	var observeErr error
 	if len(next.Networks) > 0 {
 		next.IPv6 = k.withIPv6(next.IPv6)
+		next.ExitAddresses = k.addressesFor(next)
 		next.Bridges, observeErr = k.observeBridges(ctx, next.Bridges, members, mayAskDocker)
 	} else {
 		next, k.listedFor = saved{Position: next.Position, Plan: next.Plan}, nil
@@ -54,7 +56,11 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	}
 	state.Problems = append(state.Problems, failures(saveErr, applyErr)...)
 	k.current = next
-	if before := k.state.Swap(state); src != nil && !before.Role().Equal(state.Role()) {
+	before := k.state.Swap(state)
+	if before.Gateway != state.Gateway {
+		chans.Notify(k.gatewayChanged)
+	}
+	if src != nil && !before.Role().Equal(state.Role()) {
 		src.RoleChanged()
 	}
 	awaitsDocker := spec.Active && k.listingOutdated()

@@ -26,6 +26,8 @@ type saved struct {
 	IPv6    []netip.Prefix `json:"ipv6,omitempty"` // the cluster's previous and current IPv6 prefix
 	Bridges bridgeOwners   `json:"bridges,omitempty"`
 	Locks   exitroute.Spec `json:"locks,omitzero"` // the last result, for RestoreLocks
+
+	ExitAddresses exitAddresses `json:"exitAddresses,omitzero"`
 }
 
 // RestoreLocks writes the locks that a state file records, for an agent that cannot start. It needs neither the
@@ -39,6 +41,13 @@ func RestoreLocks(file string, namespace int) error {
 	defer lock.Close()
 	host, err := lock.Observe()
 	return errors.Join(err, lock.Apply(f.content.Locks, host))
+}
+
+// SavedNetworks returns the networks with an exit that a state file records. It returns none if the file is missing.
+func SavedNetworks(file string) ([]Network, error) {
+	f := stateFile{path: file}
+	err := f.load()
+	return f.content.Networks, err
 }
 
 // stateFile reads and writes File.

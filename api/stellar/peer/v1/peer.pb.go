@@ -1426,6 +1426,86 @@ func (x *HostRangesResponse) GetRanges() []string {
 	return nil
 }
 
+type PublicAddressesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublicAddressesRequest) Reset() {
+	*x = PublicAddressesRequest{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublicAddressesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublicAddressesRequest) ProtoMessage() {}
+
+func (x *PublicAddressesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublicAddressesRequest.ProtoReflect.Descriptor instead.
+func (*PublicAddressesRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+}
+
+type PublicAddressesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addresses     []string               `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublicAddressesResponse) Reset() {
+	*x = PublicAddressesResponse{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublicAddressesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublicAddressesResponse) ProtoMessage() {}
+
+func (x *PublicAddressesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublicAddressesResponse.ProtoReflect.Descriptor instead.
+func (*PublicAddressesResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PublicAddressesResponse) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 type HostsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The caller has no leader: its own endpoints are not replicated either.
@@ -1436,7 +1516,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1528,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1541,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *HostsRequest) GetLeaderless() bool {
@@ -1481,7 +1561,7 @@ type HostsResponse struct {
 
 func (x *HostsResponse) Reset() {
 	*x = HostsResponse{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1573,7 @@ func (x *HostsResponse) String() string {
 func (*HostsResponse) ProtoMessage() {}
 
 func (x *HostsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1586,7 @@ func (x *HostsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsResponse.ProtoReflect.Descriptor instead.
 func (*HostsResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HostsResponse) GetReport() []byte {
@@ -1524,7 +1604,7 @@ type CAKeyRequest struct {
 
 func (x *CAKeyRequest) Reset() {
 	*x = CAKeyRequest{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1616,7 @@ func (x *CAKeyRequest) String() string {
 func (*CAKeyRequest) ProtoMessage() {}
 
 func (x *CAKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1629,7 @@ func (x *CAKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAKeyRequest.ProtoReflect.Descriptor instead.
 func (*CAKeyRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 type CAKeyResponse struct {
@@ -1562,7 +1642,7 @@ type CAKeyResponse struct {
 
 func (x *CAKeyResponse) Reset() {
 	*x = CAKeyResponse{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1654,7 @@ func (x *CAKeyResponse) String() string {
 func (*CAKeyResponse) ProtoMessage() {}
 
 func (x *CAKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1667,7 @@ func (x *CAKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAKeyResponse.ProtoReflect.Descriptor instead.
 func (*CAKeyResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CAKeyResponse) GetKey() []byte {
@@ -1606,7 +1686,7 @@ type WatchContainersRequest struct {
 
 func (x *WatchContainersRequest) Reset() {
 	*x = WatchContainersRequest{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1698,7 @@ func (x *WatchContainersRequest) String() string {
 func (*WatchContainersRequest) ProtoMessage() {}
 
 func (x *WatchContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1711,7 @@ func (x *WatchContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainersRequest.ProtoReflect.Descriptor instead.
 func (*WatchContainersRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchContainersRequest) GetNetwork() string {
@@ -1651,7 +1731,7 @@ type WatchContainersResponse struct {
 
 func (x *WatchContainersResponse) Reset() {
 	*x = WatchContainersResponse{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1743,7 @@ func (x *WatchContainersResponse) String() string {
 func (*WatchContainersResponse) ProtoMessage() {}
 
 func (x *WatchContainersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1756,7 @@ func (x *WatchContainersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainersResponse.ProtoReflect.Descriptor instead.
 func (*WatchContainersResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WatchContainersResponse) GetReport() []byte {
@@ -1774,7 +1854,10 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x04link\x18\x03 \x01(\tR\x04link\"\x13\n" +
 	"\x11HostRangesRequest\",\n" +
 	"\x12HostRangesResponse\x12\x16\n" +
-	"\x06ranges\x18\x01 \x03(\tR\x06ranges\".\n" +
+	"\x06ranges\x18\x01 \x03(\tR\x06ranges\"\x18\n" +
+	"\x16PublicAddressesRequest\"7\n" +
+	"\x17PublicAddressesResponse\x12\x1c\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\".\n" +
 	"\fHostsRequest\x12\x1e\n" +
 	"\n" +
 	"leaderless\x18\x01 \x01(\bR\n" +
@@ -1793,7 +1876,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x16MEMBERSHIP_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MEMBERSHIP_MEMBER\x10\x01\x12\x16\n" +
 	"\x12MEMBERSHIP_REMOVED\x10\x02\x12\x16\n" +
-	"\x12MEMBERSHIP_UNKNOWN\x10\x032\x9b\t\n" +
+	"\x12MEMBERSHIP_UNKNOWN\x10\x032\x81\n" +
+	"\n" +
 	"\x04Peer\x12L\n" +
 	"\aForward\x12\x1f.stellar.peer.v1.ForwardRequest\x1a .stellar.peer.v1.ForwardResponse\x12W\n" +
 	"\n" +
@@ -1804,7 +1888,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x05Claim\x12\x1d.stellar.peer.v1.ClaimRequest\x1a\x1e.stellar.peer.v1.ClaimResponse\x12g\n" +
 	"\x10RenewCertificate\x12(.stellar.peer.v1.RenewCertificateRequest\x1a).stellar.peer.v1.RenewCertificateResponse\x12U\n" +
 	"\n" +
-	"HostRanges\x12\".stellar.peer.v1.HostRangesRequest\x1a#.stellar.peer.v1.HostRangesResponse\x12F\n" +
+	"HostRanges\x12\".stellar.peer.v1.HostRangesRequest\x1a#.stellar.peer.v1.HostRangesResponse\x12d\n" +
+	"\x0fPublicAddresses\x12'.stellar.peer.v1.PublicAddressesRequest\x1a(.stellar.peer.v1.PublicAddressesResponse\x12F\n" +
 	"\x05Hosts\x12\x1d.stellar.peer.v1.HostsRequest\x1a\x1e.stellar.peer.v1.HostsResponse\x12f\n" +
 	"\x0fWatchContainers\x12'.stellar.peer.v1.WatchContainersRequest\x1a(.stellar.peer.v1.WatchContainersResponse0\x01\x12R\n" +
 	"\tProveLink\x12!.stellar.peer.v1.ProveLinkRequest\x1a\".stellar.peer.v1.ProveLinkResponse\x12I\n" +
@@ -1825,7 +1910,7 @@ func file_stellar_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_stellar_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(Membership)(0),                  // 0: stellar.peer.v1.Membership
 	(*ForwardRequest)(nil),           // 1: stellar.peer.v1.ForwardRequest
@@ -1853,20 +1938,22 @@ var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(*SubnetAt)(nil),                 // 23: stellar.peer.v1.SubnetAt
 	(*HostRangesRequest)(nil),        // 24: stellar.peer.v1.HostRangesRequest
 	(*HostRangesResponse)(nil),       // 25: stellar.peer.v1.HostRangesResponse
-	(*HostsRequest)(nil),             // 26: stellar.peer.v1.HostsRequest
-	(*HostsResponse)(nil),            // 27: stellar.peer.v1.HostsResponse
-	(*CAKeyRequest)(nil),             // 28: stellar.peer.v1.CAKeyRequest
-	(*CAKeyResponse)(nil),            // 29: stellar.peer.v1.CAKeyResponse
-	(*WatchContainersRequest)(nil),   // 30: stellar.peer.v1.WatchContainersRequest
-	(*WatchContainersResponse)(nil),  // 31: stellar.peer.v1.WatchContainersResponse
-	(*Member)(nil),                   // 32: stellar.peer.v1.Member
+	(*PublicAddressesRequest)(nil),   // 26: stellar.peer.v1.PublicAddressesRequest
+	(*PublicAddressesResponse)(nil),  // 27: stellar.peer.v1.PublicAddressesResponse
+	(*HostsRequest)(nil),             // 28: stellar.peer.v1.HostsRequest
+	(*HostsResponse)(nil),            // 29: stellar.peer.v1.HostsResponse
+	(*CAKeyRequest)(nil),             // 30: stellar.peer.v1.CAKeyRequest
+	(*CAKeyResponse)(nil),            // 31: stellar.peer.v1.CAKeyResponse
+	(*WatchContainersRequest)(nil),   // 32: stellar.peer.v1.WatchContainersRequest
+	(*WatchContainersResponse)(nil),  // 33: stellar.peer.v1.WatchContainersResponse
+	(*Member)(nil),                   // 34: stellar.peer.v1.Member
 }
 var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: stellar.peer.v1.FetchStateResponse.end:type_name -> stellar.peer.v1.StateEnd
 	8,  // 1: stellar.peer.v1.FollowersResponse.followers:type_name -> stellar.peer.v1.Follower
 	0,  // 2: stellar.peer.v1.WhoAmIResponse.membership:type_name -> stellar.peer.v1.Membership
 	23, // 3: stellar.peer.v1.WatchSubnetsResponse.subnets:type_name -> stellar.peer.v1.SubnetAt
-	32, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
+	34, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
 	1,  // 5: stellar.peer.v1.Peer.Forward:input_type -> stellar.peer.v1.ForwardRequest
 	3,  // 6: stellar.peer.v1.Peer.FetchState:input_type -> stellar.peer.v1.FetchStateRequest
 	6,  // 7: stellar.peer.v1.Peer.Followers:input_type -> stellar.peer.v1.FollowersRequest
@@ -1875,28 +1962,30 @@ var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	13, // 10: stellar.peer.v1.Peer.Claim:input_type -> stellar.peer.v1.ClaimRequest
 	15, // 11: stellar.peer.v1.Peer.RenewCertificate:input_type -> stellar.peer.v1.RenewCertificateRequest
 	24, // 12: stellar.peer.v1.Peer.HostRanges:input_type -> stellar.peer.v1.HostRangesRequest
-	26, // 13: stellar.peer.v1.Peer.Hosts:input_type -> stellar.peer.v1.HostsRequest
-	30, // 14: stellar.peer.v1.Peer.WatchContainers:input_type -> stellar.peer.v1.WatchContainersRequest
-	17, // 15: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
-	19, // 16: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
-	21, // 17: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
-	28, // 18: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
-	2,  // 19: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
-	4,  // 20: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
-	7,  // 21: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
-	10, // 22: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
-	12, // 23: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
-	14, // 24: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
-	16, // 25: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
-	25, // 26: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
-	27, // 27: stellar.peer.v1.Peer.Hosts:output_type -> stellar.peer.v1.HostsResponse
-	31, // 28: stellar.peer.v1.Peer.WatchContainers:output_type -> stellar.peer.v1.WatchContainersResponse
-	18, // 29: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
-	20, // 30: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
-	22, // 31: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
-	29, // 32: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
-	19, // [19:33] is the sub-list for method output_type
-	5,  // [5:19] is the sub-list for method input_type
+	26, // 13: stellar.peer.v1.Peer.PublicAddresses:input_type -> stellar.peer.v1.PublicAddressesRequest
+	28, // 14: stellar.peer.v1.Peer.Hosts:input_type -> stellar.peer.v1.HostsRequest
+	32, // 15: stellar.peer.v1.Peer.WatchContainers:input_type -> stellar.peer.v1.WatchContainersRequest
+	17, // 16: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
+	19, // 17: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
+	21, // 18: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
+	30, // 19: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
+	2,  // 20: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
+	4,  // 21: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
+	7,  // 22: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
+	10, // 23: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
+	12, // 24: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
+	14, // 25: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
+	16, // 26: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
+	25, // 27: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
+	27, // 28: stellar.peer.v1.Peer.PublicAddresses:output_type -> stellar.peer.v1.PublicAddressesResponse
+	29, // 29: stellar.peer.v1.Peer.Hosts:output_type -> stellar.peer.v1.HostsResponse
+	33, // 30: stellar.peer.v1.Peer.WatchContainers:output_type -> stellar.peer.v1.WatchContainersResponse
+	18, // 31: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
+	20, // 32: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
+	22, // 33: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
+	31, // 34: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
+	20, // [20:35] is the sub-list for method output_type
+	5,  // [5:20] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -1918,7 +2007,7 @@ func file_stellar_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_peer_v1_peer_proto_rawDesc), len(file_stellar_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

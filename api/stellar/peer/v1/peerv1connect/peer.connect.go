@@ -49,6 +49,8 @@ const (
 	PeerRenewCertificateProcedure = "/stellar.peer.v1.Peer/RenewCertificate"
 	// PeerHostRangesProcedure is the fully-qualified name of the Peer's HostRanges RPC.
 	PeerHostRangesProcedure = "/stellar.peer.v1.Peer/HostRanges"
+	// PeerPublicAddressesProcedure is the fully-qualified name of the Peer's PublicAddresses RPC.
+	PeerPublicAddressesProcedure = "/stellar.peer.v1.Peer/PublicAddresses"
 	// PeerHostsProcedure is the fully-qualified name of the Peer's Hosts RPC.
 	PeerHostsProcedure = "/stellar.peer.v1.Peer/Hosts"
 	// PeerWatchContainersProcedure is the fully-qualified name of the Peer's WatchContainers RPC.
@@ -85,6 +87,9 @@ type PeerClient interface {
 	// HostRanges lists the blocks that the answering node's host uses for something else
 	// at present, so that no subnet is handed out over them.
 	HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error)
+	// PublicAddresses lists the public addresses of the answering node's host. A node reaches
+	// the addresses of its exit node without the tunnel.
+	PublicAddresses(context.Context, *v1.PublicAddressesRequest) (*v1.PublicAddressesResponse, error)
 	// Hosts lists the attached endpoints of the answering node with their DNS names, so
 	// that nodes know each other's names without a leader.
 	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
@@ -162,6 +167,12 @@ func NewPeerClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(peerMethods.ByName("HostRanges")),
 			connect.WithClientOptions(opts...),
 		),
+		publicAddresses: connect.NewClient[v1.PublicAddressesRequest, v1.PublicAddressesResponse](
+			httpClient,
+			baseURL+PeerPublicAddressesProcedure,
+			connect.WithSchema(peerMethods.ByName("PublicAddresses")),
+			connect.WithClientOptions(opts...),
+		),
 		hosts: connect.NewClient[v1.HostsRequest, v1.HostsResponse](
 			httpClient,
 			baseURL+PeerHostsProcedure,
@@ -211,6 +222,7 @@ type peerClient struct {
 	claim            *connect.Client[v1.ClaimRequest, v1.ClaimResponse]
 	renewCertificate *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	hostRanges       *connect.Client[v1.HostRangesRequest, v1.HostRangesResponse]
+	publicAddresses  *connect.Client[v1.PublicAddressesRequest, v1.PublicAddressesResponse]
 	hosts            *connect.Client[v1.HostsRequest, v1.HostsResponse]
 	watchContainers  *connect.Client[v1.WatchContainersRequest, v1.WatchContainersResponse]
 	proveLink        *connect.Client[v1.ProveLinkRequest, v1.ProveLinkResponse]
@@ -287,6 +299,15 @@ func (c *peerClient) HostRanges(ctx context.Context, req *v1.HostRangesRequest) 
 	return nil, err
 }
 
+// PublicAddresses calls stellar.peer.v1.Peer.PublicAddresses.
+func (c *peerClient) PublicAddresses(ctx context.Context, req *v1.PublicAddressesRequest) (*v1.PublicAddressesResponse, error) {
+	response, err := c.publicAddresses.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // Hosts calls stellar.peer.v1.Peer.Hosts.
 func (c *peerClient) Hosts(ctx context.Context, req *v1.HostsRequest) (*v1.HostsResponse, error) {
 	response, err := c.hosts.CallUnary(ctx, connect.NewRequest(req))
@@ -355,6 +376,9 @@ type PeerHandler interface {
 	// HostRanges lists the blocks that the answering node's host uses for something else
 	// at present, so that no subnet is handed out over them.
 	HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error)
+	// PublicAddresses lists the public addresses of the answering node's host. A node reaches
+	// the addresses of its exit node without the tunnel.
+	PublicAddresses(context.Context, *v1.PublicAddressesRequest) (*v1.PublicAddressesResponse, error)
 	// Hosts lists the attached endpoints of the answering node with their DNS names, so
 	// that nodes know each other's names without a leader.
 	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
@@ -428,6 +452,12 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(peerMethods.ByName("HostRanges")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerPublicAddressesHandler := connect.NewUnaryHandlerSimple(
+		PeerPublicAddressesProcedure,
+		svc.PublicAddresses,
+		connect.WithSchema(peerMethods.ByName("PublicAddresses")),
+		connect.WithHandlerOptions(opts...),
+	)
 	peerHostsHandler := connect.NewUnaryHandlerSimple(
 		PeerHostsProcedure,
 		svc.Hosts,
@@ -482,6 +512,8 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 			peerRenewCertificateHandler.ServeHTTP(w, r)
 		case PeerHostRangesProcedure:
 			peerHostRangesHandler.ServeHTTP(w, r)
+		case PeerPublicAddressesProcedure:
+			peerPublicAddressesHandler.ServeHTTP(w, r)
 		case PeerHostsProcedure:
 			peerHostsHandler.ServeHTTP(w, r)
 		case PeerWatchContainersProcedure:
@@ -533,6 +565,10 @@ func (UnimplementedPeerHandler) RenewCertificate(context.Context, *v1.RenewCerti
 
 func (UnimplementedPeerHandler) HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.HostRanges is not implemented"))
+}
+
+func (UnimplementedPeerHandler) PublicAddresses(context.Context, *v1.PublicAddressesRequest) (*v1.PublicAddressesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.PublicAddresses is not implemented"))
 }
 
 func (UnimplementedPeerHandler) Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error) {
