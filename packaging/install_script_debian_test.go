@@ -121,6 +121,8 @@ func TestInstallScriptRPM(t *testing.T) {
 	if got := b.run("rpm", "-q", "--queryformat", "%{VERSION}", "stellar"); got != "0.2.0" || b.pidOfAgent() == agent {
 		t.Errorf("after the upgrade: %q, and the agent %s was %s", got, b.pidOfAgent(), agent)
 	}
+	b.removesWithExit("sudo /usr/lib/stellar/setup purge", "rpm", "-e", "stellar")
+	b.typesLogged(0, installCommand("v0.2.0"))
 	b.run("sh", "-ec", "/usr/lib/stellar/setup purge; rpm -e stellar; test ! -e /usr/share/stellar")
 }
 

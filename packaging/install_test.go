@@ -59,7 +59,11 @@ func TestInstall(t *testing.T) {
 	if text := b.run("cat", "/etc/stellar/config.toml"); !strings.Contains(text, "# mine") {
 		t.Error("the upgrade replaced the operator's configuration")
 	}
-	lossless("removal", func() { b.run("apt-get", "remove", "-y", "-q", "stellar") })
+	lossless("removal", func() {
+		if out := b.run("apt-get", "remove", "-y", "-q", "stellar"); strings.Contains(out, exitWarning) {
+			t.Errorf("the removal warns although no network has an exit:\n%s", out)
+		}
+	})
 	if _, err := b.try("systemctl", "is-active", "stellar"); err == nil {
 		t.Error("the agent runs after the removal")
 	}
@@ -67,7 +71,7 @@ func TestInstall(t *testing.T) {
 	if a, r := b.await(container); a != addr || r != "adopted" {
 		t.Errorf("endpoint %s %s after removal and installation, want %s adopted", a, r, addr)
 	}
-	b.run("apt-get", "remove", "-y", "-q", "stellar")
+	b.removesWithExit("sudo apt purge stellar", "apt-get", "remove", "-y", "-q", "stellar")
 	b.run("apt-get", "purge", "-y", "-q", "stellar")
 	b.run("ctr", "task", "kill", "-s", "KILL", container)
 	wait.Until(t, "the container ends", func() error {
@@ -81,4 +85,16 @@ func TestInstall(t *testing.T) {
 func (b *bed) pidOfAgent() string {
 	b.t.Helper()
 	return b.run("systemctl", "show", "-P", "MainPID", "stellar")
+}
+
+const exitWarning = "the exit's lock stays"
+
+// removesWithExit gives the node the saved exits of a real agent, and runs a removal. Its warning must name the purge.
+func (b *bed) removesWithExit(purge string, removal ...string) {
+	b.t.Helper()
+	b.run("systemctl", "stop", "stellar")
+	b.run("cp", b.put("../testdata/raft/a5a7b7d8/b/exits.json"), "/var/lib/stellar/")
+	if out := b.run(removal...); !strings.Contains(out, exitWarning) || !strings.Contains(out, purge) {
+		b.t.Errorf("the removal does not say that %q ends the exit's lock:\n%s", purge, out)
+	}
 }

@@ -181,6 +181,7 @@ func (a *app) agentCleanupCommand() *cobra.Command {
 			}
 			defer lock.Close()
 		}
+		a.printWarnings(a.exitLosses(ctx, &flags))
 		if err := a.confirm("disconnect all containers on this node"); err != nil {
 			return err
 		}

@@ -41,6 +41,7 @@ func (a *app) agentResetCommand() *cobra.Command {
 			return err
 		}
 		a.printWarnings(a.externalServiceLosses(ctx, &flags))
+		a.printWarnings(a.exitLosses(ctx, &flags))
 		if err := a.confirm("delete this node's keys and its copy of the cluster's state, and disconnect its containers"); err != nil {
 			return err
 		}
@@ -159,7 +160,7 @@ func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter fun
 	if api.CodeOf(refusal) != api.CodeConflict {
 		return refusal
 	}
-	losses := a.externalServiceLosses(ctx, &agentFlags{})
+	losses := append(a.externalServiceLosses(ctx, &agentFlags{}), a.exitLosses(ctx, &agentFlags{})...)
 	started, err := cl.ResetRemoved(ctx)
 	if api.CodeOf(err) == api.CodeConflict {
 		return err
