@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // The public addresses of a fullHomelab.
@@ -16,6 +17,8 @@ const (
 	homeRouterAddress   = "192.0.2.10"
 	mailServerAddress   = "192.0.2.77"
 )
+
+const mailServerName = "mail.example.com"
 
 // mailerPort is the first of the two ports of the mail server to which the mailer sends without pause.
 const mailerPort = 9000
@@ -27,15 +30,15 @@ const probeService = `x-probe: &probe {image: ` + testx.ProbeName + `, pull_poli
 // gitProject is split between the two machines at home, in a managed network.
 const gitProject = probeService + `
 services:
-  git: {<<: *probe, command: [probe, respond, git, "22"]}
+  git: {<<: *probe, command: [probe, respond, git, "22"], dns: [` + hostResolver + `]}
   runner: {<<: *probe, command: [probe, respond, runner, "7000"]}
 `
 
 // mailProject has a connected network, whose exit is the server.
 var mailProject = probeService + fmt.Sprintf(`
 services:
-  mailer: {<<: *probe, command: [probe, send, 100ms, "%d", %s]}
-`, mailerPort, mailServerAddress)
+  mailer: {<<: *probe, command: [probe, send, 100ms, "%d", %s], dns: [%s]}
+`, mailerPort, mailServerAddress, hostResolver)
 
 // wikiProject is an app for the LAN alone. It lacks the label traefik.enable, so only the Traefik of its own machine
 // serves it.
@@ -54,9 +57,9 @@ networks: {default: {name: proxy, external: true}}
 // fullHomelab is a cluster that uses all features together. Each of its machines has Docker and ufw.
 //
 //   - The server runs the app of the split project notes. It forwards ports 80 and 443 to the Traefik at home, and port
-//     2222 to git for one client. It is the exit of the project mail, and the laptop's endpoint.
+//     2222 to git for one client. It is the exit of the projects mail and torrent, and the laptop's endpoint.
 //   - The machine home is behind a NAT. It runs Traefik on the discovery socket, the private app photos, the database of
-//     notes, git and the mailer. A NAS and a program of its host are external services.
+//     notes, git, the mailer and torrent. A NAS and a program of its host are external services.
 //   - The machine attic is in the same LAN, and has a newer Docker. It runs git's runner, and a wiki behind a Traefik
 //     of its own, which has the same name as the public Traefik.
 type fullHomelab struct {
@@ -84,6 +87,7 @@ func newFullHomelab(t *testing.T) *fullHomelab {
 	h.addWildcardRecord()
 	h.splitCodeProject()
 	h.addExit()
+	h.addExitForOneApp()
 	return h
 }
 
@@ -124,8 +128,12 @@ func (h *fullHomelab) addAttic() {
 }
 
 // addWildcardRecord leads all names of the domain to the public Traefik, in place of the record of the laptop's guide.
-// Two containers are called traefik by now, so the record needs an alias as its target.
+// Two containers are called traefik by now, so the record needs an alias as its target. The wildcard also covers
+// the mail server's public name.
 func (h *fullHomelab) addWildcardRecord() {
+	need.Programs(h.t, "dnsmasq")
+	h.home.background(h.reader.lan.Outside, "dnsmasq", "-kRh", "--conf-file=", "--pid-file=", "--user=", "--group=", "--bind-interfaces",
+		"--listen-address="+hostResolver, "--local=/#/", "--host-record="+mailServerName+","+mailServerAddress)
 	h.home.addToProject("traefik", "services: {traefik: {labels: {stellar.io/aliases: traefik-home}}}")
 	h.home.types("cd ~/traefik && docker compose up -d")
 	h.server.types("stellar dns set '*.example.com' traefik-home.proxy", "stellar dns rm photos.example.com")

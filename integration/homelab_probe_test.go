@@ -74,6 +74,12 @@ func (h *fullHomelab) openPaths() []openPath {
 		{"the mailer connects through its exit", h.home.callsFrom("mail-mailer-1", mailServerAddress, 25), "mail 25 " + server + ":"},
 		{"the mailer's datagrams take its exit", h.mailerPackets(server, h.mailServer.read()), "packets"},
 		{"photos connects from the home's address", h.home.callsFrom("photos-photos-1", mailServerAddress, 25), "mail 25 " + homeRouterAddress + ":"},
+		{"torrent connects through its exit", h.home.callsFrom(torrentContainer, mailServerAddress, 25), "mail 25 " + server + ":"},
+		{"the wiki reaches torrent in proxy", h.attic.callsFrom("wiki-wiki-1", "torrent", 7000), "torrent 7000 "},
+
+		{"the mailer keeps a public name below the wildcard", h.home.callsFrom("mail-mailer-1", mailServerName, 25), "mail 25 "},
+		{"git keeps a public name below the wildcard", h.home.callsFrom("code-git-1", mailServerName, 25), "mail 25 "},
+		{"torrent gets the wildcard's target", h.home.fetchesFrom(torrentContainer, "http://notes.example.com/"), note},
 	}
 }
 

@@ -47,7 +47,7 @@ func (h *fullHomelab) updateContainers() {
 	const recreate = "compose up -d --force-recreate"
 	before := h.containerIDs()
 	h.updatePublicTraefik()
-	for _, project := range []string{"notes", "photos", "mail"} {
+	for _, project := range []string{"notes", "photos", "mail", "torrent"} {
 		h.home.types("cd ~/" + project + " && docker " + recreate)
 	}
 	h.server.types("cd ~/notes && docker " + recreate)

@@ -63,7 +63,13 @@ func TestExitCommands(t *testing.T) {
 	home.respond("both", "network", "game,mail")
 	server.awaitOutput("its default route leads through network game", "network", "inspect", "mail")
 	server.awaitOutput("its default route leads through network game", "trace", "both", recipient)
-	server.followHint(home.awaitFinding(cause.ExitBypassed, "both reaches the internet from this node's address").Mend)
+	fix := home.awaitFinding(cause.ExitBypassed, "both reaches the internet from this node's address").Mend
+	if !strings.Contains(fix, "with mail as the first of its networks") {
+		t.Errorf("the fix concerns more than that container: %s", fix)
+	}
+	home.respond("reordered", "network", "mail,game")
+	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "reordered", recipient)
+	server.cli("network", "set", "game", "--exit", server.name)
 	home.awaitNoFindings()
 
 	t.Log("The server is restored from a backup without the exits.")

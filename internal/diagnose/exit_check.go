@@ -30,23 +30,41 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 	}
 	members, err := p.exitMembers(state, "")
 	r.AddError(err)
-	r.Add(bypasses(state, members)...)
+	r.Add(bypasses(state, members, inspectorAt(ctx, b.cfg.Docker.Address))...)
 	for _, m := range members {
 		f, err := misroutedExit(state.Spec, m.network, m.routes)
 		r.Add(f)
 		r.AddError(err)
 	}
 	for _, n := range state.Networks {
-		r.Add(n.Problem)
+		r.Add(b.networkProblem(ctx, n))
 	}
 	for i, f := range r.Findings {
 		r.Findings[i] = b.withServerInFix(p, f)
 	}
 	// The usable networks share one exit node, so one probe covers all of them.
 	if i := slices.IndexFunc(state.Networks, func(n exits.Network) bool { return n.Problem.Code == "" }); i >= 0 {
+		before := len(r.Findings)
 		b.checkExitNode(ctx, p, state, state.Networks[i], &r)
+		if exitWorks := len(r.Findings) == before; exitWorks {
+			b.checkExitDNS(ctx, p, state, members, &r)
+		}
 	}
 	return r
+}
+
+// networkProblem returns the reason why a network is blocked. The plan advises connecting a Docker network that has lost
+// its subnet, but a managed network needs another command.
+func (b *Backend) networkProblem(ctx context.Context, n exits.Network) cause.Finding {
+	if len(n.Subnets) > 0 {
+		return n.Problem
+	}
+	for _, d := range b.dockerNetworks(ctx) {
+		if d.State == api.DockerManaged && d.Network == n.Name && !n.Problem.NeedsServer {
+			n.Problem.Mend = "type `stellar compose up -d` in a project that uses " + d.Name
+		}
+	}
+	return n.Problem
 }
 
 // withServerInFix names a server in a fix that changes the cluster's settings, unless this node is a server.

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -75,8 +76,15 @@ func (m exitMember) networkOf(r egress.DefaultRoute) string {
 	return ""
 }
 
+// usesExit reports whether the container's IPv4 default route leads to an exit that this node can use.
+func (m exitMember) usesExit(state exits.State) bool {
+	return slices.ContainsFunc(m.routes, func(r egress.DefaultRoute) bool {
+		return !r.IPv6 && r.Ingress != "" && state.Spec.Treatment(r.Ingress, r.Addr) == exitroute.Routed
+	})
+}
+
 // bypass returns a finding if the container reaches the internet by the route r without any exit.
-func (m exitMember) bypass(state exits.State, r egress.DefaultRoute) cause.Finding {
+func (m exitMember) bypass(state exits.State, r egress.DefaultRoute, inspect dockerInspector) cause.Finding {
 	// A VPN in the container sends its own packets by another route, which the VPN's configuration chooses.
 	isTunnelDevice := r.Kind == "tuntap" || r.Kind == "tun" || r.Kind == "wireguard"
 	isVPN := r.Ingress == "" && isTunnelDevice
@@ -89,24 +97,21 @@ func (m exitMember) bypass(state exits.State, r egress.DefaultRoute) cause.Findi
 		route = "IPv6 default route"
 	}
 	by := fmt.Sprintf("its interface %s (%s)", labels.Printable(r.Ifname), cmp.Or(r.Ingress, r.Kind, "a physical device"))
-	fix := "remove the container from the network of that interface, or make that network internal"
-	other := m.networkOf(r)
-	usesOtherNetwork := other != "" && other != m.network.Name
-	if usesOtherNetwork {
-		by, fix = "network "+other, "stellar network set "+other+" --exit "+m.network.Exit
+	if other := m.networkOf(r); other != "" && other != m.network.Name {
+		by = "network " + other
 	}
 	return cause.Finding{
-		Code: cause.ExitBypassed, Subject: m.endpoint.Key.String(), Mend: fix, NeedsServer: usesOtherNetwork,
+		Code: cause.ExitBypassed, Subject: m.endpoint.Key.String(), Mend: m.bypassFix(state, r, inspect(m)),
 		Message: fmt.Sprintf("%s reaches the internet from this node's address, although network %s has the exit %s: its %s leads through %s",
 			m.name(), m.network.Name, m.network.Exit, route, by),
 	}
 }
 
 // bypasses returns a finding for each container that bypasses its exit.
-func bypasses(state exits.State, members []exitMember) (findings []cause.Finding) {
+func bypasses(state exits.State, members []exitMember, inspect dockerInspector) (findings []cause.Finding) {
 	for _, m := range members {
 		for _, r := range m.routes {
-			if f := m.bypass(state, r); f.Code != "" {
+			if f := m.bypass(state, r, inspect); f.Code != "" {
 				findings = append(findings, f)
 				break
 			}
@@ -116,7 +121,7 @@ func bypasses(state exits.State, members []exitMember) (findings []cause.Finding
 }
 
 // ExitProblem implements networks.Parts.ExitProblem. It sends no packets.
-func ExitProblem(components *service.Parts, network string) string {
+func ExitProblem(components *service.Parts, dockerSocket, network string) string {
 	p := &parts{components}
 	state := p.Exits.State()
 	i := slices.IndexFunc(state.Networks, func(n exits.Network) bool { return n.Name == network })
@@ -124,8 +129,9 @@ func ExitProblem(components *service.Parts, network string) string {
 		return ""
 	}
 	members, err := p.exitMembers(state, network)
+	inspect := inspectorAt(context.Background(), dockerSocket)
 	var problems []string
-	for _, f := range slices.Concat(bypasses(state, members), []cause.Finding{state.Networks[i].Problem}, state.Problems) {
+	for _, f := range slices.Concat(bypasses(state, members, inspect), []cause.Finding{state.Networks[i].Problem}, state.Problems) {
 		if f.Code != "" {
 			problems = append(problems, f.Message+cause.FixSeparator+f.Mend)
 		}

@@ -29,8 +29,8 @@ func (b *Backend) addExitFacts(ctx context.Context, p *parts, s api.TraceSideSpe
 	if !ok || i < 0 {
 		return err // Another hop reports a missing default route.
 	}
-	if bypass := m.bypass(state, m.routes[i]); bypass.Code != "" {
-		f.ExitBypass = b.withServerInFix(p, bypass)
+	if bypass := m.bypass(state, m.routes[i], inspectorAt(ctx, b.cfg.Docker.Address)); bypass.Code != "" {
+		f.ExitBypass = bypass
 		return nil
 	}
 	if m.routes[i].Ingress == "" {

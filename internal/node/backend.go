@@ -129,7 +129,7 @@ func (n *Node) newBackends() backends {
 		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
 			return &leases.Parts{Cluster: p.Member, Subnets: p.Networks.Subnets(), Holder: p.Networks, Agent: p.Agent, Kernel: p.Net}
 		})},
-		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, DiscoverySocket: n.catalog.Describe, Parts: of(n, networkParts)},
+		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, DiscoverySocket: n.catalog.Describe, Parts: of(n, n.networkParts)},
 		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
 		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready, n.docker.Connections),
 	}

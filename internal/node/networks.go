@@ -74,10 +74,13 @@ func (n *Node) ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, err
 }
 
 // networkParts returns the parts that the backend of the networks needs.
-func networkParts(p *parts) *networks.Parts {
+func (n *Node) networkParts(p *parts) *networks.Parts {
 	return &networks.Parts{
 		Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease,
-		AwaitExits: p.Exits.Await, ExitProblem: func(network string) string { return diagnose.ExitProblem(&p.Parts, network) },
+		AwaitExits: p.Exits.Await,
+		ExitProblem: func(network string) string {
+			return diagnose.ExitProblem(&p.Parts, n.opts.Config.Docker.Address, network)
+		},
 		GainedPorts: func(planned []api.PlannedContainer) []api.PortForward {
 			return portadmin.GainedByContainers(&p.Parts, planned)
 		},

@@ -29,6 +29,7 @@ const (
 	PortSilent         = "port-silent"
 	PortUnlisted       = "port-unlisted"
 	Exit               = "exit"
+	ExitDNS            = "exit-dns"
 	ExitSilent         = "exit-silent"
 	ExitBypassed       = "exit-bypassed"
 	DeviceSilent       = "device-silent"
@@ -139,7 +140,7 @@ var Order = []string{
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
 	ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
-	ExitBypassed, Exit, ExitSilent,
+	ExitBypassed, Exit, ExitSilent, ExitDNS,
 	PortForward, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,

@@ -35,6 +35,23 @@ func ProbeRelay(ctx context.Context) error {
 	return err
 }
 
+// publicProbeName is a public name that is reserved for examples (RFC 2606).
+const publicProbeName = "example.net."
+
+// ResolvesPublicNames asks a server for a public name by UDP, from the network namespace of the calling thread. A
+// negative answer of a recursive server counts as success.
+func ResolvesPublicNames(ctx context.Context, server netip.Addr) bool {
+	for _, timeout := range serverProbeTimeouts {
+		c := dns.Client{Timeout: timeout}
+		reply, _, err := c.ExchangeContext(ctx, new(dns.Msg).SetQuestion(publicProbeName, dns.TypeA), netip.AddrPortFrom(server, 53).String())
+		if err == nil {
+			isAnswer := reply.Rcode == dns.RcodeSuccess || reply.Rcode == dns.RcodeNameError
+			return len(reply.Answer) > 0 || isAnswer && reply.RecursionAvailable
+		}
+	}
+	return false
+}
+
 func probeServerBy(ctx context.Context, protocol string, server netip.Addr) (rtt time.Duration, err error) {
 	for _, timeout := range serverProbeTimeouts {
 		c := dns.Client{Net: protocol, Timeout: timeout}
