@@ -45,6 +45,9 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 			managed[c.Table] = managed[c.Table] || !legacy
 		}
 	}
+	if ns < 0 { // The host's programs do not save a container's rules.
+		defer func() { rules.SaveCommand = saveCommand(family) }()
+	}
 	data, dataErr := awaitJSON()
 	text, textErr := awaitText()
 	if dataErr != nil {
@@ -58,6 +61,25 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 	problem(e)
 	rules.AppendSaved(saved)
 	return rules, err
+}
+
+// saveCommand returns the command that makes the iptables rules of a family, ip or ip6, survive a reboot. It returns "" if
+// no package for that is installed.
+func saveCommand(family string) string {
+	service := family + "tables"
+	exists := func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	}
+	switch {
+	case findProgram("netfilter-persistent") != "": // Debian and Ubuntu
+		return "netfilter-persistent save"
+	case exists("/usr/libexec/iptables/" + service + ".init"): // Red Hat's iptables-services
+		return "/usr/libexec/iptables/" + service + ".init save"
+	case findProgram("rc-service") != "" && exists("/etc/init.d/"+service): // OpenRC
+		return "rc-service " + service + " save"
+	}
+	return ""
 }
 
 // hasLegacyTables reports whether legacy iptables has tables of a family, ip or ip6.

@@ -31,13 +31,7 @@ func Run(ctx context.Context, ns int, program string, args ...string) ([]byte, e
 
 // start is Run without the wait. The caller must call await once.
 func start(ctx context.Context, ns int, program string, args ...string) (await func() ([]byte, error)) {
-	path := ""
-	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
-		if found, err := exec.LookPath(dir + program); err == nil {
-			path = found
-			break
-		}
-	}
+	path := findProgram(program)
 	if path == "" {
 		return func() ([]byte, error) { return nil, Missing{program} }
 	}
@@ -57,6 +51,16 @@ func start(ctx context.Context, ns int, program string, args ...string) (await f
 		}
 		return out.Bytes(), nil
 	}
+}
+
+// findProgram returns the path of a program, or "" if the program is not installed.
+func findProgram(program string) string {
+	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
+		if path, err := exec.LookPath(dir + program); err == nil {
+			return path
+		}
+	}
+	return ""
 }
 
 func inside(ns int, fn func() error) error {

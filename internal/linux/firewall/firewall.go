@@ -89,6 +89,8 @@ type Ruleset struct {
 	Doubts []string
 	// Partial are the tables of iptables-nft that have chains which only nft can list.
 	Partial []string
+	// SaveCommand makes iptables' present rules survive a reboot. It is empty if the host has no program for that.
+	SaveCommand string
 
 	dnsPort uint16 // the port to which NAT sends queries for Stellar's DNS server; 0 if they keep port 53
 	// ipsets holds the results of ResolveIPSets. A match on an address that has no entry cannot be evaluated.

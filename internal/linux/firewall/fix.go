@@ -27,12 +27,25 @@ const policy = -1
 type dropRule struct {
 	chain      *Chain
 	rule       int
+	zone       string // the firewalld zone that judges the packets, or ""
 	exceptions []exception
 }
 
 // fix returns the command that adds the exceptions. It uses ufw or firewalld if their commands can override the drop.
 func (r Ruleset) fix(h Hook, d dropRule) string {
-	return cmp.Or(open(r.managerOf(d), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
+	return cmp.Or(open(r.managerOf(d), h, d), r.except(d))
+}
+
+// except returns the plain commands that add the exceptions, followed by the command that saves iptables' rules.
+//
+// It saves nothing in a chain of a firewall manager or a ban program, because these programs write their rules anew.
+func (r Ruleset) except(d dropRule) string {
+	commands := d.chain.except(d.rule, d.exceptions)
+	isHandWritten := r.manager(d.chain) == "" && d.banProgram() == ""
+	if d.chain.Program != "nft" && r.SaveCommand != "" && isHandWritten {
+		commands = append(commands, r.SaveCommand)
+	}
+	return asRoot(commands...)
 }
 
 // Fix finds the rule that drops packets[0] at the hook, and returns a command that allows the packet. If the same rule
@@ -43,7 +56,7 @@ func (r Ruleset) Fix(h Hook, packets []Packet) string {
 	for i, p := range packets {
 		d := r.firstDrop(h, p)
 		if i == 0 {
-			all.chain, all.rule = d.chain, d.rule
+			all.chain, all.rule, all.zone = d.chain, d.rule, d.zone
 		}
 		if d.chain != all.chain || d.rule != all.rule {
 			continue
@@ -77,9 +90,9 @@ func (e exception) format(c *Chain) string {
 	return e.iptables()
 }
 
-// except returns the command that inserts exceptions just before rule i of the chain, or before its policy. Earlier
+// except returns the commands that insert exceptions just before rule i of the chain, or before its policy. Earlier
 // rules keep their effect, and no existing rule or policy is changed.
-func (c *Chain) except(i int, list []exception) string {
+func (c *Chain) except(i int, list []exception) []string {
 	if i == policy { // A "return" or "goto" can skip from the middle of the chain to the policy.
 		i = slices.IndexFunc(c.Rules, Rule.leaves)
 	}
@@ -97,9 +110,9 @@ func (c *Chain) except(i int, list []exception) string {
 		}
 	}
 	if c.Program == "nft" {
-		return asRoot("nft '" + strings.Join(commands, "; ") + "'")
+		return []string{"nft '" + strings.Join(commands, "; ") + "'"}
 	}
-	return asRoot(commands...)
+	return commands
 }
 
 // asRoot formats a sequence of commands that need root privileges.

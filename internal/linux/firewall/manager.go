@@ -3,6 +3,7 @@ package firewall
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -66,13 +67,13 @@ func (d dropRule) banProgram() string {
 
 // open returns the ufw or firewalld command that adds the exceptions, or "" if there is none. It skips exceptions for
 // established connections, which both managers already accept.
-func open(manager string, h Hook, c *Chain, list []exception) string {
+func open(manager string, h Hook, d dropRule) string {
 	unsupportedHook := h.Family != "ip" || h.Name != "input" && h.Name != "forward"
 	if manager == "" || unsupportedHook {
 		return ""
 	}
 	var commands []string
-	for _, e := range list {
+	for _, e := range d.exceptions {
 		if e.established {
 			continue
 		}
@@ -81,9 +82,9 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 			sources = []string{""}
 		}
 		for _, src := range sources {
-			command := e.ufw(h, c, src)
+			command := e.ufw(h, d.chain, src)
 			if manager == firewalld {
-				command = e.firewalld(h, c, src)
+				command = e.firewalld(h, d, src)
 			}
 			if !slices.Contains(commands, command) {
 				commands = append(commands, command)
@@ -93,7 +94,7 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 	if commands == nil || manager == ufw {
 		return asRoot(commands...)
 	}
-	return applyToFirewalld(h, c, commands)
+	return applyToFirewalld(h, d.chain, commands)
 }
 
 // applyToFirewalld completes commands that change firewalld's permanent configuration, so that they take effect at once.
@@ -137,16 +138,28 @@ func (e exception) ufw(h Hook, c *Chain, src string) string {
 	return w.String()
 }
 
-// firewalld formats the exception as a firewall-cmd command. An empty src matches any source. c is the chain that drops
-// the packet. Interfaces are omitted, because rich rules cannot match them.
-func (e exception) firewalld(h Hook, c *Chain, src string) string {
+// zoneChain matches the input chains of a firewalld zone or policy in both backends, and captures the zone's name.
+var zoneChain = regexp.MustCompile(`^(?:filter_)?IN_(.+?)(?:_pre|_log|_deny|_allow|_post)?$`)
+
+// zoneOf returns the firewalld zone to which an input chain belongs, or "".
+//
+// The chain that drops a packet need not belong to its zone: firewalld 2 rejects after the zone's chain has returned.
+func zoneOf(c *Chain) string {
+	match := zoneChain.FindStringSubmatch(c.Name)
+	if match == nil || strings.HasPrefix(match[1], "policy_") {
+		return ""
+	}
+	return match[1]
+}
+
+// firewalld formats the exception as a firewall-cmd command. An empty src matches any source. Interfaces are omitted,
+// because rich rules cannot match them.
+func (e exception) firewalld(h Hook, d dropRule, src string) string {
 	w := words{"firewall-cmd --permanent"}
 	w.add(h.Name == "forward", "--policy=stellar")
-	zone, isZone := strings.CutPrefix(strings.TrimPrefix(c.Name, "filter_"), "IN_")
-	zone, denied := strings.CutSuffix(zone, "_deny")
-	zone, deniedFirst := strings.CutSuffix(zone, "_pre") // The chain has the rich rules with a negative priority.
-	zone = strings.TrimSuffix(zone, "_post")
-	w.add(isZone, "--zone=%s", zone)
+	denied := strings.HasSuffix(d.chain.Name, "_deny")
+	deniedFirst := strings.HasSuffix(d.chain.Name, "_pre") // The chain has the rich rules with a negative priority.
+	w.add(d.zone != "", "--zone=%s", d.zone)
 	w.add(true, "--add-rich-rule='rule")
 	w.add(denied, "priority=-1") // before the user's own rule
 	w.add(deniedFirst, "priority=-32768")

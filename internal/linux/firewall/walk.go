@@ -30,6 +30,7 @@ type walk struct {
 	rewrites []Rewrite
 	steps    int
 	depth    int
+	zone     string // the firewalld zone that the packet has certainly entered, or ""
 }
 
 // walk sends a packet through a base chain.
@@ -109,7 +110,8 @@ func (w *walk) act(c *Chain, i int, v verdict, m outcome, cur reach, back *reach
 		*back = max(*back, with(cur, m))
 		return without(cur, m)
 	case "masquerade", "snat":
-		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: c.Rules[i].Text, Mend: c.except(i, exceptions(w.hook, w.packet))})
+		fix := w.rules.except(dropRule{chain: c, rule: i, exceptions: exceptions(w.hook, w.packet)})
+		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: c.Rules[i].Text, Mend: fix})
 		return without(cur, m)
 	case "jump", "goto":
 		target := w.rules.chain(c, v.target)
@@ -117,6 +119,9 @@ func (w *walk) act(c *Chain, i int, v verdict, m outcome, cur reach, back *reach
 			return cur
 		}
 		before := with(cur, m)
+		if zone := zoneOf(target); zone != "" && zoneOf(c) == "" && before >= rest {
+			w.zone = zone
+		}
 		after := w.chain(target, before)
 		if v.kind == "goto" { // does not come back here, but to who called
 			*back = max(*back, after)
@@ -161,7 +166,7 @@ func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	if how == nothing {
 		return
 	}
-	d := dropRule{c, i, exceptions(w.hook, w.packet)}
+	d := dropRule{chain: c, rule: i, zone: cmp.Or(zoneOf(c), w.zone), exceptions: exceptions(w.hook, w.packet)}
 	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: w.rules.fix(w.hook, d)}
 	if f.Certain {
 		w.drops = append(w.drops, d)
