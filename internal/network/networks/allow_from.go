@@ -120,7 +120,7 @@ func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice
 // user what happened to --allow-from.
 func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice string, err error) {
 	if c.AllowFrom != "" || c.Internal == nil {
-		return "", m.Propose(ctx, c)
+		return "", proposeChanges(ctx, m, c)
 	}
 	var sources ipam.AllowFrom
 	var wasInternal bool
@@ -129,7 +129,7 @@ func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice strin
 	case internal && !wasInternal && sources != ipam.AllowNone:
 		closed := c
 		closed.AllowFrom = ipam.AllowNone
-		if err := m.Propose(ctx, closed); !errors.Is(err, raftstore.ErrOldMember) {
+		if err := proposeChanges(ctx, m, closed); !errors.Is(err, raftstore.ErrOldMember) {
 			return fmt.Sprintf("An internal network accepts no connections from outside the cluster: --allow-from is now none. To allow them again: %s",
 				setCommand(c.Name, sources)), err
 		}
@@ -139,7 +139,7 @@ func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice strin
 	case !internal && wasInternal && sources == ipam.AllowNone:
 		notice = "--allow-from stays none. To allow connections from private addresses: " + setCommand(c.Name, ipam.AllowPrivate)
 	}
-	return notice, m.Propose(ctx, c)
+	return notice, proposeChanges(ctx, m, c)
 }
 
 func oldMemberNotice(network string, wanted ipam.AllowFrom) string {

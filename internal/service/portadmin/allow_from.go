@@ -2,6 +2,7 @@ package portadmin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -41,6 +42,32 @@ func refuseOlderMembers(s *ipam.State) error {
 	}
 	return api.Errorf(api.CodeConflict, "a member is too old for --allow-from of a port: %s", strings.Join(older, ", ")).
 		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
+}
+
+// proposer is the part of service.Parts that proposeAdd needs.
+type proposer interface {
+	Propose(ctx context.Context, first ipam.Command, more ...ipam.Command) error
+	View(read func(*ipam.State))
+}
+
+// proposeAdd proposes a forwarded port. It sends the list "any" only if the port has a list, because any value of that field
+// raises the cluster's level for good, and so bars the way back to an earlier release.
+func proposeAdd(ctx context.Context, cluster proposer, add ipam.AddPortForward) error {
+	hasList := func() (found bool) {
+		cluster.View(func(s *ipam.State) {
+			found = slices.ContainsFunc(s.PortForwards(), func(f ipam.PortForward) bool { return f.ListenPort == add.ListenPort && f.AllowFrom != "" })
+		})
+		return found
+	}
+	if add.AllowFrom == ipam.AllowAny && !hasList() {
+		plain := add
+		plain.AllowFrom = ""
+		// The replica may have been out of date before this proposal, so ask again afterwards.
+		if err := cluster.Propose(ctx, plain); err != nil || !hasList() {
+			return err
+		}
+	}
+	return cluster.Propose(ctx, add)
 }
 
 // resultingList returns the allow-list that a port has after `port add`. given is the flag's value, and may be empty.

@@ -65,7 +65,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	f.AllowFrom = s.AllowFrom
 	var exists bool
 	p.Read(func(v replica.View) { f, exists, err = accept(v, f, strings.ToLower(strings.TrimSpace(s.Network))) })
-	if err == nil && s.AllowFrom != "" {
+	if restricts := s.AllowFrom != "" && s.AllowFrom != ipam.AllowAny; err == nil && restricts {
 		p.View(func(state *ipam.State) { err = refuseOlderMembers(state) })
 	}
 	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
@@ -83,7 +83,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return b.withWarnings(p, f, Describe(f), addStage{existed: exists, stored: exists}), nil
 	}
 	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
-	if err := p.Propose(ctx, add); err != nil {
+	if err := proposeAdd(ctx, p, add); err != nil {
 		return api.PortForward{}, err
 	}
 	out := b.awaitAnswer(ctx, p, f)
