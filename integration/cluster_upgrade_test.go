@@ -388,4 +388,11 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	checkPins()
 	nodes[0].cli("port", "add", "2222", eps[1].Container, "--allow-from", "private")
 	sameState(t, nodes)
+
+	// A release's DNS server may close a connection at its handover, so the queries accompany the next two upgrades.
+	asker := nodes[2].asker(eps[2].Container)
+	stopAsking := askWithoutPause(t, asker.pid, asker.gateway, eps[0].Container+inDefault)
+	nodes[2].upgradeDNSServer("")
+	nodes[2].upgradeDNSServer(next)
+	stopAsking()
 }

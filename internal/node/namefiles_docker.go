@@ -8,13 +8,21 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns/control"
+)
+
+// A DNS server that is being replaced by a new version closes its control connections, so setRelay tries again.
+const (
+	relayAttempts   = 4
+	relayRetryPause = 100 * time.Millisecond
 )
 
 // relay sets up a DNS relay, so that a container that uses Docker's embedded DNS server can resolve the cluster's names.
@@ -48,7 +56,14 @@ func (f nameFiles) setRelay(ctx context.Context, config control.Relay, n agent.N
 	if n.Sidecar {
 		return nil
 	}
-	return f.relays.Set(ctx, config, n.PID, n.Exited)
+	for attempt := 1; ; attempt++ {
+		err := f.relays.Set(ctx, config, n.PID, n.Exited)
+		// A server that hangs would delay the container's start with each attempt.
+		isFinal := err == nil || errors.Is(err, os.ErrDeadlineExceeded) || attempt == relayAttempts
+		if isFinal || !chans.Sleep(ctx, relayRetryPause) {
+			return err
+		}
+	}
 }
 
 func relayFailure(err error) (agent.ResolvConf, error) {

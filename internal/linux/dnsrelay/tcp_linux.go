@@ -23,6 +23,8 @@ var TCPSource = netip.AddrFrom4([4]byte{127, 0, 12, 1})
 
 // OpenTCP opens the relay's TCP sockets in a container's network namespace. fds[0] is the listener, and each further
 // descriptor is a socket for a Dialer. The caller must close the descriptors, even if OpenTCP returns an error.
+//
+// While an earlier listener is still open, the new listener gets all new connections.
 func OpenTCP(namespace *os.File) (fds []int, err error) {
 	bind := func(level, option int, at *unix.SockaddrInet4) error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
@@ -44,12 +46,24 @@ func OpenTCP(namespace *os.File) (fds []int, err error) {
 				return err
 			}
 		}
-		return unix.Listen(fds[0], unix.SOMAXCONN)
+		if err := unix.Listen(fds[0], unix.SOMAXCONN); err != nil {
+			return err
+		}
+		preferSecondListener(fds[0])
+		return nil
 	})
 	if err != nil {
 		return fds, fmt.Errorf("open the TCP sockets for DNS: %w", err)
 	}
 	return fds, nil
+}
+
+// preferSecondListener makes the kernel choose the newer of two listeners that share a port. The backlog of the older listener
+// then stays empty, so closing that listener resets no connection. The kernel ignores the choice for a single listener.
+func preferSecondListener(fd int) {
+	second := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 1}
+	// Without the filter, the listeners share the new connections, and a client may have to repeat one query.
+	_ = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF, &unix.SockFprog{Len: 1, Filter: &second})
 }
 
 // Dialer is a reusable TCP client socket in a container's network namespace. The relay process lacks the privilege to

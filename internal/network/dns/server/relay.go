@@ -40,6 +40,7 @@ type relay struct {
 	config  atomic.Pointer[control.Relay]
 	tcp     atomic.Pointer[relayTCP] // nil while TCP queries go directly to Docker
 	missing time.Time                // when the container was first missing from the zone; used only by relays.run
+	reading sync.WaitGroup           // counts the goroutine that reads the socket
 
 	mu        sync.Mutex // guards the fields below
 	pending   map[uint16]pendingQuery
@@ -48,11 +49,22 @@ type relay struct {
 
 // pendingQuery is a query that was forwarded to Docker's DNS server under a new ID, and awaits a reply.
 type pendingQuery struct {
-	raw   []byte
-	from  netip.AddrPort
+	raw   []byte         // the client's query, or the relay's own query if no client waits
+	from  netip.AddrPort // the client that waits for the result, or zero
 	asked time.Time
 	// onAnswer is set for the relay's own queries. It gets Docker's answer in place of a client.
 	onAnswer func(reply []byte)
+}
+
+// startReading handles the given queries, and then serves the socket in the background until the socket is closed or paused.
+func (r *relay) startReading(ctx context.Context, first ...clientQuery) {
+	ctx = context.WithoutCancel(ctx)
+	r.reading.Go(func() {
+		for _, q := range first {
+			r.takeQuery(ctx, q.Message, q.From)
+		}
+		r.serve(ctx)
+	})
 }
 
 // serve reads the container's queries and Docker's answers until the socket is closed.
@@ -104,7 +116,8 @@ func (r *relay) completeAndReply(q *query, a zone.Answer, to netip.AddrPort) {
 		r.reply(q, a, to)
 		return
 	}
-	r.sendQuery(raw, pendingQuery{raw: raw, onAnswer: func(reply []byte) { r.reply(q, withNeighbourAddrs(a, question, reply), to) }})
+	complete := func(reply []byte) { r.reply(q, withNeighbourAddrs(a, question, reply), to) }
+	r.sendQuery(raw, pendingQuery{raw: slices.Clone(q.raw), from: to, onAnswer: complete})
 }
 
 // reply sends an answer from the zone to the container.

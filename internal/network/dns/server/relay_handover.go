@@ -18,18 +18,8 @@ import (
 
 // This file receives the sockets on which the server answers Docker containers. The server lacks the privileges to open
 // sockets inside a container, so the agent opens them and sends them to the server.
-//
-// During an upgrade, the new server inherits the UDP sockets from the old server, but gets new TCP sockets from the
-// agent. Two processes cannot share an outgoing TCP socket, because it is reused for one connection after another; see
-// dnsrelay.Dialer.
 
-const (
-	maxRelayJSON = 1 << 20
-	// relaysEnv is set for a server that inherits relays. Descriptor firstRelayFD then holds their configurations as JSON, and
-	// the following descriptors are their sockets.
-	relaysEnv    = "STELLAR_DNS_RELAYS"
-	firstRelayFD = 6
-)
+const maxRelayJSON = 1 << 20
 
 // takeRelay serves control.PathRelay.
 func (s *Server) takeRelay(w http.ResponseWriter, r *http.Request) {
@@ -133,44 +123,4 @@ func udpSocket(file *os.File) (*net.UDPConn, error) {
 		return socket, nil
 	}
 	return nil, errors.Join(errors.New("the descriptor is no UDP socket"), c.Close())
-}
-
-// export returns the files that a replacement server inherits, starting at descriptor firstRelayFD. The caller must close
-// them, even after an error.
-func (rs *relays) export() (files []*os.File, err error) {
-	fd, err := unix.MemfdCreate("relays", unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, err
-	}
-	files = []*os.File{os.NewFile(uintptr(fd), "relays")}
-	var configs []*control.Relay
-	for _, r := range rs.all() {
-		if file, err := r.socket.File(); err == nil { // The socket may have been closed in the meantime.
-			files, configs = append(files, file), append(configs, r.config.Load())
-		}
-	}
-	return files, json.NewEncoder(files[0]).Encode(configs)
-}
-
-// inheritedRelay is a relay received from the previous server process.
-type inheritedRelay struct {
-	config *control.Relay
-	socket *net.UDPConn
-}
-
-// inheritRelays restores the relays that the previous server process exported. It skips relays that it cannot restore,
-// because the agent registers them again.
-func inheritRelays() (list []inheritedRelay) {
-	file := os.NewFile(firstRelayFD, "relays")
-	defer func() { _ = file.Close() }() // The file was only read.
-	var configs []*control.Relay
-	if json.NewDecoder(io.NewSectionReader(file, 0, 1<<30)).Decode(&configs) != nil {
-		return nil
-	}
-	for i, config := range configs {
-		if socket, err := udpSocket(os.NewFile(uintptr(firstRelayFD+1+i), "relay")); err == nil {
-			list = append(list, inheritedRelay{config, socket})
-		}
-	}
-	return list
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,6 +35,8 @@ const (
 // names, and passes other queries to Docker's DNS server.
 type relays struct {
 	added chan struct{} // tells the run method that a relay was added
+	// handedOver holds the relays that a new server has inherited. It is nil until this server has been replaced.
+	handedOver atomic.Pointer[[]*relay]
 
 	mu      sync.RWMutex // guards the fields below
 	byOwner map[string]*relay
@@ -94,6 +97,11 @@ func (rs *relays) update(config *control.Relay) bool {
 // add starts a relay that answers a container's queries on socket, and closes the container's previous relay, if any.
 // Once add returns, the container's queries reach the new relay.
 func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
+	rs.register(s, config, socket).startReading(ctx)
+}
+
+// register is add without the reading of the socket.
+func (rs *relays) register(s *Server, config *control.Relay, socket *net.UDPConn) *relay {
 	raw, _ := socket.SyscallConn() // SyscallConn fails only for a nil socket.
 	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}, pinChecks: map[control.Pin]pinCheck{}}
 	rs.mu.Lock()
@@ -103,9 +111,9 @@ func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, soc
 	rs.byOwner[config.Owner] = r
 	rs.link(r, config)
 	rs.mu.Unlock()
-	go r.serve(context.WithoutCancel(ctx)) // the goroutine ends when the socket is closed
 	r.heartbeat()
 	chans.Notify(rs.added)
+	return r
 }
 
 func (rs *relays) hasTCP(owner string) bool {
@@ -195,7 +203,7 @@ func (rs *relays) drain(ctx context.Context, owner string) {
 }
 
 // run sends the periodic heartbeats that keep each container's DNS queries redirected to this server. When ctx ends, it
-// closes all relays.
+// closes all relays; see linger for the delay in an upgrade.
 func (rs *relays) run(ctx context.Context, s *Server) {
 	var swept time.Time
 	beat := func() (none bool) {
@@ -217,6 +225,7 @@ func (rs *relays) run(ctx context.Context, s *Server) {
 			beat()
 		}
 	}
+	rs.linger()
 	for _, r := range rs.all() {
 		rs.drop(r)
 	}

@@ -110,9 +110,7 @@ func (s *Server) Run(ctx context.Context) error {
 	tasks.Go(func() { s.monitor.Run(ctx) })
 	tasks.Go(func() { s.reportDemand(ctx) })
 	if s.cfg.Passed != nil {
-		for _, r := range s.cfg.Passed.relays {
-			s.relays.add(ctx, s, r.config, r.socket)
-		}
+		s.relays.inherit(ctx, s, s.cfg.Passed.relays)
 	}
 	tasks.Go(func() { s.relays.run(ctx, s) })
 	tasks.Go(func() { s.keep(ctx) })
@@ -120,6 +118,9 @@ func (s *Server) Run(ctx context.Context) error {
 	err := s.listen(ctx)
 	cancel()
 	tasks.Wait()
+	if isReplaced := s.relays.handedOver.Load() != nil; isReplaced {
+		return err // The state file belongs to the new server.
+	}
 	return errors.Join(err, s.Save())
 }
 

@@ -22,6 +22,8 @@ const (
 	// maxQuestion is what is read of a question by UDP; real ones have some 60 bytes.
 	maxQuestion = 1232
 	readBuffer  = 4 << 20
+	// closingGrace is how long a server that ends still reads the queries of its open connections.
+	closingGrace = time.Second
 	// acceptPause follows a failed accept, which usually means that no descriptor is free.
 	acceptPause = 10 * time.Millisecond
 )
@@ -177,10 +179,23 @@ func (s *Server) serveTCP(ctx context.Context, k *Sockets) {
 		k.pending.Go(func() {
 			defer s.limits.give(&s.limits.conns, client)
 			defer c.Close()
-			stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })
+			closing, cancel := afterGrace(ctx)
+			defer cancel()
+			stop := context.AfterFunc(closing, func() { _ = c.SetReadDeadline(time.Now()) })
 			defer stop()
-			s.converse(ctx, c, client)
+			s.converse(closing, c, client)
 		})
+	}
+}
+
+// afterGrace returns a context that ends closingGrace after ctx. A client that has just connected has not sent its query
+// yet, and would not repeat that query on another connection.
+func afterGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	closing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(closingGrace, cancel) })
+	return closing, func() {
+		stop()
+		cancel()
 	}
 }
 

@@ -10,7 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A server of a new version takes the place of an old one without a gap: it is started by the
@@ -62,6 +65,22 @@ func passedSockets(udp, tcp *os.File) (*Sockets, error) {
 	return out, nil
 }
 
+// duplicate returns a second descriptor for a socket. Unlike the result of the socket's method File, it stays non-blocking
+// when it is passed to a program. All descriptors share that mode, and no deadline interrupts a blocking read.
+func duplicate(socket syscall.Conn) (file *os.File, err error) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	controlErr := raw.Control(func(fd uintptr) {
+		var second int
+		if second, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			file = os.NewFile(uintptr(second), "socket")
+		}
+	})
+	return file, errors.Join(controlErr, err)
+}
+
 // succeed starts program with this process's arguments and sockets, and returns its id when
 // it reads them.
 func (s *Server) succeed(ctx context.Context, program string) (pid int, err error) {
@@ -74,17 +93,25 @@ func (s *Server) succeed(ctx context.Context, program string) (pid int, err erro
 	if err := s.Save(); err != nil {
 		return 0, err
 	}
-	udp, err := sockets.udp.File()
+	udp, err := duplicate(sockets.udp)
 	if err != nil {
 		return 0, err
 	}
 	defer udp.Close()
-	tcp, err := sockets.tcp.File()
+	tcp, err := duplicate(sockets.tcp)
 	if err != nil {
 		return 0, err
 	}
 	defer tcp.Close()
-	relays, err := s.relays.export()
+	paused := s.relays.pause()
+	defer func() {
+		if err != nil {
+			s.relays.resume(ctx, paused)
+		} else {
+			s.relays.handedOver.Store(&paused)
+		}
+	}()
+	relays, err := exportRelays(paused)
 	defer func() {
 		for _, file := range relays {
 			_ = file.Close() // the successor has its own descriptors
