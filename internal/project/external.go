@@ -14,7 +14,9 @@ import (
 const ExternalNamespace = "stellar-external"
 
 // IsExternal reports whether a lease of any node belongs to an external service.
-func IsExternal(o ipam.Owner) bool { return o.Kind == ipam.OwnerCNI && o.Namespace == ExternalNamespace }
+func IsExternal(o ipam.Owner) bool {
+	return o.Kind == ipam.OwnerCNI && o.Namespace == ExternalNamespace
+}
 
 // ExternalServicesOf maps the names of a node's external services to their networks. The replicated state has neither
 // their targets nor their ports.

@@ -28,9 +28,8 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 	}
 	own, ok := tls.Identity()
 	otherCluster := tokenCluster != "" && tokenCluster != own.Cluster
-	removed := errors.Is(j.self.Fenced(), membership.ErrRemoved)
-	if !ok || otherCluster || s.Replace != "" || removed {
-		return api.Joined{}, errHasCluster
+	if !ok || otherCluster || s.Replace != "" || j.isRemoved() {
+		return api.Joined{}, j.refuseSecondCluster()
 	}
 	if err := tls.Check(); err != nil {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "%w", err).WithHint("join with a fresh token: stellar cluster join " + s.Address + " --token-file FILE")
@@ -45,7 +44,7 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 	switch {
 	case errors.Is(err, ipam.ErrNodeRemoved):
 		j.self.FenceRemoved() // The command can now reset the node, and join again.
-		return api.Joined{}, errHasCluster
+		return api.Joined{}, membership.RemovedRefusal()
 	case other.Node == j.id.ID:
 		return api.Joined{}, api.Errorf(api.CodeConflict, "%w, and %s is this node's own address", errHasCluster.Err, s.Address).
 			WithHint("type the command on the machine that is to join")

@@ -67,7 +67,7 @@ var (
 // complete cluster or none.
 func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	if j.self.HasCluster() {
-		return errHasCluster
+		return j.refuseSecondCluster()
 	}
 	if err := j.self.Lost(); err != nil {
 		return err
@@ -173,3 +173,13 @@ func (j *Joiner) reserveHostRanges(s api.ClusterSpec) ([]ipam.Command, error) {
 
 var errHasCluster = api.Errorf(api.CodeConflict, "%w", ipam.ErrorFromCode(ipam.ErrorCode(ipam.ErrAlreadyInitialized), "this node already belongs to a cluster")).
 	WithHint("to join or create another, leave it first: `stellar cluster leave`")
+
+func (j *Joiner) isRemoved() bool { return errors.Is(j.self.Fenced(), membership.ErrRemoved) }
+
+// refuseSecondCluster returns the error for a join or an initialization on a node whose data directory has a cluster.
+func (j *Joiner) refuseSecondCluster() error {
+	if j.isRemoved() {
+		return membership.RemovedRefusal()
+	}
+	return errHasCluster
+}

@@ -68,6 +68,14 @@ func ResetHint() string {
 	return "disconnect them with " + resetCommand.Quoted() + ": they keep running, and get new addresses in the next cluster"
 }
 
+// RemovedRefusal returns the error for a join or an initialization on a node that was removed from its cluster, if the
+// command cannot reset the node by itself: containers still have its addresses, or the user is not root.
+func RemovedRefusal() error {
+	reason := ipam.ErrorFromCode(ipam.ErrorCode(ipam.ErrAlreadyInitialized), "this node is no longer a member of its cluster, but still has that cluster's state")
+	return api.Errorf(api.CodeConflict, "%w", reason).
+		WithHint("delete that state with " + resetCommand.Quoted() + ", and repeat the command; containers keep running, and get new addresses in the next cluster")
+}
+
 // Leftover is a network interface that Stellar created, together with the short ID of the node that created it.
 type Leftover struct {
 	Interface, Node string

@@ -88,8 +88,7 @@ func (l *Local) Reset(ctx context.Context, m *membership.Member) (bool, error) {
 		return false, err
 	}
 	if slices.ContainsFunc(left, func(l membership.Leftover) bool { return !l.Connected }) {
-		return false, api.Errorf(api.CodeConflict, "containers still run here with addresses of the cluster that this node has left").
-			WithHint(membership.ResetHint())
+		return false, membership.RemovedRefusal()
 	}
 	return true, l.ForceReset(nil)
 }
