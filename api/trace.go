@@ -132,6 +132,9 @@ type TraceSideSpec struct {
 	External bool
 	// Exit asks the exit of Local's node for the hops from the tunnel to Remote.
 	Exit bool
+	// Resolve makes the node resolve this name as the container Local does, and return only the result, in
+	// TraceSide.Answer. Probe must be set too.
+	Resolve string
 }
 
 // TraceSide is a node's part of the way.
@@ -154,6 +157,16 @@ type TraceSide struct {
 	// Port is the result of TraceSideSpec.Connect, or says whether an answering container listens on
 	// TraceSideSpec.Port. It is nil if the node has not looked, as with earlier releases.
 	Port *TraceHop
+	// Answer is the result of TraceSideSpec.Resolve. It is nil if the resolver has not answered, and with earlier releases.
+	Answer *TraceAnswer
+}
+
+// TraceAnswer is what a container's resolver answers for a name.
+type TraceAnswer struct {
+	Addresses     []netip.Addr // the IPv4 addresses; none if the name does not resolve
+	Containers    []string     // the IDs of the node's Docker containers that have one of the addresses
+	FromHostsFile bool         // The container's /etc/hosts has the name.
+	OwnServer     netip.Addr   // the server that has answered, if it is neither Stellar's nor Docker's
 }
 
 // TraceCounter counts the packets that have passed an interface on the way from the

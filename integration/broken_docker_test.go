@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -27,6 +28,34 @@ services:
 networks: {edge: {external: true}}
 `
 
+// placeScript is the command `place [PROFILE]`. It replaces the compose file by one whose services are placed by profiles. The
+// service search has a volume, and the given profile or none.
+const placeScript = `cat >compose.yaml <<END
+x-server: &server
+  image: ` + testx.BusyboxName + `
+  pull_policy: never
+  stop_signal: SIGKILL
+  command: [sh, -c, 'echo \$\$WHO >/tmp/index.html; exec httpd -f -h /tmp']
+  environment: ["WHO=on-\${MACHINE}"]
+services:
+  app: {<<: *server, profiles: [a]}
+  db: {<<: *server, profiles: [b]}
+  search: {<<: *server, profiles: [$1], volumes: ["index:/data"]}
+volumes: {index: {}}
+END
+. ./.env
+printf 'MACHINE=%s\nCOMPOSE_PROFILES=%s\n' "$MACHINE" "$MACHINE" >.env`
+
+// traefikScript returns the command `start-traefik [docker]`. It starts Traefik in the network edge, on that network's discovery
+// socket, or else on Docker's own socket.
+func traefikScript(t *testing.T, m *dockerBed) string {
+	choice := "socket=" + m.discoverySocket("edge") + `; [ "${1-}" != docker ] || socket=` + m.daemon.socket() + "\n"
+	mounts := append(traefikMounts(t), "$socket:/docker.sock:ro")
+	return choice + "exec docker run -d --name traefik --stop-signal KILL --network edge -v " + strings.Join(mounts, " -v ") + " " + testx.BusyboxName +
+		" /traefik --global.checknewversion=false --entrypoints.web.address=:80 --providers.docker.exposedbydefault=false" +
+		" --providers.providersthrottleduration=10ms --providers.docker.endpoint=unix:///docker.sock"
+}
+
 // newBrokenDockerBed starts the Docker bed of testdata/broken/README.md, and runs the set-up's first scripts.
 func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 	t.Helper()
@@ -46,6 +75,8 @@ func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 		b.workDirs[name] = diary.path
 		b.install(m.node, "stellar", binary)
 		b.install(m.node, "serve", b.script(serveScript))
+		b.install(m.node, "place", b.script(placeScript))
+		b.install(m.node, "start-traefik", b.script(traefikScript(t, m)))
 	}
 	b.installFirewalls(pair.server.node)
 	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")

@@ -63,6 +63,11 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 	if !s.Passes {
 		b.awaitCut(t, s.Traffic)
 	}
+	for _, edit := range s.Edit {
+		if err := b.sh(edit.On, edit.Run); err != nil {
+			t.Fatal(err)
+		}
+	}
 	b.apply(t, fix)
 	when := "after the fix of " + strings.Join(commands, " and ")
 	for _, code := range s.Then {
@@ -76,6 +81,9 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 		b.apply(t, next)
 	}
 	b.awaitOpen(t, when, s.Traffic)
+	if s.Instead != "" {
+		s.Trace = []string{s.Trace[0], s.Instead}
+	}
 	for _, command := range commands {
 		if err := wait.Poll(func() error { return b.content(s, command) }); err != nil {
 			t.Errorf("%s: %v", when, err)
@@ -124,6 +132,9 @@ func (b *brokenBed) apply(t *testing.T, fix broken.Fix) {
 				t.Fatalf("the fix fails: %v", err)
 			}
 		}
+	}
+	if fix.Next != nil {
+		b.apply(t, *fix.Next)
 	}
 }
 

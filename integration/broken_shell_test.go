@@ -38,11 +38,11 @@ func (b *brokenBed) script(text string) string {
 	return path
 }
 
-// installFirewalls gives a node's shell the real ufw and firewall-cmd, with their default configuration.
+// installFirewalls gives a node's shell the real ufw, firewall-cmd and netfilter-persistent, with their default configuration.
 func (b *brokenBed) installFirewalls(n *node) *firewalls {
 	b.t.Helper()
 	f := (&machine{node: n}).installFirewalls()
-	for _, program := range []string{"/usr/sbin/ufw", "/usr/bin/firewall-cmd"} {
+	for _, program := range []string{"/usr/sbin/ufw", "/usr/bin/firewall-cmd", "/usr/sbin/netfilter-persistent"} {
 		b.install(n, filepath.Base(program), b.script("exec nsenter "+strings.Join(f.enter(program), " ")+` "$@"`))
 	}
 	return f
@@ -76,7 +76,7 @@ func (b *brokenBed) sh(on, script string) error {
 	var start func() error
 	script = "PATH=" + n.commandDir() + ":$PATH\n" + script
 	switch {
-	case b.docker != nil:
+	case b.docker != nil && on != "switch":
 		m := b.docker[on]
 		if r := m.output(m.command(b.workDirs[on], "sh", "-ec", script)); r.code != 0 {
 			return fmt.Errorf("on %s: %v", on, r)

@@ -146,6 +146,9 @@ func (b *brokenBed) round(t *testing.T, s broken.Setup, commands []string) (o ou
 		if !named {
 			continue
 		}
+		if len(s.Edit) > 0 {
+			a.text = broken.AfterFirstStep(a.text)
+		}
 		switch fix, isCommand := b.resolve(t, a); {
 		case !isCommand:
 			o.prose = append(o.prose, command)

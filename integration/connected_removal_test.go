@@ -3,6 +3,8 @@
 package integration
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +13,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/broken"
 )
 
 // TestRemovalKeepsDockerContainers takes a Docker host out of its cluster in each way: by `cluster leave`, by force while
@@ -77,6 +82,57 @@ func TestRemovalKeepsDockerContainers(t *testing.T) {
 			p.t.Errorf("inside the labelled container:\n%s", left)
 		}
 	})
+}
+
+// TestRemovedMachineReturnsByHints removes a machine by force while a container runs in a managed network there. The hints of
+// the join and of `stellar check` then lead the machine back, in the order in which they are printed.
+func TestRemovedMachineReturnsByHints(t *testing.T) {
+	t.Parallel()
+	p := newPlainDockerPair(t, debianDocker, nil)
+	server, home := p.server, p.home
+	server.cli("network", "create", "mesh", "--docker")
+	home.eventually("Docker has the managed network", func() error {
+		_, err := home.daemon.do("network", "inspect", "mesh")
+		return err
+	})
+	home.docker("network", "create", "edge")
+	p.stellarDocker(home, "connect", "edge")
+	home.serveName("managed", "--network", "mesh")
+	home.serveName("connected", "--network", "edge")
+	server.eventually("the leader has both leases", func() error {
+		if list := server.cli("dns", "ls"); !strings.Contains(list, "managed") || !strings.Contains(list, "connected") {
+			return errorText(list)
+		}
+		return nil
+	})
+	server.cli("node", "rm", home.name, "--force", "--yes")
+
+	// A user other than root gets the first refusal, because the command cannot try a reset. Root gets the second.
+	_, asUser := home.client().JoinCluster(t.Context(), api.JoinSpec{Address: "192.0.2.1:9640", Token: api.Secret(server.token())})
+	_, asRoot := home.client().ResetRemoved(t.Context())
+	refusal, isRefused := errors.AsType[*api.Error](asUser)
+	if !isRefused || asRoot == nil || asUser.Error() != asRoot.Error() || !strings.Contains(refusal.Hint, "stellar agent reset") {
+		t.Fatalf("the refusals are %v and %v", asUser, asRoot)
+	}
+	home.cli("agent", "reset", "--yes")
+	home.machine.joinAt(server.machine, "192.0.2.1")
+
+	var fix broken.Fix
+	home.eventually("check names the removed node first", func() error {
+		var report api.CheckReport
+		r := home.output(home.command("/", binary, "check", "-o", "json"))
+		if err := json.Unmarshal([]byte(r.stdout), &report); err != nil || len(report.Items) == 0 || report.Items[0].Code != cause.FormerNode {
+			return errorText(r.String())
+		}
+		fix, _ = broken.ParseFix(report.Items[0].Mend)
+		return nil
+	})
+	if fix.Node != server.name || len(fix.Commands) != 1 {
+		t.Fatalf("the fix is %+v", fix)
+	}
+	server.cli(append(strings.Fields(fix.Commands[0])[1:], "--yes")...)
+	p.stellarDocker(home, "connect", "edge")
+	home.awaitAttached("connected")
 }
 
 // runWebServer starts a container at home.

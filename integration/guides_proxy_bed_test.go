@@ -88,6 +88,7 @@ func (h *guideHomelab) followTraefikGuide(save func(settings string)) {
 // splitByProfiles types the guide for git. Afterwards the app must see Traefik under an address that begins with via.
 func (h *guideHomelab) splitByProfiles(via string) {
 	steps := readGuide(h.t, "guides/git.md")
+	steps = steps[:len(steps)-len(readSection(h.t, "guides/git.md", "Move another service"))] // TestBroken types those steps.
 	h.home.addToProject("notes", steps[0].script)
 	deploy := steps[len(steps)-1]
 	h.follow(steps[1 : len(steps)-1]...)

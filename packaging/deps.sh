@@ -103,7 +103,7 @@ if [[ $what != bench && $what != kernels ]]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   ./internal/testx/unpack-sshd.sh .cache/sshd
   # Installed, these would filter this machine's packets.
-  ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables
+  ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables netfilter-persistent iptables-persistent
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose

@@ -65,6 +65,9 @@ func (h traceHandler) side(ctx context.Context, m *stellarv1.TraceSideRequest, p
 	if s.Connect && !probe { // all members may call Side, but only servers may send from a container
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "only a probe may open a connection"))
 	}
+	if s.Resolve != "" && !probe {
+		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "only a probe may send a DNS query"))
+	}
 	side, err := h.backend.TraceSide(ctx, s)
 	if err != nil {
 		return nil, rpc.Error(err)

@@ -125,6 +125,7 @@ func (c *checkCmd) checkWithAgent(ctx context.Context, cl *client.Client) (api.C
 		return report, err
 	}
 	docker.CheckProjects(ctx, cl, program, &report)
+	docker.AdviseProfiles(ctx, cl, program, &report)
 	unconnected.AddTo(&report)
 	return report, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // traceTimeout covers a node that does not answer, and the search for the path MTU.
@@ -32,8 +33,11 @@ func (a *app) traceCommand() *cobra.Command {
 			"the way to its DNS server.\n\n" +
 			"A compose service is found even if it does not run, and a service of FROM's project comes before\n" +
 			"other containers. The trace names a crashed, restarting, unhealthy, stopped or stray service.\n\n" +
+			"If FROM is a container, the trace also resolves the name TO as that container does. If the\n" +
+			"answer leads elsewhere, the trace follows the answer, and says why it differs.\n\n" +
 			"TO:PORT also opens a TCP connection from FROM to that port, and reports it as open, refused or\n" +
-			"dropped. After a node's name or address, PORT[/udp] is a forwarded port of that node.\n\n" +
+			"dropped. After a node's name or address, PORT[/udp] is a forwarded port of that node. For\n" +
+			"a laptop or a phone, and after NODE.node, PORT is a port of the machine itself.\n\n" +
 			"The trace sends an ARP request for the next hop. Between containers of two nodes, it also opens\n" +
 			"a TCP connection between temporary endpoints there. It leaves nothing behind. --probe also sends\n" +
 			"ICMP echo requests from FROM, first small ones and then the largest that fit the path, and a\n" +
@@ -142,12 +146,7 @@ func causeText(head string, c api.TraceCause) []string {
 }
 
 // fixWithNode returns the cause's fix, beginning with the node on which to type it.
-func fixWithNode(c api.TraceCause) string {
-	if strings.HasPrefix(c.Mend, "on node ") {
-		return c.Mend
-	}
-	return "on node " + c.Node + ": " + c.Mend
-}
+func fixWithNode(c api.TraceCause) string { return cause.OnNode(c.Node, c.Mend) }
 
 // traceOutcome is the command's own verdict.
 func traceOutcome(t api.Trace) error {

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/catalog"
 )
 
 // Node is the node that a Backend speaks for.
@@ -32,6 +33,8 @@ type Node interface {
 	DockerRenumberings(ctx context.Context) ([]firewall.Renumbering, error)
 	// ListDockerNetworks returns Docker's networks with their states and problems.
 	ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, error)
+	// UnroutedApps returns the containers of all nodes that have Traefik's labels, but have forgotten the proxy's network.
+	UnroutedApps() []catalog.UnroutedApp
 }
 
 // parts are the node's, with the methods of this package.

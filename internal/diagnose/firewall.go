@@ -29,7 +29,7 @@ func addDockerBridges(ctx context.Context, cfg config.Config, g *check.Given) {
 	}
 }
 
-// withOwnFirewall replaces the finding about a silent tunnel if a rule of this host's firewall is the cause. It returns
+// withOwnFirewall refines the finding about a silent tunnel with the rules of this host's firewall. It returns
 // any other finding unchanged.
 func (b *Backend) withOwnFirewall(ctx context.Context, p *parts, silent cause.Finding) cause.Finding {
 	if silent.Code != cause.UDPFiltered {
@@ -45,8 +45,5 @@ func (b *Backend) withOwnFirewall(ctx context.Context, p *parts, silent cause.Fi
 	peer.From = p.Ways.Endpoints()[peer.Name].Addr()
 	g := check.Given{Facts: check.Facts{Peers: []check.Peer{peer}, Tunnels: []cause.Finding{silent}}, Callers: p.Ways.Callers}
 	b.knownPorts(p, &g.Facts)
-	if rule, blocked := check.BlockedTunnel(ctx, g); blocked {
-		return rule
-	}
-	return silent
+	return check.ExplainTunnel(ctx, g)
 }

@@ -167,7 +167,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
 	f.PortForwards, f.ExitReport = <-ports, b.checkExits(ctx, p)
 	f.Overrides, f.RecordWarnings = b.overrides(p), b.recordWarnings(p)
-	f.Unsent = probes.unsent
+	f.Unsent, f.FormerNodes = probes.unsent, b.formerNodes(ctx, p)
 	r := report(f)
 	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))
 	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port

@@ -35,14 +35,24 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	d.preferred = b.id.ID
 	var port uint16
 	if host, portText, ok := splitPort(s.To); ok {
-		if node, ok := p.nodeCalled(d, host); ok && !b.meansProgramOfHost(ctx, p, node, host, portText) {
-			return b.tracePort(ctx, p, d, s.From, node, portText)
+		if node, ok := p.nodeCalled(d, host); ok && !d.isClient(s.From) && !b.meansProgramOfHost(ctx, p, node, host, portText) {
+			t, err := b.tracePort(ctx, p, d, s.From, node, portText)
+			return t, p.explainOutsider(d, err, s.From)
 		}
 		if port, err = parseTCPPort(portText); err != nil {
 			return api.Trace{}, err
 		}
 		s.To = host
 	}
+	s.To = d.withoutNodeDomain(s.To)
+	t, err := b.traceTo(ctx, p, d, s, port)
+	t, err = d.withUnroutedApp(b.node.UnroutedApps(), s, t, err)
+	t, err = b.followResolver(ctx, p, d, s, port, t, err)
+	return t, p.explainOutsider(d, err, s.From, s.To)
+}
+
+// traceTo traces the path to the container, node or address that the directory has for s.To, which has no port.
+func (b *Backend) traceTo(ctx context.Context, p *parts, d directory, s api.TraceSpec, port uint16) (api.Trace, error) {
 	s.To = p.overrideTarget(d, s.To)
 	ipv6, err := usesIPv6(s.IPv6, s.From, s.To)
 	if err != nil {

@@ -47,7 +47,7 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 		return at, err
 	}
 	if d.asker, err = find(s.From); err != nil {
-		return from, to, d.explainMissingSource(s.From, err)
+		return from, to, err
 	}
 	if d, err = b.forTarget(d, p, s.To); err != nil {
 		return from, to, err

@@ -95,5 +95,8 @@ func (b *Backend) lanSide(ctx context.Context, p *parts, s api.TraceSideSpec) ap
 	if n, ok := p.networkOf(s.Remote.Address); ok {
 		l.Network = n.Name
 	}
+	if neighbour.IsSilent() {
+		l.Macvlan = p.ExplainMacvlan(ctx, b.id.Name, address, l.Network)
+	}
 	return l.Side()
 }

@@ -156,18 +156,3 @@ func (d directory) lacksOverride(c plainnet.Container) bool {
 		return isContainer && s.Problem != nil && s.Problem.Code == cause.ComposeOverride
 	})
 }
-
-// explainMissingSource improves the error for a source that was not found, if a Docker container outside the cluster
-// has its name.
-func (d directory) explainMissingSource(typed string, err error) error {
-	if !isNotFound(err) {
-		return err
-	}
-	for _, c := range d.containersNamed(typed) {
-		if c.Running && len(c.Networks) == 0 {
-			return api.Errorf(api.CodeNotFound, "the container %s on node %s is in no Stellar network", c.Name, c.Node).
-				WithHint("on node " + c.Node + ", `stellar docker ls` shows its networks")
-		}
-	}
-	return err
-}

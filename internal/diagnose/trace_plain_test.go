@@ -93,7 +93,7 @@ func TestSourceOutsideTheCluster(t *testing.T) {
 	t.Parallel()
 	d := dockerDirectory(dockerService("diary", "app", "server", nil, []string{"diary_default"}))
 	_, err := d.findWithServices("app")
-	if err = d.explainMissingSource("app", err); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
+	if err = d.explainOutsider(nil, err, "app"); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
 		t.Errorf("the error is %v", err)
 	}
 }

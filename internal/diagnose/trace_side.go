@@ -29,6 +29,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	if s.LAN {
 		return b.lanSide(ctx, p, s), nil
 	}
+	if s.Resolve != "" {
+		return b.resolverSide(ctx, p, s)
+	}
 	if s.External {
 		return b.externalSide(ctx, p, s)
 	}

@@ -80,4 +80,7 @@ func (n *Node) checkDiscovery() []api.Check {
 	return checks
 }
 
+// UnroutedApps implements diagnose.Node.
+func (n *Node) UnroutedApps() []catalog.UnroutedApp { return n.catalog.UnroutedApps() }
+
 func isUnreachable(p monitor.Peer) bool { return p.State == monitor.Dead || p.Missing }

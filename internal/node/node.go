@@ -229,6 +229,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	n.cleanFormerCluster(ctx)
 	n.setPhase("opening the store")
 	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled, Exits: n.exits}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
+	p.Docker, p.DockerConnections = dockerstate.NewAPI(n.opts.Config.Docker.Address), n.docker.Connections
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(n.opts.Config.DataDir, forwards.File), membership.BootID(), n.log)
 	var err error
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {

@@ -38,7 +38,10 @@ type Parts struct {
 	Exits      *exits.Keeper
 	External   *external.Keeper
 
+	Docker       *dockerstate.API
 	DockerHealth *dockerstate.HealthWatcher
+	// DockerConnections maps the name of each connected Docker network to its Stellar network. It does not block.
+	DockerConnections func() map[string]string
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.
 	LocalNames func() *zone.Local
 }

@@ -102,6 +102,7 @@ func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 	return &stellarv1.TraceSideRequest{
 		Local: FromTraceEnd(s.Local), Remote: FromTraceEnd(s.Remote), NextHop: addrText(s.NextHop), ArrivalMac: text(s.ArrivalMAC), Answering: s.Answering,
 		Handshake: s.Handshake, Port: uint32(s.Port), Connect: s.Connect, Lan: s.LAN, External: s.External, Exit: s.Exit,
+		Resolve: text(s.Resolve),
 	}
 }
 
@@ -110,6 +111,7 @@ func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 	return api.TraceSideSpec{
 		Local: ToTraceEnd(m.GetLocal()), Remote: ToTraceEnd(m.GetRemote()), NextHop: addr(m.GetNextHop()), ArrivalMAC: m.GetArrivalMac(), Answering: m.GetAnswering(),
 		Handshake: m.GetHandshake(), Port: uint16(m.GetPort()), Connect: m.GetConnect(), LAN: m.GetLan(), External: m.GetExternal(), Exit: m.GetExit(),
+		Resolve: m.GetResolve(),
 	}
 }
 
@@ -117,7 +119,7 @@ func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 func FromTraceSide(s api.TraceSide) *stellarv1.TraceSideResponse {
 	return &stellarv1.TraceSideResponse{
 		Node: text(s.Node), Leave: Each(s.Leave, fromHop), Enter: Each(s.Enter, fromHop), Macs: s.MACs, NextHopMac: s.NextHopMAC, Answers: s.Answers,
-		Asked: s.Asked, Static: s.Static, Probe: fromProbe(s.Probe), Port: fromOptionalHop(s.Port),
+		Asked: s.Asked, Static: s.Static, Probe: fromProbe(s.Probe), Port: fromOptionalHop(s.Port), Answer: fromTraceAnswer(s.Answer),
 		Counters: Each(s.Counters, func(c api.TraceCounter) *stellarv1.TraceCounter {
 			return &stellarv1.TraceCounter{Name: text(c.Name), Leave: c.Leave, Enter: c.Enter}
 		}),
@@ -129,8 +131,27 @@ func ToTraceSide(m *stellarv1.TraceSideResponse) api.TraceSide {
 	return api.TraceSide{
 		Node: m.GetNode(), Leave: Each(m.GetLeave(), toHop), Enter: Each(m.GetEnter(), toHop), MACs: m.GetMacs(), NextHopMAC: m.GetNextHopMac(),
 		Answers: m.GetAnswers(), Asked: m.GetAsked(), Static: m.GetStatic(), Probe: toProbe(m.GetProbe()), Port: toOptionalHop(m.GetPort()),
+		Answer: toTraceAnswer(m.GetAnswer()),
 		Counters: Each(m.GetCounters(), func(c *stellarv1.TraceCounter) api.TraceCounter {
 			return api.TraceCounter{Name: c.GetName(), Leave: c.GetLeave(), Enter: c.GetEnter()}
 		}),
+	}
+}
+
+func fromTraceAnswer(a *api.TraceAnswer) *stellarv1.TraceAnswer {
+	if a == nil {
+		return nil
+	}
+	return &stellarv1.TraceAnswer{
+		Addresses: Each(a.Addresses, addrText), Containers: Each(a.Containers, text), FromHostsFile: a.FromHostsFile, OwnServer: addrText(a.OwnServer),
+	}
+}
+
+func toTraceAnswer(m *stellarv1.TraceAnswer) *api.TraceAnswer {
+	if m == nil {
+		return nil
+	}
+	return &api.TraceAnswer{
+		Addresses: Each(m.GetAddresses(), addr), Containers: m.GetContainers(), FromHostsFile: m.GetFromHostsFile(), OwnServer: addr(m.GetOwnServer()),
 	}
 }

@@ -564,7 +564,9 @@ type TraceSideRequest struct {
 	// Only inspect the external service that the local end is, and answer with its hops.
 	External bool `protobuf:"varint,10,opt,name=external,proto3" json:"external,omitempty"`
 	// The node is the exit of the local end's node. Only answer with the hops from the tunnel to the remote end.
-	Exit          bool `protobuf:"varint,11,opt,name=exit,proto3" json:"exit,omitempty"`
+	Exit bool `protobuf:"varint,11,opt,name=exit,proto3" json:"exit,omitempty"`
+	// Only for Probe: resolve this name as the local end does, and return only the answer. Earlier releases return no answer.
+	Resolve       string `protobuf:"bytes,12,opt,name=resolve,proto3" json:"resolve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,6 +678,13 @@ func (x *TraceSideRequest) GetExit() bool {
 	return false
 }
 
+func (x *TraceSideRequest) GetResolve() string {
+	if x != nil {
+		return x.Resolve
+	}
+	return ""
+}
+
 type TraceSideResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Node       string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -689,7 +698,9 @@ type TraceSideResponse struct {
 	Counters   []*TraceCounter        `protobuf:"bytes,9,rep,name=counters,proto3" json:"counters,omitempty"`
 	Probe      *TraceProbe            `protobuf:"bytes,10,opt,name=probe,proto3" json:"probe,omitempty"`
 	// The result of connect, or whether the answering container listens on the port. Earlier releases omit it.
-	Port          *TraceHop `protobuf:"bytes,11,opt,name=port,proto3" json:"port,omitempty"`
+	Port *TraceHop `protobuf:"bytes,11,opt,name=port,proto3" json:"port,omitempty"`
+	// The result of resolve. It is missing if the resolver has not answered.
+	Answer        *TraceAnswer `protobuf:"bytes,12,opt,name=answer,proto3" json:"answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -801,6 +812,85 @@ func (x *TraceSideResponse) GetPort() *TraceHop {
 	return nil
 }
 
+func (x *TraceSideResponse) GetAnswer() *TraceAnswer {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
+// What a container's resolver answers for a name.
+type TraceAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IPv4 addresses; none if the name does not resolve.
+	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The IDs of the node's Docker containers that have one of the addresses.
+	Containers    []string `protobuf:"bytes,2,rep,name=containers,proto3" json:"containers,omitempty"`
+	FromHostsFile bool     `protobuf:"varint,3,opt,name=from_hosts_file,json=fromHostsFile,proto3" json:"from_hosts_file,omitempty"`
+	// The server that has answered, if it is neither Stellar's nor Docker's.
+	OwnServer     string `protobuf:"bytes,4,opt,name=own_server,json=ownServer,proto3" json:"own_server,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceAnswer) Reset() {
+	*x = TraceAnswer{}
+	mi := &file_stellar_v1_trace_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceAnswer) ProtoMessage() {}
+
+func (x *TraceAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_trace_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceAnswer.ProtoReflect.Descriptor instead.
+func (*TraceAnswer) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_trace_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TraceAnswer) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *TraceAnswer) GetContainers() []string {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *TraceAnswer) GetFromHostsFile() bool {
+	if x != nil {
+		return x.FromHostsFile
+	}
+	return false
+}
+
+func (x *TraceAnswer) GetOwnServer() string {
+	if x != nil {
+		return x.OwnServer
+	}
+	return ""
+}
+
 type TraceCounter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -812,7 +902,7 @@ type TraceCounter struct {
 
 func (x *TraceCounter) Reset() {
 	*x = TraceCounter{}
-	mi := &file_stellar_v1_trace_proto_msgTypes[8]
+	mi := &file_stellar_v1_trace_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +914,7 @@ func (x *TraceCounter) String() string {
 func (*TraceCounter) ProtoMessage() {}
 
 func (x *TraceCounter) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_trace_proto_msgTypes[8]
+	mi := &file_stellar_v1_trace_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +927,7 @@ func (x *TraceCounter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceCounter.ProtoReflect.Descriptor instead.
 func (*TraceCounter) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_trace_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_trace_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TraceCounter) GetName() string {
@@ -911,7 +1001,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06rtt_ms\x18\x03 \x01(\x01R\x05rttMs\x12\x19\n" +
 	"\bpath_mtu\x18\x04 \x01(\x05R\apathMtu\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1a\n" +
-	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xd4\x02\n" +
+	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xee\x02\n" +
 	"\x10TraceSideRequest\x12*\n" +
 	"\x05local\x18\x01 \x01(\v2\x14.stellar.v1.TraceEndR\x05local\x12,\n" +
 	"\x06remote\x18\x02 \x01(\v2\x14.stellar.v1.TraceEndR\x06remote\x12\x19\n" +
@@ -925,7 +1015,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x03lan\x18\t \x01(\bR\x03lan\x12\x1a\n" +
 	"\bexternal\x18\n" +
 	" \x01(\bR\bexternal\x12\x12\n" +
-	"\x04exit\x18\v \x01(\bR\x04exit\"\x8b\x03\n" +
+	"\x04exit\x18\v \x01(\bR\x04exit\x12\x18\n" +
+	"\aresolve\x18\f \x01(\tR\aresolve\"\xbc\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +
@@ -939,7 +1030,16 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\bcounters\x18\t \x03(\v2\x18.stellar.v1.TraceCounterR\bcounters\x12,\n" +
 	"\x05probe\x18\n" +
 	" \x01(\v2\x16.stellar.v1.TraceProbeR\x05probe\x12(\n" +
-	"\x04port\x18\v \x01(\v2\x14.stellar.v1.TraceHopR\x04port\"N\n" +
+	"\x04port\x18\v \x01(\v2\x14.stellar.v1.TraceHopR\x04port\x12/\n" +
+	"\x06answer\x18\f \x01(\v2\x17.stellar.v1.TraceAnswerR\x06answer\"\x92\x01\n" +
+	"\vTraceAnswer\x12\x1c\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1e\n" +
+	"\n" +
+	"containers\x18\x02 \x03(\tR\n" +
+	"containers\x12&\n" +
+	"\x0ffrom_hosts_file\x18\x03 \x01(\bR\rfromHostsFile\x12\x1d\n" +
+	"\n" +
+	"own_server\x18\x04 \x01(\tR\townServer\"N\n" +
 	"\fTraceCounter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05leave\x18\x02 \x01(\x04R\x05leave\x12\x14\n" +
@@ -961,7 +1061,7 @@ func file_stellar_v1_trace_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_trace_proto_rawDescData
 }
 
-var file_stellar_v1_trace_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_stellar_v1_trace_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_stellar_v1_trace_proto_goTypes = []any{
 	(*TracePathRequest)(nil),  // 0: stellar.v1.TracePathRequest
 	(*TracePathResponse)(nil), // 1: stellar.v1.TracePathResponse
@@ -971,7 +1071,8 @@ var file_stellar_v1_trace_proto_goTypes = []any{
 	(*TraceProbe)(nil),        // 5: stellar.v1.TraceProbe
 	(*TraceSideRequest)(nil),  // 6: stellar.v1.TraceSideRequest
 	(*TraceSideResponse)(nil), // 7: stellar.v1.TraceSideResponse
-	(*TraceCounter)(nil),      // 8: stellar.v1.TraceCounter
+	(*TraceAnswer)(nil),       // 8: stellar.v1.TraceAnswer
+	(*TraceCounter)(nil),      // 9: stellar.v1.TraceCounter
 }
 var file_stellar_v1_trace_proto_depIdxs = []int32{
 	2,  // 0: stellar.v1.TracePathResponse.from:type_name -> stellar.v1.TraceEnd
@@ -984,20 +1085,21 @@ var file_stellar_v1_trace_proto_depIdxs = []int32{
 	2,  // 7: stellar.v1.TraceSideRequest.remote:type_name -> stellar.v1.TraceEnd
 	3,  // 8: stellar.v1.TraceSideResponse.leave:type_name -> stellar.v1.TraceHop
 	3,  // 9: stellar.v1.TraceSideResponse.enter:type_name -> stellar.v1.TraceHop
-	8,  // 10: stellar.v1.TraceSideResponse.counters:type_name -> stellar.v1.TraceCounter
+	9,  // 10: stellar.v1.TraceSideResponse.counters:type_name -> stellar.v1.TraceCounter
 	5,  // 11: stellar.v1.TraceSideResponse.probe:type_name -> stellar.v1.TraceProbe
 	3,  // 12: stellar.v1.TraceSideResponse.port:type_name -> stellar.v1.TraceHop
-	0,  // 13: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
-	6,  // 14: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
-	6,  // 15: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
-	1,  // 16: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
-	7,  // 17: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
-	7,  // 18: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
-	16, // [16:19] is the sub-list for method output_type
-	13, // [13:16] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	8,  // 13: stellar.v1.TraceSideResponse.answer:type_name -> stellar.v1.TraceAnswer
+	0,  // 14: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
+	6,  // 15: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
+	6,  // 16: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
+	1,  // 17: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
+	7,  // 18: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
+	7,  // 19: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
+	17, // [17:20] is the sub-list for method output_type
+	14, // [14:17] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_trace_proto_init() }
@@ -1011,7 +1113,7 @@ func file_stellar_v1_trace_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_trace_proto_rawDesc), len(file_stellar_v1_trace_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -112,9 +112,12 @@ const (
 	HostNames          = "host-names"
 	NameShared         = "name-shared"
 	NameShadowed       = "name-shadowed"
+	NameAnswer         = "name-answer"
 	NetworkApart       = "network-apart"
 	AllowFrom          = "allow-from"
 	OtherLAN           = "other-lan"
+	Macvlan            = "macvlan"
+	FormerNode         = "former-node"
 	IPv6Host           = "ipv6-host"
 	IPv6Container      = "ipv6-container"
 	IPv6Peer           = "ipv6-peer"
@@ -139,7 +142,7 @@ var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
-	ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
+	FormerNode, ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
 	ExitBypassed, Exit, ExitSilent, ExitDNS,
 	PortForward, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,

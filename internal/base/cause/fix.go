@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"stellar.io/stellar/internal/base/hint"
 )
@@ -201,4 +202,18 @@ func FixDockerNames(container string, serverFails bool) string {
 // FixDockerStopped returns the fix for a Docker container that has exited or keeps restarting.
 func FixDockerStopped(container string) string {
 	return "docker logs --tail 20 " + container + " shows why it has ended"
+}
+
+// ReplicaAdvice returns the note about a compose service that also runs on a node for which it is not recorded.
+func ReplicaAdvice(project, service, node string) string {
+	return fmt.Sprintf("the service %s of project %s belongs to another machine, and also runs as a replica on %s; "+
+		"there, `stellar compose up -d %[1]s` keeps the replica, and `stellar compose down %[1]s` removes it", service, project, node)
+}
+
+// OnNode returns a fix that begins with the node on which to type it. It leaves a fix unchanged that already names a node there.
+func OnNode(node, fix string) string {
+	if strings.HasPrefix(fix, "on node ") {
+		return fix
+	}
+	return "on node " + node + ": " + fix
 }

@@ -32,6 +32,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.f = f
 	j.uplinkMTU()
 	j.resolvConfs()
+	j.formerNodes()
 	j.docker()
 	j.renumbered()
 	j.sidecars()

@@ -100,3 +100,9 @@ func (j *judgement) unconnectedNetworks() {
 	}
 	j.warn(cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", "))+listAffected("container", names), fix)
 }
+
+func (j *judgement) formerNodes() {
+	for _, f := range j.f.FormerNodes {
+		j.error(f.Code, f.Subject, f.Message, f.Mend)
+	}
+}

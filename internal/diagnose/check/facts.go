@@ -84,6 +84,8 @@ type Facts struct {
 	Overrides     []Override
 	// RecordWarnings describe the DNS records whose targets have namesakes.
 	RecordWarnings []cause.Finding
+	// FormerNodes describe the removed nodes that still have leases for this machine's containers.
+	FormerNodes []cause.Finding
 
 	// PortForwards are probed. Collect leaves them to its caller.
 	PortForwards []api.PortForward

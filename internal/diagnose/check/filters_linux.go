@@ -49,29 +49,32 @@ func (c *collector) peerSources(ctx context.Context) (err error) {
 	return err
 }
 
-// BlockedTunnel returns the rule of this host's firewall that keeps the tunnel to a peer down. g needs this node's
-// ports, the peer as its only one, and the finding about the silent tunnel. ok is false if no rule is known to do so.
-func BlockedTunnel(ctx context.Context, g Given) (found cause.Finding, ok bool) {
-	f := g.Facts
+// ExplainTunnel refines the finding about a silent tunnel: it names the rule of this host's firewall that keeps the tunnel
+// down, or else the other firewalls. g needs this node's ports, the peer as its only peer, and that finding.
+func ExplainTunnel(ctx context.Context, g Given) cause.Finding {
+	f, silent := g.Facts, g.Tunnels[0]
 	if err := f.collectSnapshot(); err != nil {
-		return found, false
+		return silent
 	}
 	c := &collector{f: &f, g: g}
 	c.uplinks()
 	if err := c.filters(ctx); err != nil {
-		return found, false
+		return silent
 	}
 	_ = c.peerSources(ctx) // Without a capture, the peer's last known address counts.
 	p := f.Peers[0]
 	b := f.blockedCallsOf(p)
 	if !b.udp {
-		return f.ruleBlockingTunnel(p)
+		if rule, blocked := f.ruleBlockingTunnel(p); blocked {
+			return rule
+		}
+		return f.beyondOwnFirewall(silent, p)
 	}
-	found = b.finding()
+	found := b.finding()
 	if !p.BehindNAT {
 		found.Code = cause.UDPFiltered // This node dials the peer, so the rule does not explain a silent agent.
 	}
-	return found, true
+	return found
 }
 
 // guard looks at our own tables. Without a container they keep nobody from anything.

@@ -156,6 +156,26 @@ func (f Facts) ruleBlockingTunnel(p Peer) (cause.Finding, bool) {
 	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message, Mend: d.Mend}, blocked
 }
 
+// beyondOwnFirewall completes the finding about a silent tunnel to a peer, for which this host's firewall has no rule.
+func (f Facts) beyondOwnFirewall(silent cause.Finding, p Peer) cause.Finding {
+	isRelayed := p.BehindNAT && p.CannotDial
+	if !f.FiltersRead || isRelayed {
+		return silent
+	}
+	port := cmp.Or(p.TunnelPort, f.TunnelPort)
+	switch {
+	case p.CannotDial:
+		silent.Mend = fmt.Sprintf("on node %s: stellar check; if that finds no rule, open %d/udp in the firewall of that machine's provider", p.Name, port)
+	case p.BehindNAT && !p.Calling.IsValid():
+		silent.Message += "; no rule of this machine's own firewall drops the handshakes"
+		silent.Mend = fmt.Sprintf("open %d/udp in the provider's firewall for this machine, usually in the provider's web console; "+
+			"if the port is open there, let the network of node %s send UDP to that port", f.TunnelPort, p.Name)
+	case !p.BehindNAT:
+		silent.Mend = fmt.Sprintf("on node %s: stellar check; if that finds no rule, open %d/udp in the providers' firewalls and in the routers of both machines", p.Name, port)
+	}
+	return silent
+}
+
 // ruleBlockingCall returns the first rule that certainly drops this node's packets to an address, or their replies.
 // sourcePort is 0 if the kernel chooses it.
 func (f Facts) ruleBlockingCall(to netip.AddrPort, protocol string, sourcePort uint16) (firewall.Finding, bool) {

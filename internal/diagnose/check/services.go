@@ -22,8 +22,7 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 			r.Notes = appendOnce(r.Notes, fmt.Sprintf("the services on node %s: %s", s.Node, s.Reason))
 		}
 		if s.Copy == api.CopyReplica && s.State == api.ServiceRunning {
-			r.Advice = appendOnce(r.Advice, fmt.Sprintf("the service %s of project %s belongs to another machine, and also runs as a replica on %s; "+
-				"there, `stellar compose up -d %[1]s` keeps the replica, and `stellar compose down %[1]s` removes it", s.Service, s.Project, s.Node))
+			r.Advice = appendOnce(r.Advice, cause.ReplicaAdvice(s.Project, s.Service, s.Node))
 		}
 		if s.Problem == nil {
 			continue

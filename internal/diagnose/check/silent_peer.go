@@ -157,6 +157,7 @@ func (j *judgement) silentTunnel(t cause.Finding) {
 			j.error(rule.Code, rule.Subject, rule.Message, rule.Mend)
 			return
 		}
+		t = j.f.beyondOwnFirewall(t, p)
 		t.Message += j.f.relayed(p)
 	}
 	if j.f.leaderless() {

@@ -29,6 +29,7 @@ type LAN struct {
 	Network   string             // the network of the trace's source
 	Port      uint16             // the trace's TCP port, or 0
 	Services  []external.Service // the node's external services
+	Macvlan   cause.Finding      // set if the address is silent because it belongs to a container of the node
 }
 
 // Side returns the node's response to api.TraceSideSpec.LAN. It has no side effects.
@@ -36,6 +37,10 @@ func (l LAN) Side() api.TraceSide {
 	side := api.TraceSide{Node: l.Node, Answers: l.Neighbour.MACs, Asked: l.Neighbour.OnLink}
 	var place string
 	switch {
+	case l.Macvlan.Code != "":
+		v := broken(l.Macvlan.Code, cause.OnNode(l.Node, l.Macvlan.Mend), "%s", l.Macvlan.Message)
+		side.Leave = []api.TraceHop{v.hop(l.Node, whatLAN, l.Address.String())}
+		return side
 	case l.Neighbour.IsOwn:
 		place = "is an address of node " + l.Node
 	case l.Neighbour.IsSilent():
@@ -101,15 +106,18 @@ func (l LAN) freeName() string {
 // address. It has no side effects.
 //
 // Many LANs have the same range, so a LAN in which a device answers comes before one that only has the range. Of
-// several nodes that see the same device, the first one is returned.
+// several nodes that see the same device, the first one is returned. A node whose own macvlan container has the address
+// is returned alone, if it is the source's node, or if no other node sees the container.
 func OtherLANs(source string, responses []api.TraceSide) []api.TraceSide {
-	var answering, silent []api.TraceSide
+	var answering, silent, macvlan []api.TraceSide
 	sourceHasRange := false
 	for _, r := range responses {
 		hasAddress := len(r.Leave) == 1 && r.Leave[0].What == whatLAN
 		isSilent := r.Asked && len(r.Answers) == 0
 		switch {
 		case !hasAddress:
+		case r.Leave[0].Code == cause.Macvlan:
+			macvlan = append(macvlan, r)
 		case r.Node == source && !isSilent:
 			return nil
 		case r.Node == source:
@@ -119,6 +127,13 @@ func OtherLANs(source string, responses []api.TraceSide) []api.TraceSide {
 		default:
 			answering = append(answering, r)
 		}
+	}
+	isOwnContainer := func(r api.TraceSide) bool { return r.Node == source }
+	if i := slices.IndexFunc(macvlan, isOwnContainer); i >= 0 {
+		return macvlan[i : i+1]
+	}
+	if len(answering) == 0 && len(macvlan) > 0 {
+		return macvlan[:1]
 	}
 	if len(answering) == 0 && !sourceHasRange {
 		return silent
@@ -170,6 +185,9 @@ func WithOtherLANs(t api.Trace, lans []api.TraceSide, isUnreachable bool) api.Tr
 	}
 	h := lans[0].Leave[0]
 	h.Detail = fmt.Sprintf("%s %s; Stellar routes no LAN to node %s", t.To.Address, strings.Join(places, ", and "), t.From.Node)
+	if h.Code == cause.Macvlan {
+		h.Detail = fmt.Sprintf("%s %s", t.To.Address, places[0])
+	}
 	h.Mend = strings.Join(fixes, "; or ")
 	if !isUnreachable {
 		h.State = api.TraceWarn

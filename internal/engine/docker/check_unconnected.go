@@ -89,27 +89,34 @@ func readDependencies(ctx context.Context, docker string, own api.Placement) (ma
 			dependencies[dependency{c.service(), on}] = true
 		}
 	}
-	files := filesOf(own)
-	if files == nil {
-		files = containers[0].composeFiles()
-	}
-	if len(files.Files) == 0 {
-		return dependencies, nil
-	}
-	text, err := configAsOwner(ctx, docker, own.Project, files)
-	if err != nil {
-		return dependencies, err
-	}
-	parsed, err := compose.Parse(text)
-	if err != nil {
-		return dependencies, err
-	}
-	for name, service := range parsed.Services {
+	services, err := readServices(ctx, docker, own, containers[0])
+	for name, service := range services {
 		for on := range service.DependsOn {
 			dependencies[dependency{name, on}] = true
 		}
 	}
-	return dependencies, nil
+	return dependencies, err
+}
+
+// readServices returns the services in a project's compose files. If Stellar has not recorded these files, it takes
+// them from one of the project's containers. The result is empty if that container names no files either.
+func readServices(ctx context.Context, docker string, own api.Placement, c container) (map[string]compose.ServiceConfig, error) {
+	files := filesOf(own)
+	if files == nil {
+		files = c.composeFiles()
+	}
+	if len(files.Files) == 0 {
+		return map[string]compose.ServiceConfig{}, nil
+	}
+	text, err := configAsOwner(ctx, docker, own.Project, files)
+	if err != nil {
+		return nil, err
+	}
+	parsed, err := compose.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return parsed.Services, nil
 }
 
 // composeFiles returns the files from which compose has created the container.

@@ -19,18 +19,24 @@ type Resolvers struct {
 
 // ResolversOf reads the resolv.conf of a container's process. It blocks until ctx ends at most.
 func ResolversOf(ctx context.Context, pid int) (Resolvers, error) {
-	return chans.Await(ctx, func() (Resolvers, error) {
+	text, err := readEtc(ctx, pid, resolvConfName)
+	if err != nil {
+		return Resolvers{}, err
+	}
+	return parseResolvers(text)
+}
+
+// readEtc returns a file in /etc of a container's process. A missing file is empty.
+func readEtc(ctx context.Context, pid int, name string) ([]byte, error) {
+	return chans.Await(ctx, func() ([]byte, error) {
 		r, err := openRoot(pid)
 		defer r.close()
 		if err != nil {
-			return Resolvers{}, err
+			return nil, err
 		}
-		f, err := r.find("etc/" + resolvConfName)
+		f, err := r.find("etc/" + name)
 		defer f.close()
-		if err != nil {
-			return Resolvers{}, err
-		}
-		return parseResolvers(f.text)
+		return f.text, err
 	})
 }
 

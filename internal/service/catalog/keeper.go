@@ -85,6 +85,7 @@ type Keeper struct {
 	file          stateFile
 	subscriptions map[subscriptionKey]*subscription
 	sockets       *sockets
+	localTraefik  localTraefik
 	pinErr        error  // the result of the latest pinAddresses
 	stopFollowing func() // nil while discovery is off
 }
@@ -269,7 +270,7 @@ func (k *Keeper) updateOwnReport(network string, local *inventory.Snapshot, repo
 	if previous != nil && local.DockerErr != nil {
 		own.LeftOut = previous.LeftOut
 	} else {
-		own.LeftOut = findLeftOut(self, local, reports)
+		own.LeftOut = findLeftOut(self, local, reports, func(c inventory.Container) *unrouted { return k.unroutedOf(c, network, local) })
 	}
 	if reflect.DeepEqual(own, previous) {
 		reports[self] = previous

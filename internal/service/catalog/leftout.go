@@ -33,6 +33,8 @@ type leftOut struct {
 	Copied []traefik.Name `json:"copied,omitempty"`
 	// Hosts lists the container's names that the labels of listed containers use in a URL, such as a login server's.
 	Hosts []string `json:"hosts,omitempty"`
+	// Unrouted is set if the container is an app that no proxy serves; see UnroutedApp.
+	Unrouted *unrouted `json:"unrouted,omitempty"`
 }
 
 var caddyLabel = regexp.MustCompile(`^caddy(_\d+)?(\.|$)`)
@@ -49,10 +51,10 @@ func hasCaddyLabel(labels map[string]string) bool {
 // findLeftOut returns the local containers that are missing from this node's report, although they have Traefik or Caddy
 // labels, or a listed container's labels name them in a URL. A proxy cannot discover them.
 // The reports argument holds the reports of all nodes for one network, including this
-// node's.
+// node's. The function unroutedOf is called for each container that asks Traefik for a route, and may return nil.
 //
 // The result is truncated to fit the size limits. A container has priority if listed containers depend on it.
-func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report) (list []leftOut) {
+func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report, unroutedOf func(inventory.Container) *unrouted) (list []leftOut) {
 	listed := map[string]bool{}
 	for _, e := range reports[self].Containers {
 		listed[e.ID] = true
@@ -76,6 +78,9 @@ func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.Nod
 			if settings := uses.settings[m]; len(settings) == 1 && settings[middlewares[m]] {
 				out.Copied = append(out.Copied, m)
 			}
+		}
+		if hasOwnFinding := len(out.Middlewares) > len(out.Copied); config.AsksForRoute() && !hasOwnFinding {
+			out.Unrouted = unroutedOf(c)
 		}
 		list = append(list, out)
 	}

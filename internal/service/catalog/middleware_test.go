@@ -47,7 +47,7 @@ func TestMissingMiddleware(t *testing.T) {
 			"a": reportOf(labelled(running("vault", "10.1.0.2"), c.app), labelled(running("proxy", "10.1.0.3"), c.listed)), "b": reportOf(),
 		}
 		now := &inventory.Snapshot{Outsiders: []inventory.Container{labelled(running("gatekeeper", "10.1.1.2"), c.outsider)}}
-		sent, err := json.Marshal(report{LeftOut: findLeftOut("b", now, reports)})
+		sent, err := json.Marshal(report{LeftOut: findLeftOut("b", now, reports, isServedElsewhere)})
 		received, decodeErr := decodeReport(sent)
 		if err := errors.Join(err, decodeErr); err != nil {
 			t.Fatal(err)
@@ -98,7 +98,7 @@ func TestLeftOutLoginIsNotReplaced(t *testing.T) {
 			"b": reportOf(labelled(running("films", "10.1.1.2"), "http.routers.films.middlewares=sso")),
 		}
 		now := &inventory.Snapshot{Outsiders: []inventory.Container{labelled(running("gatekeeper", "10.1.1.3"), login+users)}}
-		reports["b"].LeftOut = findLeftOut("b", now, reports)
+		reports["b"].LeftOut = findLeftOut("b", now, reports, isServedElsewhere)
 		in := inputOf(reports, "")
 		in.isConnected = true
 		if got := in.merge().findings; len(got) != wantFindings {
@@ -118,7 +118,7 @@ func TestLeftOutLoginServerIsNotReplaced(t *testing.T) {
 	}
 	private := running("authelia", "10.1.1.3")
 	private.Networks, private.PlainEngine = nil, true
-	reports["b"].LeftOut = findLeftOut("b", &inventory.Snapshot{Outsiders: []inventory.Container{private}}, reports)
+	reports["b"].LeftOut = findLeftOut("b", &inventory.Snapshot{Outsiders: []inventory.Container{private}}, reports, isServedElsewhere)
 	in := inputOf(reports, "")
 	in.isConnected = true
 	out := in.merge()
@@ -129,3 +129,5 @@ func TestLeftOutLoginServerIsNotReplaced(t *testing.T) {
 		t.Errorf("the findings are %s", got)
 	}
 }
+
+func isServedElsewhere(inventory.Container) *unrouted { return nil }

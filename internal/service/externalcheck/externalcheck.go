@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/lan"
 	"stellar.io/stellar/internal/network/external"
@@ -32,6 +33,8 @@ type facts struct {
 	bound        []netip.Addr
 	knowsSockets bool
 
+	// macvlan is set if the device is silent because it is a container of this node; see service.Parts.ExplainMacvlan.
+	macvlan cause.Finding
 	// device is zero for a program of the host.
 	device lan.Neighbour
 }

@@ -74,6 +74,9 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 	switch {
 	case !f.service.OnHost():
 		f.device, f.drop = device(), in.firewallDrop(f, "forward")
+		if f.device.IsSilent() {
+			f.macvlan = in.Parts.ExplainMacvlan(ctx, in.Node, f.service.Device, f.service.Network)
+		}
 	case !in.isPublished(f):
 		bound, err := boundAddresses(f.ports)
 		f.bound, f.knowsSockets, f.drop = bound, err == nil, in.firewallDrop(f, "input")

@@ -84,6 +84,8 @@ func (f facts) judgeDevice() cause.Finding {
 		return f.finding(cause.PortClosed, "start the device's program, or compare the port with its configuration",
 			"the device %s refuses connections to port %s", device, f.ports)
 	case f.refused:
+	case f.macvlan.Code != "":
+		return f.finding(f.macvlan.Code, external.RemoveCommand(f.service.Name)+" && "+f.macvlan.Mend, "its address %s %s", device, f.macvlan.Message)
 	case f.device.IsSilent():
 		return f.finding(cause.DeviceSilent, "switch the device on; if it has a new address, repeat `"+f.service.AddCommand()+"` with that address",
 			"the device %s does not answer ARP on %s: it is off, or has another address", device, f.device.Link)

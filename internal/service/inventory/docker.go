@@ -102,7 +102,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 // fromDockerListing converts an entry of Docker's container list to a Container. Status is left unset.
 func (s *scan) fromDockerListing(l dockerstate.Listed) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
-	c.ImageID = l.ImageID
+	c.ImageID, c.UsesHost = l.ImageID, l.HostConfig.NetworkMode == "host"
 	c.Project, c.Service = l.Compose()
 	if owner, ok := strings.CutPrefix(l.HostConfig.NetworkMode, "container:"); ok {
 		c.NetworkOf = owner

@@ -37,6 +37,8 @@ type Snapshot struct {
 	DockerErr, ContainerdErr error
 	// Outsiders are Docker's containers that belong to none of Stellar's networks and projects.
 	Outsiders []Container
+	// Connections maps the name of each connected Docker network to its Stellar network.
+	Connections map[string]string
 	// DockerMayStart means that Docker has not been found yet, but the machine may still be booting.
 	// The flag is always false once Follow has run for bootTime.
 	DockerMayStart bool
@@ -97,7 +99,7 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 
 func (inv *Inventory) takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *Snapshot {
 	s := inv.newScan(p, func(string) bool { return true })
-	now := &Snapshot{Leases: map[netip.Addr]Lease{}}
+	now := &Snapshot{Leases: map[netip.Addr]Lease{}, Connections: s.connections}
 	for _, l := range p.Networks.All() {
 		now.Leases[l.Addr] = Lease{events.Key{Namespace: l.Owner.Namespace, ID: l.Owner.ID}, l.Attached}
 	}

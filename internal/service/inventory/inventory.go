@@ -47,6 +47,7 @@ type Container struct {
 	Networks    []string              // the container's Stellar networks, sorted; set even while it is stopped
 	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
 	Aliases     []string              // the container's DNS names besides Name and Service
+	UsesHost    bool                  // The container is a Docker container in the host's network namespace.
 	PlainEngine bool                  // The container is in a Docker or CNI network, but in no Stellar network.
 	// DockerAddresses holds the container's addresses in managed and connected Docker networks. It is keyed by the name
 	// of the Stellar network.

@@ -240,7 +240,7 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 	}
 	// Recompute the Problem field instead of trusting a peer's value. The field tells the user which command to run.
 	for i, item := range list.Items {
-		list.Items[i].Problem = problemOf(item, placements)
+		list.Items[i].Problem = problemOf(item, list.Items, placements)
 	}
 	slices.SortFunc(list.DockerContainers, func(a, b api.ContainerNetworks) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))

@@ -18,8 +18,8 @@ import (
 const reasonNotStarted = "Docker cannot start it"
 
 // problemOf returns the `stellar check` finding for a service instance, or nil if the instance has no problem. A
-// finished job or a container that a user has stopped is not a problem.
-func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFinding {
+// finished job or a container that a user has stopped is not a problem. The argument all holds the instances of all nodes.
+func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []api.Placement) *api.CheckFinding {
 	finding := func(code, predicate, fix string) *api.CheckFinding {
 		return &api.CheckFinding{
 			Node: s.Node, Code: code, Severity: api.SeverityError, Subject: s.Project + "/" + s.Service,
@@ -28,12 +28,22 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		}
 	}
 	logs := ": " + EngineCommand(s, "logs --tail 50")
+	var dataNodes []string
+	if s.Copy == api.CopyStray {
+		dataNodes = dataNodesOf(s, placements)
+	}
 	switch {
 	case s.State == api.ServiceStopped, s.State == api.ServiceCompleted, s.State == api.ServiceCreated:
 		return nil
+	case isAbsentOn(dataNodes, s, all):
+		return finding(cause.ServiceStray,
+			fmt.Sprintf("has a stray copy on %s (container %s), and no container on %s, where it is recorded; no name or forwarded port leads to the copy "+
+				"until you finish the move; the data does not move by itself, so first copy the service's volumes from %[3]s", s.Node, s.Name, strings.Join(dataNodes, " and ")),
+			finishMove(s, dataNodes))
 	case s.Copy == api.CopyStray:
 		return finding(cause.ServiceStray,
-			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, describeDataNodes(s, placements)),
+			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s",
+				s.Node, s.Name, cmp.Or(strings.Join(dataNodes, " and "), "another machine")),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", runline.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
@@ -57,14 +67,37 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	return p.Own.Recorded && p.Has(s.Service) && len(p.Peers()) > 0
 }
 
-// describeDataNodes says which nodes hold a service's data, as a phrase such as "node1 and node2". The phrase is used
-// in the message about a container that was started on the wrong node.
-func describeDataNodes(s api.ServiceInstance, placements []api.Placement) string {
+// isAbsentOn reports whether each of the nodes is known to have no container of the service of s. It is false for an empty
+// list of nodes.
+func isAbsentOn(nodes []string, s api.ServiceInstance, all []api.ServiceInstance) bool {
+	for _, node := range nodes {
+		isAbsent := func(other api.ServiceInstance) bool {
+			return other.Node == node && other.Project == s.Project && other.Service == s.Service && other.State == api.ServiceAbsent
+		}
+		if !slices.ContainsFunc(all, isAbsent) {
+			return false
+		}
+	}
+	return len(nodes) > 0
+}
+
+// finishMove returns the fix that records a service for the node of its stray copy, without the words that name that node.
+func finishMove(stray api.ServiceInstance, formerNodes []string) string {
+	service := runline.Quote(stray.Service)
+	fix := ", in the project's folder: stellar compose up -d " + service
+	for _, node := range formerNodes {
+		fix += fmt.Sprintf("; then on node %s, in the project's folder: stellar compose down %s", node, service)
+	}
+	return fix + fmt.Sprintf("; if you are not moving the service, only remove the copy on node %s: stellar compose down %s", stray.Node, service)
+}
+
+// dataNodesOf returns the nodes for which the service of a stray container is recorded.
+func dataNodesOf(s api.ServiceInstance, placements []api.Placement) []string {
 	// The container's node may be a member of the project only through a shared network. But a placement lists only the
 	// networks of containers that have DNS names, and a stray container has none. So add its networks here.
 	own := project.On(s.Node, s.Project, placements).Own
 	own.Networks = slices.Concat(own.Networks, s.Networks)
-	return cmp.Or(strings.Join(project.Of(own, placements).HomeOf(s.Service), " and "), "another machine")
+	return project.Of(own, placements).HomeOf(s.Service)
 }
 
 func exitText(s api.ServiceInstance) string {

@@ -232,3 +232,10 @@ func splitList(value string) (items []string) {
 	}
 	return items
 }
+
+// AsksForRoute reports whether the labels ask Traefik to route requests to the container: they define a router, or they
+// enable a container for which they define no middleware.
+func (c Config) AsksForRoute() bool {
+	isLabelledRouter := func(d *definition) bool { return d.name.kind() == routerKind && len(d.options) > 0 }
+	return slices.ContainsFunc(c.definitions, isLabelledRouter) || c.isEnabled && len(c.Middlewares()) == 0
+}

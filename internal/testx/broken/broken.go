@@ -29,7 +29,7 @@ type Setup struct {
 	Containerd []string          `toml:"containerd"`
 	Restart    []string          `toml:"restart"`
 	Wrap       map[string]string `toml:"wrap"`
-	Firewall   string            `toml:"firewall"` // ufw or firewalld, which the node of On gets
+	Firewall   string            `toml:"firewall"` // ufw, firewalld or netfilter-persistent, which the node of On gets
 	Break      string            `toml:"break"`
 	Setup      string            `toml:"setup"` // of a healthy one
 	Undo       string            `toml:"undo"`
@@ -52,6 +52,8 @@ type Setup struct {
 	Traffic   []Probe  `toml:"traffic"`    // what the user needs
 	Closed    []Probe  `toml:"closed"`     // what no fix may open
 	Passes    bool     `toml:"passes"`     // the fault does not stop Traffic
+	Edit      []Script `toml:"edit"`       // the edit of a file with which the fix begins
+	Instead   string   `toml:"instead"`    // the destination that the fix tells the user to use instead
 	Then      []string `toml:"then"`       // the codes of further causes, whose fixes are run next
 	Reset     string   `toml:"reset"`      // replaces Undo after a fix has run
 	Prose     string   `toml:"prose"`      // why the fix is no command

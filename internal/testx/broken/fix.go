@@ -12,6 +12,8 @@ type Fix struct {
 	Node string
 	// Commands are run in order, by root. A service's start, stop or restart is always written as a command of systemctl.
 	Commands []string
+	// Next is the step on another node that the fix names next, or nil.
+	Next *Fix
 }
 
 // EveryNode is the Node of a fix that all nodes need.
@@ -28,7 +30,7 @@ var (
 	// sentence matches prose whose subject is a command, such as "stellar check tells why".
 	sentence = regexp.MustCompile(` (tells|shows) `)
 	// introduction matches the machine or the condition that precedes a command.
-	introduction = regexp.MustCompile(`^(?:on node ([\w.-]+)|on (every) node|on this node|if [^:]+): `)
+	introduction = regexp.MustCompile(`^(?:on node ([\w.-]+)(?:, in the project's folder)?|on (every) node|on this node|if [^:]+): `)
 	referral     = regexp.MustCompile(`\bon node ([\w.-]+): ` + checkCommand + `($|[;,])`)
 	// remark matches the words that may follow a command within its clause.
 	remark = regexp.MustCompile(`( \([^()]*\)|, and .*)$`)
@@ -65,12 +67,24 @@ func ParseFix(text string) (Fix, bool) {
 			clause += "; " + next
 		}
 		fix.Commands = splitUnquoted(clause, " && ")
+		if len(clauses) > 1 && strings.HasPrefix(clauses[1], "then on node ") {
+			if next, isCommand := ParseFix(AfterFirstStep(text)); isCommand {
+				fix.Next = &next
+			}
+		}
 		return fix, true
 	}
 	if m := referral.FindStringSubmatch(strings.ReplaceAll(text, " && ", ", ")); m != nil {
 		return Fix{Node: m[1], Commands: []string{checkCommand}}, true
 	}
 	return Fix{}, false
+}
+
+// AfterFirstStep returns the steps of a fix that follow its first step, such as an edit of a file. It returns "" for a fix
+// with one step.
+func AfterFirstStep(text string) string {
+	_, rest, _ := strings.Cut(text, "; then ")
+	return rest
 }
 
 // splitUnquoted splits text at each separator outside the shell's single quotes. A quote opens only at the start of a word

@@ -39,6 +39,15 @@ func TestParseFix(t *testing.T) {
 	}
 }
 
+func TestParseFixWithStepsOnTwoNodes(t *testing.T) {
+	t.Parallel()
+	got, _ := ParseFix("on node a, in the project's folder: stellar compose up -d db; then on node b, in the project's folder: stellar compose down db; if not, do nothing")
+	want := Fix{Node: "a", Commands: []string{"stellar compose up -d db"}, Next: &Fix{Node: "b", Commands: []string{"stellar compose down db"}}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestProbeText(t *testing.T) {
 	t.Parallel()
 	var got Probe

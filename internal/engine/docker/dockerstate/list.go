@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,6 +45,32 @@ func (e ListedEndpoint) Address() netip.Prefix {
 func (a *API) List(ctx context.Context) (list []Listed, err error) {
 	err = a.Get(ctx, "/containers/json", "{}", &list)
 	return list, err
+}
+
+// ListIfRunning is List for a diagnosis that can do without Docker's containers. It returns none after an error, and does not
+// connect to a stopped dockerd, because a connection would make systemd start dockerd.
+func (a *API) ListIfRunning(ctx context.Context) []Listed {
+	if a.DaemonPID() == "" {
+		return nil
+	}
+	all, _ := a.List(ctx)
+	return all
+}
+
+// ContainersAt returns the containers of ListIfRunning that have one of the IPv4 addresses in any Docker network.
+func (a *API) ContainersAt(ctx context.Context, addresses ...netip.Addr) (found []Listed) {
+	if len(addresses) == 0 {
+		return nil
+	}
+	for _, c := range a.ListIfRunning(ctx) {
+		for _, endpoint := range c.NetworkSettings.Networks {
+			if slices.Contains(addresses, endpoint.Address().Addr()) {
+				found = append(found, c)
+				break
+			}
+		}
+	}
+	return found
 }
 
 // DataRoot returns the directory of dockerd's files.

@@ -72,3 +72,44 @@ func probeServerBy(ctx context.Context, protocol string, server netip.Addr) (rtt
 	}
 	return 0, fmt.Errorf("53/%s: %w", protocol, err)
 }
+
+// Resolve asks for the IPv4 addresses of the first name that has any, as a stub resolver does, from the network namespace of
+// the calling thread. It returns no address if no name has one, and an error if no server gives a valid reply for a name.
+func Resolve(ctx context.Context, servers []netip.Addr, names []string) (addresses []netip.Addr, server netip.Addr, err error) {
+	for _, name := range names {
+		if addresses, server, err = resolveName(ctx, servers, name); err != nil || len(addresses) > 0 {
+			break
+		}
+	}
+	return addresses, server, err
+}
+
+func resolveName(ctx context.Context, servers []netip.Addr, name string) (addresses []netip.Addr, server netip.Addr, err error) {
+	err = errors.New("resolv.conf names no server")
+	for _, timeout := range serverProbeTimeouts {
+		for _, server := range servers {
+			var reply *dns.Msg
+			query := new(dns.Msg).SetQuestion(name, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false)
+			if reply, _, err = (&dns.Client{Timeout: timeout}).ExchangeContext(ctx, query, netip.AddrPortFrom(server, 53).String()); err != nil {
+				continue
+			}
+			if reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
+				err = fmt.Errorf("%s answers %s", server, dns.RcodeToString[reply.Rcode])
+				continue
+			}
+			return addressesIn(reply), server, nil
+		}
+	}
+	return nil, netip.Addr{}, err
+}
+
+func addressesIn(reply *dns.Msg) (addresses []netip.Addr) {
+	for _, record := range reply.Answer {
+		if a, ok := record.(*dns.A); ok {
+			if address, valid := netip.AddrFromSlice(a.A); valid {
+				addresses = append(addresses, address.Unmap())
+			}
+		}
+	}
+	return addresses
+}

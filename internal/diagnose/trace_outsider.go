@@ -1,0 +1,95 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/service/catalog"
+)
+
+// This file explains the ends of a trace that exist, but are outside the network that the trace needs.
+
+// withUnroutedApp corrects the result of a trace from a network with discovery to an app that has forgotten that network.
+// t and err are the result of traceTo.
+func (d directory) withUnroutedApp(apps []catalog.UnroutedApp, s api.TraceSpec, t api.Trace, err error) (api.Trace, error) {
+	if len(apps) == 0 || err != nil && !isNotFound(err) {
+		return t, err
+	}
+	source, sourceErr := d.findWithServices(s.From)
+	if sourceErr != nil || source.ref == (api.EndpointRef{}) {
+		return t, err
+	}
+	destination, isKnown := d.containers().Find(t.To.Node, t.To.Container)
+	i := slices.IndexFunc(apps, func(app catalog.UnroutedApp) bool {
+		if !slices.ContainsFunc(source.alternatives(), func(e place) bool { return e.network == app.Network }) {
+			return false
+		}
+		if err == nil {
+			return isKnown && destination.Node == app.Node && destination.Name == app.Name
+		}
+		return s.To == app.Name || strings.EqualFold(s.To, app.Service)
+	})
+	if i < 0 {
+		return t, err
+	}
+	app := apps[i]
+	if err != nil {
+		t.From = api.TraceEnd{Kind: api.TraceContainer, Node: d.nodeName(source.node), Namespace: source.ref.Namespace, Container: source.ref.Container, Address: source.address}
+		t.To = api.TraceEnd{Kind: api.TraceContainer, Node: app.Node, Container: app.Name}
+	}
+	return trace.WithUnroutedApp(t, app.Network, app.Problem(), app.Fix), nil
+}
+
+// explainOutsider replaces the error for a name that was not found, if a container outside Stellar's networks has that
+// name. It returns any other error unchanged.
+func (p *parts) explainOutsider(d directory, err error, ends ...string) error {
+	if !isNotFound(err) {
+		return err
+	}
+	return d.explainOutsider(p.Agent.Containers(), err, ends...)
+}
+
+// explainOutsider is the pure part of parts.explainOutsider. inContainerd holds the names of this node's containers in containerd.
+func (d directory) explainOutsider(inContainerd map[events.Key]string, notFound error, ends ...string) error {
+	for _, typed := range ends {
+		if _, err := d.findWithServices(typed); !isNotFound(err) {
+			continue
+		}
+		if named := d.containersNamed(typed); len(named) > 0 {
+			running := filter(named, func(c api.ContainerNetworks) bool { return c.Running })
+			return errOutside(append(running, named...)[0])
+		}
+		want := api.ParseEndpointRef(typed)
+		for key, name := range inContainerd {
+			fit := server.FitOf(want.Container, key.ID, name, "")
+			isInNamespace := want.Namespace == "" || want.Namespace == key.Namespace
+			if isInNamespace && (fit == server.FitID || fit == server.FitName) {
+				return api.Errorf(api.CodeNotFound, "the container %.128s on node %s is in no Stellar network", typed, d.nodeName(d.preferred)).
+					WithHint("create it again with the label stellar.io/network")
+			}
+		}
+		break // The error is about the first end that is missing.
+	}
+	return notFound
+}
+
+// errOutside returns the error for a Docker container that has no endpoint.
+func errOutside(c api.ContainerNetworks) error {
+	refuse := func(predicate, fix string) error {
+		return api.Errorf(api.CodeNotFound, "the container %s on node %s %s", c.Name, c.Node, predicate).WithHint(fix)
+	}
+	switch onNode := "on node " + c.Node + ": "; {
+	case !c.Running:
+		return refuse("does not run", onNode+"`docker start "+runline.Quote(c.Name)+"`")
+	case c.OptedOut:
+		return refuse("is in no Stellar network, because its label stellar.io/network declines that", "create it again without that label")
+	case len(c.Networks) > 0:
+		return refuse("has no Stellar address yet", onNode+"`stellar check`")
+	}
+	return refuse("is in no Stellar network", "add it to a Docker network that `stellar docker ls` on node "+c.Node+" lists as connected or managed")
+}

@@ -1,0 +1,51 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/ipam"
+)
+
+// ExplainMacvlan returns a finding if a LAN address that does not answer ARP belongs to a Docker container of this node, and
+// the zero finding otherwise. Such a container is in a macvlan or ipvlan network, which the kernel separates from the host.
+//
+// The finding's message continues a sentence whose subject is the address. Its fix makes the container a member of the
+// given Stellar network.
+func (p *Parts) ExplainMacvlan(ctx context.Context, node string, silent netip.Addr, network string) cause.Finding {
+	containers := p.Docker.ContainersAt(ctx, silent)
+	if len(containers) == 0 {
+		return cause.Finding{}
+	}
+	name := containers[0].Name()
+	return cause.Finding{
+		Code: cause.Macvlan, Subject: name,
+		Message: fmt.Sprintf("belongs to the container %s in a macvlan or ipvlan network of node %s, and a host cannot reach its own containers in such a network", name, node),
+		Mend:    p.joinFix(name, network),
+	}
+}
+
+// joinFix returns the fix that adds a Docker container of this node to a Stellar network.
+func (p *Parts) joinFix(container, network string) string {
+	dockerName, isInDocker := network, p.Net.DockerBridges()[dockerstate.BridgeName(network)] == network
+	connections := p.DockerConnections()
+	for _, name := range slices.Sorted(maps.Keys(connections)) {
+		if connections[name] == network {
+			dockerName, isInDocker = name, true
+		}
+	}
+	if !isInDocker && network == ipam.DefaultNetwork { // Docker has no network of that name.
+		return "add " + container + " to a bridge network too, and use its address or its name in that network"
+	}
+	fix := fmt.Sprintf("docker network connect %s %s", runline.Quote(dockerName), runline.Quote(container))
+	if !isInDocker {
+		fix = "stellar docker connect " + network + " && " + fix
+	}
+	return fmt.Sprintf("%s; all members of network %s then reach all its ports by the name %s; to keep that, add the network to its compose file", fix, network, container)
+}
