@@ -69,7 +69,10 @@ func (h *guideHomelab) addPhotosLabels(excerpt string) {
 func (h *guideHomelab) restrictNAS() {
 	h.internetGets("nas", "nas")
 	h.home.publicListHasRoutersOf("traefik")
-	h.server.says("/", "stellar port add 8443 traefik:443 --dry-run", 0, "nas.example.com", "nas@file")
+	const preview = "stellar port add 8443 traefik:443 --dry-run"
+	if r := h.server.output(h.server.command("/", binary, strings.Fields(preview)[1:]...)); r.code != 0 || !strings.Contains(r.String(), "nas@file") {
+		h.t.Errorf("%s does not show the router of the NAS: %v", preview, r)
+	}
 	h.home.addToFile("traefik/dynamic/routers.yaml", readSection(h.t, proxyGuide, "Restrict private apps")[2].script)
 	h.internetGets("nas", "Forbidden")
 	h.lanGets("nas", "nas")

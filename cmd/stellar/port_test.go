@@ -48,7 +48,7 @@ Host names behind 80/tcp, 443/tcp of server (Traefik in edge on home):
   a      none          a        -
 
 Host names behind 81/tcp of server (Traefik in edge on home):
-  none in the labels of running containers
+  none found
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -2,13 +2,13 @@ package diagnose
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/miekg/dns"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/netsetup"
 )
 
 // The directory says which container the user means by a name. A program in the source asks its resolver instead, and
@@ -25,6 +26,9 @@ import (
 
 // resolveTimeout limits all queries for one name. A trace without an answer follows the directory.
 const resolveTimeout = 3 * time.Second
+
+// domainName matches the names that a resolver accepts. A full container ID is too long for one label.
+var domainName = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*\.?$`)
 
 // followResolver compares the result of traceTo with the answer of the source's resolver. If the two differ, it returns
 // the trace to the resolver's answer, with a first hop that explains the difference.
@@ -57,12 +61,18 @@ func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s a
 		name.Obstacle = followErr.Error()
 	}
 	name.Found = d.describeEnd(followed.To)
+	if node, isNode := p.nodeCalled(d, s.To); isNode { // The trace may have gone on through a forwarded port.
+		name.Found = "node " + node
+	}
 	return trace.WithResolvedName(followed, name), nil
 }
 
 // traceAnswer traces to an address or a container that a resolver has answered with. At a node's address, a forwarded
 // port comes before the programs of the host.
 func (b *Backend) traceAnswer(ctx context.Context, p *parts, d directory, s api.TraceSpec, port uint16) (api.Trace, error) {
+	if s.To == netsetup.RoutedGateway.String() {
+		return api.Trace{}, errors.New("that address stands for the container's own host; use NODE.node as the destination instead")
+	}
 	if node, isNode := p.nodeCalled(d, s.To); isNode && port != 0 {
 		_, forwarding := p.Forwards.Routes()
 		if _, err := portadmin.Find(forwarding.Ports, node, fmt.Sprintf("%d/tcp", port)); err == nil {
@@ -76,9 +86,8 @@ func (b *Backend) traceAnswer(ctx context.Context, p *parts, d directory, s api.
 // because only Stellar's commands know it.
 func (d directory) isHostName(typed string) bool {
 	_, notAddress := api.ParseAddress(typed)
-	_, isDomainName := dns.IsDomainName(typed)
 	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
-	return notAddress != nil && isDomainName && !strings.Contains(typed, "/") && !isNode && !d.isClient(typed)
+	return notAddress != nil && domainName.MatchString(typed) && !isNode && !d.isClient(typed)
 }
 
 // isClient reports whether the typed name or address means a laptop or a phone.
@@ -93,7 +102,7 @@ func (d directory) isClient(typed string) bool {
 // withoutNodeDomain turns a node's DNS name, such as home.node.stellar.internal, into the node's name. It returns any other
 // name unchanged.
 func (d directory) withoutNodeDomain(typed string) string {
-	full := dns.CanonicalName(typed)
+	full := strings.ToLower(strings.TrimSuffix(typed, ".")) + "."
 	for _, n := range d.nodes {
 		if short := strings.ToLower(n.name) + ".node."; full == short || full == short+zone.Domain {
 			return n.name

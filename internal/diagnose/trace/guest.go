@@ -187,11 +187,17 @@ func (p *path) guestNeighbour() {
 func (p *path) judge(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
 	v := p.judgeHooks(rules, dev, pkt, hooks, code)
 	isRequest := !pkt.Established && !pkt.ARP && !pkt.DNS
-	if v.state == api.TraceBroken || p.f.Port == 0 || !isRequest {
+	if p.f.Port == 0 || !isRequest {
 		return v
 	}
 	pkt.Protocol, pkt.Port = "tcp", p.f.Port
-	return p.judgeHooks(rules, dev, pkt, hooks, code)
+	atPort := p.judgeHooks(rules, dev, pkt, hooks, code)
+	// A path between containers that is closed as a whole gets a fix for the whole path. A host opens only the typed port.
+	isWhollyClosed := v.state == api.TraceBroken && atPort.state == api.TraceBroken
+	if isWhollyClosed && code != cause.HostFilter {
+		return v
+	}
+	return atPort
 }
 
 // judgeHooks asks a ruleset about a packet at several hooks, one after the other.

@@ -35,7 +35,7 @@ func WithUnresolvedName(t api.Trace, n Name) api.Trace {
 		return t
 	}
 	reason, fix := n.explain("its networks have no such name")
-	return withFirstHop(t, doubt(cause.NameAnswer, fix, "%s does not resolve %s: %s", n.Asker, n.Typed, reason).hop(n.Source.Node, whatName, n.Typed))
+	return withFirstHop(t, doubt(cause.NameAnswer, fix, "%s does not resolve %s: %s; %s", n.Asker, n.Typed, reason, fix).hop(n.Source.Node, whatName, n.Typed))
 }
 
 // WithResolvedName begins the trace to a resolver's answer with a hop for that answer. It has no side effects.

@@ -30,6 +30,7 @@ func TestWithResolvedName(t *testing.T) {
 		"a silent public answer":  {silent, Name{Meant: &isolated, IsOverridden: true}, api.TraceBroken, "no grant", "on node server: stellar network allow"},
 		"an untraceable answer":   {api.Trace{}, Name{Obstacle: "it is the source"}, api.TraceUnknown, "it is the source", ""},
 	} {
+		tt.name.Typed = "db"
 		tt.name.Answer.Addresses = []netip.Addr{netip.MustParseAddr("203.0.113.5")}
 		got := WithResolvedName(tt.followed, tt.name)
 		first := got.Hops[0]

@@ -2,6 +2,7 @@ package networks
 
 import (
 	"context"
+	"net/netip"
 	"testing"
 
 	"stellar.io/stellar/ipam"
@@ -30,15 +31,16 @@ func (m *laggingMembers) Propose(_ context.Context, c ipam.Command, _ ...ipam.Co
 
 func TestRepeatedDefaultsRaiseNoLevel(t *testing.T) {
 	t.Parallel()
-	defaults := ipam.SetNetwork{Name: staging.Name, Exit: new(""), Discovery: new(false), AllowFrom: ipam.AllowAny}
-	m := &laggingMembers{t: t, leader: state(t, staging), replica: state(t, staging)}
+	mail := ipam.CreateNetwork{Name: "mail", Prefix: netip.MustParsePrefix("10.99.0.0/16"), SubnetBits: 26, Namespaces: "*"}
+	defaults := ipam.SetNetwork{Name: mail.Name, Exit: new(""), Discovery: new(false), AllowFrom: ipam.AllowAny}
+	m := &laggingMembers{t: t, leader: state(t, mail), replica: state(t, mail)}
 	if _, err := proposeSet(t.Context(), m, defaults); err != nil || m.level >= ipam.AllowFromLevel {
 		t.Errorf("a command that changes nothing has level %d: %v", m.level, err)
 	}
 
-	m.replica = state(t, staging)
-	apply(t, m.leader, ipam.SetNetwork{Name: staging.Name, Exit: new("a")})
-	if _, err := proposeSet(t.Context(), m, defaults); err != nil || m.leader.Exit(staging.Name) != "" {
-		t.Errorf("an exit that the replica did not know yet is %q: %v", m.leader.Exit(staging.Name), err)
+	m.replica = state(t, mail)
+	apply(t, m.leader, ipam.SetNetwork{Name: mail.Name, Exit: new("a")})
+	if _, err := proposeSet(t.Context(), m, defaults); err != nil || m.leader.Exit(mail.Name) != "" {
+		t.Errorf("an exit that the replica did not know yet is %q: %v", m.leader.Exit(mail.Name), err)
 	}
 }
