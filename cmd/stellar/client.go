@@ -41,10 +41,12 @@ func (a *app) clientAddCommand() *cobra.Command {
 			"and published ports of every machine. The command lists them on standard error.\n\n" +
 			"AllowedIPs lists the cluster's range and the existing networks outside it. If you later\n" +
 			"create a network outside that range, add its prefix to AllowedIPs.\n\n" +
-			"On Linux, wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line:\n" +
+			"On a Linux laptop, save the configuration as /etc/wireguard/stellar.conf, and type\n" +
+			"`sudo wg-quick up stellar`. Some distributions let wg-quick read no other directory.\n" +
+			"wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line:\n" +
 			"addresses still work, and `dig @ADDRESS NAME.default.stellar.internal` resolves names, with the\n" +
 			"address from the deleted line.",
-		Example: "  stellar client add laptop >wg.conf  # on the laptop: wg-quick up ./wg.conf\n" +
+		Example: "  stellar client add laptop >wg.conf  # on the laptop: /etc/wireguard/stellar.conf\n" +
 			"  stellar client add phone --qr",
 	}
 	cmd.Flags().StringVar(&c.via, "via", "", "node that the client connects to (default: a node with a public address)")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/netip"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -21,11 +22,13 @@ func (a *app) webCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "web", Short: "Print the URL of this node's web page", Args: cobra.NoArgs,
 		Long: "The page is read-only and is served only to this machine. To enable it, set web.listen in\n" +
-			"the configuration file. The URL contains an access token: treat it like a password.",
+			"the configuration file. The URL contains an access token: treat it like a password.\n\n" +
+			"To open the page from another computer, forward its port by SSH, as with\n" +
+			"`ssh -L 9643:127.0.0.1:9643 USER@HOST`, and open the same URL there.",
 		Example: "  stellar web",
 	}
 	flags.add(cmd, "data-dir")
-	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
 		cfg, err := flags.resolve(a)
 		if err != nil {
 			return err
@@ -56,6 +59,20 @@ func (a *app) webCommand() *cobra.Command {
 			}{url})
 		}
 		_, err = fmt.Fprintln(stdout, url)
+		// SSH_CONNECTION cannot tell whether the user has logged in by SSH, because sudo removes that variable.
+		if isTerminal(stderr) {
+			fmt.Fprintln(stderr, webTunnelNote(listen))
+		}
 		return err
 	})
+}
+
+// webTunnelNote says how to reach the page from another computer. The tunnel listens at the page's own address, so that
+// the printed URL works there unchanged.
+func webTunnelNote(listen netip.AddrPort) string {
+	forward := fmt.Sprintf("%d:%s", listen.Port(), listen)
+	if listen.Addr() != netip.AddrFrom4([4]byte{127, 0, 0, 1}) {
+		forward = listen.Addr().String() + ":" + forward
+	}
+	return "To open the page from another computer, type `ssh -L " + forward + " USER@HOST` there, and then open the same URL."
 }

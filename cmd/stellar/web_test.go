@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"net/netip"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -60,4 +61,16 @@ func TestWebHintsWorkWithoutRoot(t *testing.T) {
 	asRoot := hintOf("stellar web", "permission denied")
 	// No agent serves the page, and the command finds that out after it has read the token.
 	hintOf(asRoot, "the web page does not answer")
+}
+
+func TestWebTunnelNote(t *testing.T) {
+	t.Parallel()
+	for listen, want := range map[string]string{
+		"127.0.0.1:9643": "`ssh -L 9643:127.0.0.1:9643 USER@HOST`",
+		"127.0.0.2:8000": "`ssh -L 127.0.0.2:8000:127.0.0.2:8000 USER@HOST`",
+	} {
+		if got := webTunnelNote(netip.MustParseAddrPort(listen)); !strings.Contains(got, want) {
+			t.Errorf("the note for %s is %q, want it to contain %s", listen, got, want)
+		}
+	}
 }
