@@ -18,10 +18,10 @@ nav:
       - Reach private apps from a laptop or a phone: guides/laptop.md
       - Reach a NAS or a program of the host: external-services.md
       - Give Traefik the labels of all machines: guides/traefik.md
-      - Move Traefik to the server: guides/move-traefik.md
       - Split a project with git and profiles: guides/git.md
       - Getting started with empty machines: getting-started.md
       - Start a new proxy on the server: guides/new-proxy.md
+      - Move Traefik to the server: guides/move-traefik.md
       - Forward a port: forwarded-ports.md
       - Split, update and move services: guides/compose.md
       - Add a machine: guides/add-machine.md

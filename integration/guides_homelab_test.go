@@ -24,8 +24,8 @@ func TestGuidesForExistingHost(t *testing.T) {
 	h.removeStellar()
 }
 
-// TestGuidesInOrder types the seven numbered guides one after the other, on the homelab that the first guide describes.
-// So each guide must work with what the earlier guides have left behind.
+// TestGuidesInOrder types the six numbered guides one after the other, on the homelab that the first guide describes.
+// Before the last guide, it also moves Traefik. So each guide must work with what the earlier guides have left behind.
 func TestGuidesInOrder(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)

@@ -38,16 +38,15 @@ func guides(t *testing.T) (pages []document) {
 	return pages
 }
 
-// TestGuides: the guides of the index end with what goes wrong, and are in the README.
+// TestGuides checks that the README leads to the index, and that the guides of the index end with what goes wrong.
 func TestGuides(t *testing.T) {
 	t.Parallel()
-	readme := linkedPages(".", readDocument(t, "README.md").lines)
+	if !slices.Contains(linkedPages(".", readDocument(t, "README.md").lines), "docs/index.md") {
+		t.Error("README.md does not link to docs/index.md, which lists the guides")
+	}
 	for _, guide := range guides(t) {
 		if phrase := otherServer.FindString(strings.Join(guide.lines, " ")); phrase != "" {
 			t.Errorf("%s says %q: in the guides, the server is the rented machine", guide.path, phrase)
-		}
-		if !slices.Contains(readme, guide.path) {
-			t.Errorf("README.md does not link to the guide %s", guide.path)
 		}
 		if !slices.Contains(guide.anchors, "if-it-goes-wrong") && !slices.Contains(guide.anchors, "common-causes") {
 			t.Errorf("%s does not say what commonly goes wrong", guide.path)
@@ -82,13 +81,12 @@ func numberedPages(d document) []string {
 	return linkedPages(filepath.Dir(d.path), items)
 }
 
-// TestGuidesFormOnePath checks that the README and the index number the same guides, and that each of these guides ends
-// with a link to the next one.
+// TestGuidesFormOnePath checks that each guide that the index numbers ends with a link to the next one.
 func TestGuidesFormOnePath(t *testing.T) {
 	t.Parallel()
 	path := numberedPages(readDocument(t, "docs/index.md"))
-	if inReadme := numberedPages(readDocument(t, "README.md")); len(path) < 2 || !slices.Equal(path, inReadme) {
-		t.Fatalf("the index numbers the guides %q, and the README %q", path, inReadme)
+	if len(path) < 2 {
+		t.Fatalf("the index numbers only the guides %q", path)
 	}
 	for i, next := range path[1:] {
 		lines := readDocument(t, path[i]).lines
