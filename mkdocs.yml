@@ -75,6 +75,7 @@ nav:
           - The discovery socket: internals/discovery.md
           - Paths between nodes: internals/paths.md
           - Membership and restores: internals/cluster.md
+          - Diagnosis: internals/diagnosis.md
           - Stellar on a host: internals/host.md
           - Rules and routes in the kernel: internals/kernel.md
       - Numbers and tests:
