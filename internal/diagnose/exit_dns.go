@@ -110,7 +110,7 @@ func (m exitMember) resolverFinding(refusing []string, s dockerSettings) cause.F
 	}
 	return cause.Finding{
 		Code: cause.ExitDNS, Subject: m.endpoint.Key.String(), Mend: fix,
-		Message: fmt.Sprintf("%s resolves no public names: its resolver %s answers this machine, but not the queries that take the exit %s of network %s",
+		Message: fmt.Sprintf("%s resolves no public names: its resolver %s answers this machine, but not the queries that leave through node %s, the exit of network %s",
 			m.name(), strings.Join(refusing, " or "), m.network.Exit, m.network.Name),
 	}
 }

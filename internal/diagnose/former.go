@@ -42,7 +42,7 @@ func (b *Backend) formerNodes(ctx context.Context, p *parts) (found []cause.Find
 			Code: cause.FormerNode, Subject: node.Name,
 			Message: fmt.Sprintf("the removed node %s still has the addresses of this machine's containers, so they get no new address in these networks: %s",
 				node.Name, listNames(slices.Compact(networks))),
-			Mend: fmt.Sprintf("%sstellar node rm %s --force --dead; type that only if the removed node was this machine, or is off for good", where, node.ID),
+			Mend: fmt.Sprintf("%sif the removed node was this machine, or is off for good: stellar node rm %s --force --dead", where, node.ID),
 		})
 	}
 	return found

@@ -47,5 +47,6 @@ func (p *Parts) joinFix(container, network string) string {
 	if !isInDocker {
 		fix = "stellar docker connect " + network + " && " + fix
 	}
-	return fmt.Sprintf("%s; all members of network %s then reach all its ports by the name %s; to keep that, add the network to its compose file", fix, network, container)
+	return fmt.Sprintf("%s; then use the name %s in place of the address; this opens all ports of %[2]s to all members of network %s; "+
+		"add the network to the compose file too, so that a recreated container keeps it", fix, container, network)
 }

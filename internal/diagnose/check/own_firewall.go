@@ -169,7 +169,7 @@ func (f Facts) beyondOwnFirewall(silent cause.Finding, p Peer) cause.Finding {
 	case p.BehindNAT && !p.Calling.IsValid():
 		silent.Message += "; no rule of this machine's own firewall drops the handshakes"
 		silent.Mend = fmt.Sprintf("open %d/udp in the provider's firewall for this machine, usually in the provider's web console; "+
-			"if the port is open there, let the network of node %s send UDP to that port", f.TunnelPort, p.Name)
+			"if the port is open there, check that the router of node %s allows outgoing UDP to that port", f.TunnelPort, p.Name)
 	case !p.BehindNAT:
 		silent.Mend = fmt.Sprintf("on node %s: stellar check; if that finds no rule, open %d/udp in the providers' firewalls and in the routers of both machines", p.Name, port)
 	}

@@ -182,8 +182,8 @@ func (p *path) guestNeighbour() {
 	p.add(whatNeighbour, f.Local.String(), v)
 }
 
-// judge evaluates a ruleset for a packet, and for the trace's port if the packet is a request. A rule that
-// drops all ports comes first, because its fix must not be limited to one port.
+// judge evaluates a ruleset for a packet, and for the trace's port if the packet is a request. If the
+// trace has a port, that port decides whether the hop is broken.
 func (p *path) judge(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
 	v := p.judgeHooks(rules, dev, pkt, hooks, code)
 	isRequest := !pkt.Established && !pkt.ARP && !pkt.DNS

@@ -64,7 +64,7 @@ func WithResolvedName(t api.Trace, n Name) api.Trace {
 	case t.To.Kind == api.TraceContainer:
 		v = fine("%s", answer)
 	default:
-		v = fine("%s; no container has that name in the cluster, where an alias with dots does not count", answer)
+		v = fine("%s, as for any name outside the cluster; if you meant a container's alias with dots, point that name to the container with `stellar dns set`", answer)
 	}
 	return withFirstHop(t, v.hop(n.Source.Node, whatName, n.Typed))
 }
@@ -72,7 +72,7 @@ func WithResolvedName(t api.Trace, n Name) api.Trace {
 // rival says why a resolver of the cluster has answered with the given end.
 func (n Name) rival(found api.TraceEnd) string {
 	if found.Kind == api.TraceContainer {
-		return "that container has the name too, and comes first for this source"
+		return "both containers have that name, and the resolver prefers the first"
 	}
 	return "the source's networks have no such name, so the machine's own resolver has answered"
 }
@@ -92,9 +92,9 @@ func (n Name) explain(otherwise string) (reason, fix string) {
 	case obstacle != nil:
 		return obstacle.Message, fixOf(*obstacle)
 	case n.FullName != "":
-		return otherwise, "let the program use the name " + n.FullName
+		return otherwise, "in the program's settings, use the name " + n.FullName
 	}
-	return otherwise, "give " + n.Wanted + " an alias that no other container has, and let the program use that alias"
+	return otherwise, "give " + n.Wanted + " an alias that no other container has, and use that alias in the program's settings"
 }
 
 // fixOf returns the fix of a cause for use in a hop of another node.

@@ -22,8 +22,8 @@ func TestWithResolvedName(t *testing.T) {
 		state     api.TraceState
 		says, fix string
 	}{
-		"a public name":           {working, Name{}, api.TraceOK, "no container has that name", ""},
-		"a namesake":              {toNamesake, Name{Meant: &working, FullName: "db.b"}, api.TraceBroken, "has the name too", "use the name db.b"},
+		"a public name":           {working, Name{}, api.TraceOK, "outside the cluster", ""},
+		"a namesake":              {toNamesake, Name{Meant: &working, FullName: "db.b"}, api.TraceBroken, "both containers have that name", "use the name db.b"},
 		"extra_hosts":             {working, Name{Meant: &working, Answer: api.TraceAnswer{FromHostsFile: true}}, api.TraceBroken, "/etc/hosts", "extra_hosts"},
 		"another server":          {working, Name{Meant: &working, Answer: api.TraceAnswer{OwnServer: netip.MustParseAddr("9.9.9.9")}}, api.TraceBroken, "9.9.9.9", "stellar.io/dns"},
 		"a working public answer": {working, Name{Meant: &isolated, IsOverridden: true}, api.TraceWarn, "`stellar dns set` applies only", "on node server: stellar network allow"},

@@ -25,7 +25,7 @@ type UnroutedApp struct {
 
 // Problem says why a Traefik on the discovery socket does not serve the app.
 func (a UnroutedApp) Problem() string {
-	return fmt.Sprintf("the container %.128s on node %s has Traefik's labels, but is not in network %s, so a Traefik on that network's discovery socket answers 404 for it",
+	return fmt.Sprintf("the container %.128s on node %s has Traefik's labels, but is not in network %s, so the Traefik of that network answers 404 for it",
 		a.Name, a.Node, a.Network)
 }
 

@@ -37,8 +37,8 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 		return nil
 	case isAbsentOn(dataNodes, s, all):
 		return finding(cause.ServiceStray,
-			fmt.Sprintf("has a stray copy on %s (container %s), and no container on %s, where it is recorded; no name or forwarded port leads to the copy "+
-				"until you finish the move; the data does not move by itself, so first copy the service's volumes from %[3]s", s.Node, s.Name, strings.Join(dataNodes, " and ")),
+			fmt.Sprintf("is expected on %s, but its only container is a stray copy on %s (container %s); no name or forwarded port leads to that container "+
+				"until you finish the move; the data does not move by itself", strings.Join(dataNodes, " and "), s.Node, s.Name),
 			finishMove(s, dataNodes))
 	case s.Copy == api.CopyStray:
 		return finding(cause.ServiceStray,
@@ -84,7 +84,7 @@ func isAbsentOn(nodes []string, s api.ServiceInstance, all []api.ServiceInstance
 // finishMove returns the fix that records a service for the node of its stray copy, without the words that name that node.
 func finishMove(stray api.ServiceInstance, formerNodes []string) string {
 	service := runline.Quote(stray.Service)
-	fix := ", in the project's folder: stellar compose up -d " + service
+	fix := fmt.Sprintf(", in the project's folder, after you have stopped the container and copied its volumes from %s: stellar compose up -d %s", strings.Join(formerNodes, " or "), service)
 	for _, node := range formerNodes {
 		fix += fmt.Sprintf("; then on node %s, in the project's folder: stellar compose down %s", node, service)
 	}

@@ -9,7 +9,8 @@ import (
 
 func TestFixOfStrayCopy(t *testing.T) {
 	t.Parallel()
-	const finish = "on node server, in the project's folder: stellar compose up -d search; then on node home, in the project's folder: stellar compose down search;"
+	const finish = "on node server, in the project's folder, after you have stopped the container and copied its volumes from home: stellar compose up -d search; " +
+		"then on node home, in the project's folder: stellar compose down search;"
 	const remove = "on node server, in the project's folder, remove the copy: stellar compose down search"
 	placements := []api.Placement{
 		{Project: "diary", Node: "home", Recorded: true, Joined: true, Services: []string{"search"}},

@@ -133,9 +133,9 @@ func (g *guard) checkPriority(index hostIndex) {
 		return
 	}
 	g.findings = append(g.findings, Finding{
-		Problem: fmt.Sprintf("%s has a priority directly above the router %.128s of %s, which leaves no room for Stellar's guard, "+
-			"so if Traefik ever drops the first router, the second may serve its requests", r, other.name.Short(), other.container),
-		Fix: fmt.Sprintf("set the label %.256s.priority=%d on %s", r.name, r.priority()+1, r.container),
+		Problem: fmt.Sprintf("%s has a priority directly above the router %.128s of %s, so if Traefik ever rejects the first router, "+
+			"the second router may serve its requests; Stellar needs a free priority between the two to prevent that", r, other.name.Short(), other.container),
+		Fix: fmt.Sprintf("set the label %.256s.priority=%d on %s, and create that container again", r.name, r.priority()+1, r.container),
 	})
 }
 

@@ -30,7 +30,7 @@ var (
 	// sentence matches prose whose subject is a command, such as "stellar check tells why".
 	sentence = regexp.MustCompile(` (tells|shows) `)
 	// introduction matches the machine or the condition that precedes a command.
-	introduction = regexp.MustCompile(`^(?:on node ([\w.-]+)(?:, in the project's folder)?|on (every) node|on this node|if [^:]+): `)
+	introduction = regexp.MustCompile(`^(?:on node ([\w.-]+)(?:, in the project's folder[^:]*)?|on (every) node|on this node|if [^:]+): `)
 	referral     = regexp.MustCompile(`\bon node ([\w.-]+): ` + checkCommand + `($|[;,])`)
 	// remark matches the words that may follow a command within its clause.
 	remark = regexp.MustCompile(`( \([^()]*\)|, and .*)$`)
