@@ -80,8 +80,8 @@ func (s *Sockets) retire() {
 // Close may be called of none.
 func (s *Sockets) Close() {
 	if s != nil {
-		s.udp.Close()
-		s.tcp.Close()
+		_ = s.udp.Close() // Neither socket has data to flush.
+		_ = s.tcp.Close()
 	}
 }
 
@@ -173,7 +173,7 @@ func (s *Server) serveTCP(ctx context.Context, k *Sockets) {
 		}
 		client := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 		if !s.admits(client) || !s.limits.take(&s.limits.conns, client) {
-			c.Close()
+			_ = c.Close() // Nothing was written.
 			continue
 		}
 		k.pending.Go(func() {
