@@ -360,15 +360,15 @@ func clientsAreDiagnosed(t *testing.T, l *laptop, a, b *node) {
 	a.host.Run(t, "sh", "-ec", "iptables-nft -A INPUT -i lo -j ACCEPT; iptables-nft -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT;"+
 		"iptables-nft -A INPUT -s 192.0.2.0/24 -j ACCEPT; iptables-nft -P INPUT DROP")
 	defer a.host.Run(t, "iptables-nft", "-P", "INPUT", "ACCEPT")
-	// A machine's name with a port means a program of that machine, and the fix opens only that port.
-	b.refuses(5, "--dport 2222 -j ACCEPT", "trace", "laptop", a.name+":2222")
-	a.host.Run(t, "iptables-nft", "-A", "INPUT", "-p", "tcp", "--dport", "2222", "-j", "ACCEPT")
-	b.refuses(5, "no broken hop found", "trace", "laptop", a.name+".node.stellar.internal:2222")
 	a.eventually("the laptop resolves a name", func() error {
 		_, err := l.ask("ca")
 		return err
 	})
 	a.eventually("check finds nothing", func() error { return clean(a.checkReport()) })
+	// A machine's name with a port means a program of that machine, and the fix opens only that port.
+	b.refuses(5, "--dport 2222 -j ACCEPT", "trace", "laptop", a.name+":2222")
+	a.host.Run(t, "iptables-nft", "-A", "INPUT", "-p", "tcp", "--dport", "2222", "-j", "ACCEPT")
+	b.refuses(5, "no broken hop found", "trace", "laptop", a.name+".node.stellar.internal:2222")
 	warning := func() string {
 		var token struct{ Warning string }
 		if err := json.Unmarshal([]byte(a.cli("cluster", "token", "create", "-o", "json")), &token); err != nil {

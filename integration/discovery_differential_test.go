@@ -38,6 +38,7 @@ func (b *discoveryBed) comparesFields() {
 	// The discovery socket deliberately differs from dockerd in these fields, so they are not compared. A wrong
 	// IPAddress is still detected, because the test's requests through Traefik would fail.
 	ownFields := regexp.MustCompile(`\.(IPAddress|NetworkID|stellar\.io/node)$`)
+	guardLabel := regexp.MustCompile(`\.Labels\.traefik\.http\.routers\.stellar-guard-[^.]+\.`) // TestNamesakes tests the guards.
 	age := regexp.MustCompile(`(Less than a|About a|\d+) (second|minute)s?`)
 	for _, name := range []string{"apps-vault-1", "apps-raw-1", "apps-side-1", "apps-job-1", "wiki-wiki-1"} {
 		for path, filters := range map[string]string{"/containers/" + name + "/json": "", "/containers/json": `{"name":["` + name + `"]}`} {
@@ -52,7 +53,8 @@ func (b *discoveryBed) comparesFields() {
 				// NetworkMode may differ: dockerd reports the name or ID of the container's first network, whereas the
 				// discovery socket reports the network that it serves.
 				namesNetwork := strings.HasSuffix(field, ".NetworkMode") && value == `"public"` && !strings.Contains(want[field], "container:")
-				if !ownFields.MatchString(field) && !namesNetwork && age.ReplaceAllString(value, "") != age.ReplaceAllString(want[field], "") {
+				isOwn := ownFields.MatchString(field) || guardLabel.MatchString(field) || namesNetwork
+				if !isOwn && age.ReplaceAllString(value, "") != age.ReplaceAllString(want[field], "") {
 					b.t.Errorf("%s of %s: %s is %s, and dockerd says %s", path, name, field, value, want[field])
 				}
 			}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -84,13 +85,25 @@ func Resolve(ctx context.Context, servers []netip.Addr, names []string) (address
 	return addresses, server, err
 }
 
+// traceMark is the data of the EDNS option that ends each query of Resolve. Other servers ignore the option.
+const traceMark = "stellar trace"
+
+// TraceQuery returns a query for a name's IPv4 addresses, which IsTraceQuery recognizes.
+func TraceQuery(name string) *dns.Msg {
+	query := new(dns.Msg).SetQuestion(name, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false)
+	query.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_LOCAL{Code: dns.EDNS0LOCALSTART, Data: []byte(traceMark)}}
+	return query
+}
+
+// IsTraceQuery reports whether `stellar trace` has sent a wire-format query, and not a program in the container.
+func IsTraceQuery(raw []byte) bool { return bytes.HasSuffix(raw, []byte(traceMark)) }
+
 func resolveName(ctx context.Context, servers []netip.Addr, name string) (addresses []netip.Addr, server netip.Addr, err error) {
 	err = errors.New("resolv.conf names no server")
 	for _, timeout := range serverProbeTimeouts {
 		for _, server := range servers {
 			var reply *dns.Msg
-			query := new(dns.Msg).SetQuestion(name, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false)
-			if reply, _, err = (&dns.Client{Timeout: timeout}).ExchangeContext(ctx, query, netip.AddrPortFrom(server, 53).String()); err != nil {
+			if reply, _, err = (&dns.Client{Timeout: timeout}).ExchangeContext(ctx, TraceQuery(name), netip.AddrPortFrom(server, 53).String()); err != nil {
 				continue
 			}
 			if reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {

@@ -29,7 +29,12 @@ type upstreamHealth struct {
 }
 
 // noteQuery records a forwarded query. The caller must not modify question afterwards.
+//
+// A trace's query does not count, because it would make `stellar check` fail on a host whose containers need no resolver.
 func (r *resolver) noteQuery(question []byte, network string) {
+	if control.IsTraceQuery(question) {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used = true
