@@ -85,8 +85,8 @@ func sortByName(items []api.Endpoint) {
 	})
 }
 
-// portsCell lists the published ports, and marks those that are private or only for the host. It does not say that anyone
-// reaches the others, because a NAT or a provider's firewall may be in front of the node.
+// portsCell lists the published ports, and marks the private and the host-only ports. It does not call an unmarked port
+// public, because a NAT or a provider's firewall may be in front of the node.
 func portsCell(ports []api.PublishedPort) string {
 	var list []string
 	for _, p := range ports {

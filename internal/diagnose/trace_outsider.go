@@ -17,7 +17,7 @@ import (
 // withUnroutedApp corrects the result of a trace from a network with discovery to an app that has forgotten that network.
 // t and err are the result of traceTo.
 func (d directory) withUnroutedApp(apps []catalog.UnroutedApp, s api.TraceSpec, t api.Trace, err error) (api.Trace, error) {
-	if len(apps) == 0 || err != nil && !isNotFound(err) {
+	if len(apps) == 0 || isOtherThanNotFound(err) {
 		return t, err
 	}
 	source, sourceErr := d.findWithServices(s.From)
@@ -44,6 +44,9 @@ func (d directory) withUnroutedApp(apps []catalog.UnroutedApp, s api.TraceSpec, 
 	}
 	return trace.WithUnroutedApp(t, app.Network, app.Problem(), app.Fix), nil
 }
+
+// isOtherThanNotFound reports whether a trace failed for a reason other than an unknown name.
+func isOtherThanNotFound(err error) bool { return err != nil && !isNotFound(err) }
 
 // explainOutsider replaces the error for a name that was not found, if a container outside Stellar's networks has that
 // name. It returns any other error unchanged.

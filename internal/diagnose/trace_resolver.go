@@ -33,7 +33,8 @@ var domainName = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*\.?$`)
 // followResolver compares the result of traceTo with the answer of the source's resolver. If the two differ, it returns
 // the trace to the resolver's answer, with a first hop that explains the difference.
 func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s api.TraceSpec, port uint16, meant api.Trace, err error) (api.Trace, error) {
-	if s.IPv6 || !d.isHostName(s.To) || err != nil && !isNotFound(err) {
+	isResolvable := !s.IPv6 && d.isHostName(s.To)
+	if !isResolvable || isOtherThanNotFound(err) {
 		return meant, err
 	}
 	name, isAnswered := b.askResolver(ctx, p, d, s)
@@ -135,7 +136,8 @@ func (b *Backend) askResolver(ctx context.Context, p *parts, d directory, s api.
 // placeOf returns an endpoint of the container at an end of a trace, preferably the endpoint with the end's address.
 func (d directory) placeOf(end api.TraceEnd) (at place, found bool) {
 	for _, e := range d.endpoints {
-		if e.ref.Container == end.Container && d.nodeName(e.node) == end.Node && (!found || e.address == end.Address) {
+		isOfContainer := e.ref.Container == end.Container && d.nodeName(e.node) == end.Node
+		if isOfContainer && (!found || e.address == end.Address) {
 			at, found = e, true
 		}
 	}

@@ -102,7 +102,7 @@ func Warnings(mappings []string, ipv6 bool) (warnings []string) {
 	return warnings
 }
 
-// Describe lists the ports for people, and marks those that are private or only for the host.
+// Describe lists the ports for people, and marks the private and the host-only ports.
 func Describe(ports []Port) string {
 	var list []string
 	for _, r := range Ranges(ports) {

@@ -237,5 +237,6 @@ func splitList(value string) (items []string) {
 // enable a container for which they define no middleware.
 func (c Config) AsksForRoute() bool {
 	isLabelledRouter := func(d *definition) bool { return d.name.kind() == routerKind && len(d.options) > 0 }
-	return slices.ContainsFunc(c.definitions, isLabelledRouter) || c.isEnabled && len(c.Middlewares()) == 0
+	hasDefaultRouter := c.isEnabled && len(c.Middlewares()) == 0
+	return slices.ContainsFunc(c.definitions, isLabelledRouter) || hasDefaultRouter
 }

@@ -47,7 +47,8 @@ func ResolvesPublicNames(ctx context.Context, server netip.Addr) bool {
 		reply, _, err := c.ExchangeContext(ctx, new(dns.Msg).SetQuestion(publicProbeName, dns.TypeA), netip.AddrPortFrom(server, 53).String())
 		if err == nil {
 			isAnswer := reply.Rcode == dns.RcodeSuccess || reply.Rcode == dns.RcodeNameError
-			return len(reply.Answer) > 0 || isAnswer && reply.RecursionAvailable
+			isFinal := isAnswer && reply.RecursionAvailable
+			return len(reply.Answer) > 0 || isFinal
 		}
 	}
 	return false
