@@ -63,6 +63,16 @@ func idleWithDocker(b *testing.B, t *table) {
 	t.value("  the same beside Stellar", "%", count, used[2])
 	t.value("  CPU / settled dockerd and containerd", "×", count, used[0]/used[1])
 	t.value("  CPU / freshly started dockerd and containerd", "×", count, fresh[0]/fresh[1])
+	t.value(fmt.Sprint(count, " Docker containers: VmRSS of agent and DNS server"), "MB", count, totalResidentMB(b, with.pids(b)))
+	t.value("  dockerd and containerd, without the shims", "MB", count, totalResidentMB(b, without.daemonPIDs()))
+}
+
+// totalResidentMB adds up the resident sets of processes. Pages that two of them share count twice.
+func totalResidentMB(b *testing.B, pids []int) (total float64) {
+	for _, pid := range pids {
+		total += residentMB(b, pid)
+	}
+	return total
 }
 
 // settle brings dockerd into the state that it approaches during a long idle time.

@@ -85,7 +85,7 @@ func (t *table) prefixRows(from int, prefix string) {
 // betterOf returns the direction in which a figure of that unit is better, if the unit tells.
 func betterOf(unit string) string {
 	switch unit {
-	case "/s", "Gbit/s", "k packets/s":
+	case "/s", "Gbit/s", "Mbit/s", "k packets/s":
 		return bench.More
 	case "ms", "s", "µs", "MB", "kB/s":
 		return bench.Less

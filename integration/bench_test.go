@@ -27,7 +27,7 @@ func BenchmarkTable(b *testing.B) {
 		{"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
 		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
 		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker},
-		{"Forward", benchForward}, {"Exit", benchExit}, {"External", benchExternal}, {"IPv6", benchIPv6},
+		{"Forward", benchForward}, {"Visitor", benchVisitor}, {"Exit", benchExit}, {"External", benchExternal}, {"IPv6", benchIPv6},
 	} {
 		t.section(b, s.name, s.bench)
 	}

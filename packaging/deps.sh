@@ -32,7 +32,7 @@ case "$what" in
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
-  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [ssh]=openssh-client [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [qemu-system-aarch64]=qemu-system-arm [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
   test | ci | demo) ;;
@@ -101,13 +101,13 @@ go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
 if [[ $what != bench && $what != kernels ]]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
-  ./internal/testx/unpack-sshd.sh .cache/sshd
   # Installed, these would filter this machine's packets.
   ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables netfilter-persistent iptables-persistent
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
 [ "$what" != kernels ] || exit 0
+./internal/testx/unpack-sshd.sh .cache/sshd
 ./internal/testx/fetch-traefik.sh .cache/traefik
 [ "$what" != test ] || exit 0
 

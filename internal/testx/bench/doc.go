@@ -15,7 +15,7 @@ const minTailSamples = 100
 
 // Documentation is what a report contributes to the manual.
 type Documentation struct {
-	Page       string // Markdown for docs/performance.md: the README's ratios, chart and tables
+	Page       string // Markdown for docs/performance.md: the README's table, the chart and all other tables
 	Benchmarks string // Markdown for docs/internals/benchmarks.md: floors and goals
 	Headline   string // Markdown for README.md; each of its figures is in Page
 	Chart      string // docs/images/performance.svg
@@ -46,7 +46,8 @@ func sources() (names []string) {
 			}
 		}
 	}
-	for _, r := range slices.Concat(headlineRatios, furtherRatios) {
+	names = append(names, headlineSources()...)
+	for _, r := range peerRatios {
 		names = append(names, r.sources...)
 	}
 	for _, c := range dockerComparisons {
@@ -110,8 +111,8 @@ func (r Report) tables(rows map[string]Row) string {
 	for _, m := range r.machines(sources(), func(m Machine) string { return m.withoutKernelSuffix().String() }) {
 		fmt.Fprintf(&out, "* %s\n", m)
 	}
-	ratios := ratioTable("", slices.Concat(headlineRatios, furtherRatios), rows)
-	out.WriteString("\n" + strings.ReplaceAll(ratios, "](docs/", "](")) // links start from the page's directory
+	out.WriteString("\n## A site at home\n\n" + r.headline(rows))
+	out.WriteString("\n## Beside other programs\n\n" + peerRatioTable(rows))
 	out.WriteString("\n![Bar chart of the figures below: Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
 	out.WriteString("\n## Traffic with Docker\n\n" + dockerRatioTable(rows))
 	for _, table := range page {
@@ -121,22 +122,18 @@ func (r Report) tables(rows map[string]Row) string {
 			if f.share {
 				show = share
 			}
-			var beside []string
-			for _, b := range f.beside {
-				beside = append(beside, b.label+": "+show(rows[b.source]))
-			}
 			label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
-			fmt.Fprintf(&out, "| %s | %s%s | %s |\n", label, show(row), tail(row), strings.Join(beside, "; "))
+			fmt.Fprintf(&out, "| %s | %s%s | %s |\n", label, show(row), tail(row), besideText(f.beside, rows, show))
 		}
 	}
 	return out.String()
 }
 
-// ratioTable returns the ratios as a Markdown table. title heads its first column.
-func ratioTable(title string, ratios []headlineRatio, rows map[string]Row) string {
+// peerRatioTable returns peerRatios as a Markdown table.
+func peerRatioTable(rows map[string]Row) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "| %s| Stellar | compared with |\n|---|---|---|\n", title)
-	for _, r := range ratios {
+	out.WriteString("| | Stellar | compared with |\n|---|---|---|\n")
+	for _, r := range peerRatios {
 		fmt.Fprintf(&out, "| %s | %s | %s |\n", r.label, ratioRange(r.sources, rows), r.against)
 	}
 	return out.String()
@@ -155,14 +152,13 @@ func ratioRange(names []string, rows map[string]Row) string {
 	return lowest + " to " + highest
 }
 
-func (r Report) headline(rows map[string]Row) string {
-	machines := r.machines(sources(), func(m Machine) string {
-		return fmt.Sprintf("%d cores, Linux %s", m.Cores, m.withoutKernelSuffix().Kernel)
-	})
-	memory, cpu := rows[idleMemory], rows[idleDocker]
-	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", headlineRatios, rows) + fmt.Sprintf(
-		"\nWith %s containers on Docker, the idle agent and its DNS server take %s of a core. With %s containers on containerd, the agent takes %s of memory.\n",
-		thousands(cpu.N), median(cpu), thousands(memory.N), median(memory))
+// besideText lists the figures with which a figure is compared.
+func besideText(baselines []baseline, rows map[string]Row, show func(Row) string) string {
+	var texts []string
+	for _, b := range baselines {
+		texts = append(texts, b.label+": "+show(rows[b.source]))
+	}
+	return strings.Join(texts, "; ")
 }
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }

@@ -28,7 +28,7 @@ func TestDocumentation(t *testing.T) {
 		t.Fatal(err)
 	}
 	figures := regexp.MustCompile(`[\d.,]+(?:×|%| [A-Za-zµ/]*(?:B|s)\b)`).FindAllString(doc.Headline, -1)
-	if len(figures) < len(headlineRatios)+2 {
+	if len(figures) < len(headlineRows) {
 		t.Errorf("the README's figures are not all recognized: %q", figures)
 	}
 	for _, figure := range figures {
@@ -82,7 +82,9 @@ func TestRender(t *testing.T) {
 		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
 		{doc.Benchmarks, "| **≤ 1.100 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
-		{doc.Headline, "that Stellar manages | 99.95× | Swarm's overlay |"},
+		{doc.Headline, "in a connected network | 99.95× | a host without Stellar |"},
+		{doc.Headline, "downloads | 100 ms | bare WireGuard: 100 ms; `ssh -R`: 100 ms |"},
+		{doc.Page, "that Stellar manages | 99.95× | Swarm's overlay |"},
 		{doc.Page, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
 		{doc.Page, "| DNS queries a second | 99.95× | CoreDNS |"},
 		{doc.Page, "[fast path](fast-path.md)"},
@@ -111,7 +113,7 @@ func TestRenderMachines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other |", "## Cluster\n\n| on c |", "on 4 cores, Linux 6.1.0 and 2 cores, Linux 6.1.0 |"} {
+	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other |", "## Cluster\n\n| on c |", "on 2 cores, Linux 6.1.0 and 4 cores, Linux 6.1.0 |"} {
 		if text := doc.Page + doc.Headline; !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
@@ -152,6 +154,14 @@ func TestRatioRange(t *testing.T) {
 		if got := ratioRange(names, rows); got != want {
 			t.Errorf("ratioRange(%q) = %q, want %q", names, got, want)
 		}
+	}
+}
+
+func TestMedianOf(t *testing.T) {
+	t.Parallel()
+	rows := map[string]Row{"a": {P50: 1.5}, "b": {P50: 0.5}, "c": {P50: 0.75}}
+	if odd, even := medianOf([]string{"a", "b", "c"}, rows), medianOf([]string{"a", "b"}, rows); odd != 0.75 || even != 1 {
+		t.Errorf("the medians are %g and %g", odd, even)
 	}
 }
 

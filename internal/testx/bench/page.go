@@ -1,7 +1,5 @@
 package bench
 
-import "slices"
-
 // figure is a row of the table in docs/performance.md. A source is a name from Section.Names.
 type figure struct {
 	label  string // {n} stands for the source's number of samples
@@ -16,17 +14,16 @@ type baseline struct{ label, source string }
 
 // Sources that several figures or targets use.
 const (
-	attachTime      = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
-	readyAlone      = "Ready: network at the first instruction, one by one"
-	idleMemory      = "Node: VmRSS of an idle agent with endpoints"
-	idleCPU         = "Idle: CPU of agent and DNS server, of one core"
-	idleVoter       = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
-	idleFollower    = "Idle: follower at home: CPU of agent and DNS server, of one core"
-	idleDocker      = "Idle: 50 Docker containers: CPU of agent and DNS server, of one core"
-	idleDockerRatio = idleDocker + ": CPU / settled dockerd and containerd"
-	idleFreshRatio  = idleDocker + ": CPU / freshly started dockerd and containerd"
-	smallPackets    = "Realistic: small packets"
-	tcpWire         = "Throughput: TCP host to host, link at 10 Gbit/s"
+	attachTime     = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
+	readyAlone     = "Ready: network at the first instruction, one by one"
+	idleMemory     = "Node: VmRSS of an idle agent with endpoints"
+	idleCPU        = "Idle: CPU of agent and DNS server, of one core"
+	idleVoter      = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
+	idleFollower   = "Idle: follower at home: CPU of agent and DNS server, of one core"
+	idleDocker     = "Idle: 50 Docker containers: CPU of agent and DNS server, of one core"
+	idleFreshRatio = idleDocker + ": CPU / freshly started dockerd and containerd"
+	smallPackets   = "Realistic: small packets"
+	tcpWire        = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
 
 // Parts of the names of other sources.
@@ -75,27 +72,20 @@ func idle(label, source string) figure {
 	return figure{label: label, source: source, beside: []baseline{{"containerd, without its shims", source + ": its containerd, without the shims"}}}
 }
 
-// headlineRatio compares Stellar with what a user would run instead. It shows the range of its sources.
-type headlineRatio struct {
+// peerRatio compares Stellar with what a user would run instead. It shows the range of its sources.
+type peerRatio struct {
 	label   string
 	sources []string
 	against string
 }
 
-// headlineRatios are the rows of the README's table. The default path comes before the fast path.
-var headlineRatios = []headlineRatio{
+// peerRatios are the rows of the second table in docs/performance.md. The default path comes before the fast path.
+var peerRatios = []peerRatio{
 	{"traffic between two machines, in a Docker network that you have connected", connectedToSwarm.all(), swarmSide},
 	{"traffic between two machines, in a Docker network that Stellar manages", managedToSwarm.all(), swarmSide},
-	{"the same with the optional [fast path](docs/fast-path.md)", fastToSwarm.all(), swarmSide},
-	{"traffic of containers outside Stellar's networks", slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), "a host without Stellar"},
-	{"idle CPU with 50 containers (less is better)", []string{idleDockerRatio}, "dockerd and containerd, once settled"},
-}
-
-// furtherRatios follow headlineRatios in the first table of docs/performance.md.
-var furtherRatios = []headlineRatio{
+	{"the same with the optional [fast path](fast-path.md)", fastToSwarm.all(), swarmSide},
 	{"traffic of a connected network through the tunnel", tunnelToWireGuard.all(), "the same containers over bare WireGuard"},
-	{"time of a plain `docker compose up` in a connected network (less is better)", inBothDockers(connectedUpRatio), "plain Docker"},
-	{"time of `compose up` with ten services (less is better)", inBothDockers(dockerUpRatio), "plain Docker"},
+	{"time of `stellar compose up` with ten services (less is better)", inBothDockers(dockerUpRatio), "plain Docker"},
 	{"the same with nerdctl", []string{"Compose: compose up, Stellar / nerdctl's bridge"}, "`nerdctl compose`"},
 	{"traffic between two machines with containerd", againstPlugins(twoNodes, " and VXLAN"), "CNI over VXLAN"},
 	{"traffic within one machine with containerd", againstPlugins(oneNode, ""), "CNI's bridge, which nerdctl uses"},

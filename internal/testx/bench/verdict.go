@@ -42,6 +42,17 @@ func (r Report) results() (all []result, err error) {
 	return all, err
 }
 
+// measured writes the worst figure. It adds digits where rounding would make a miss look like the bound itself.
+func (r result) measured() string {
+	text := Figure(r.worst.P50, r.worst.Unit)
+	for _, bound := range []float64{r.Floor, r.Goal} {
+		if !r.meets(r.worst.P50, bound) && fmt.Sprintf("%.2f", r.worst.P50) == fmt.Sprintf("%.2f", bound) {
+			return fmt.Sprintf("%.4f", r.worst.P50) + strings.TrimLeft(text, "0123456789.")
+		}
+	}
+	return text
+}
+
 func (r result) floor() string { return r.verdict(r.worst.P50, r.Floor, r.worst.Unit) }
 func (r result) goal() string  { return r.verdict(r.worst.P50, r.Goal, r.worst.Unit) }
 
@@ -52,7 +63,7 @@ func (r Report) Verdicts(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "SECTION\tMEASURE\tWORST\tFLOOR\tGOAL")
 	for _, res := range results {
-		got := Figure(res.worst.P50, res.worst.Unit)
+		got := res.measured()
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", res.section, res.label, got, res.floor(), res.goal())
 		if !res.meets(res.worst.P50, res.Floor) {
 			err = errors.Join(err, fmt.Errorf("%s is %s; floor %s", res.source, got, res.floor()))
@@ -75,7 +86,7 @@ func verdictTable(results []result) string {
 			goal = "**" + goal + "**"
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s | %s |\n",
-			res.section, res.label, Figure(res.worst.P50, res.worst.Unit), res.format(res.Floor, res.worst.Unit), goal)
+			res.section, res.label, res.measured(), res.format(res.Floor, res.worst.Unit), goal)
 	}
 	return fmt.Sprintf("The [kept figures](../performance.md) miss %d of %d goals. Where a measure has several modes or paths, the worst counts.\n\n"+
 		"| section | measure | measured | floor | goal |\n|---|---|---|---|---|\n%s", missed, goals, &table)

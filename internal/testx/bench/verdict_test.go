@@ -17,6 +17,7 @@ func TestVerdicts(t *testing.T) {
 	}{
 		{"goal met", []Row{ratio("bridge", 6), ratio("routed", 7)}, "6× ≥ 4×: met ≥ 5×: met", ""},
 		{"goal missed", []Row{ratio("bridge", 6), ratio("routed", 4)}, "4× ≥ 4×: met ≥ 5×: missed", ""},
+		{"goal barely missed", []Row{ratio("bridge", 6), ratio("routed", 4.998)}, "4.9980× ≥ 4×: met ≥ 5×: missed", ""},
 		{"floor missed", []Row{ratio("bridge", 3), ratio("routed", 6)}, "3× ≥ 4×: missed", "mode bridge is 3×; floor ≥ 4×: missed"},
 		{"row renamed", []Row{ratio("bridge", 6), ratio("l3", 6)}, "", "not measured: Attach: CNI / (own part + lease), mode routed"},
 		{"no samples", []Row{ratio("bridge", 0), ratio("routed", 6)}, "", "not measured: Attach: CNI / (own part + lease), mode bridge"},

@@ -125,7 +125,8 @@ func (s *Server) writeFiles(address string) error {
 	const kex = "KexAlgorithms curve25519-sha256\n" // the default takes ten times the processor time
 	for name, text := range map[string]string{
 		"known_hosts": "test-server " + string(hostKey),
-		"sshd_config": fmt.Sprintf("HostKey %s/host\nUsePAM no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\nMaxSessions 1\n%s\n", s.Dir, env),
+		"sshd_config": fmt.Sprintf("HostKey %s/host\nUsePAM no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\nMaxSessions 1\n"+
+			"GatewayPorts clientspecified\n%s\n", s.Dir, env),
 		"config": fmt.Sprintf("Host remote\nHostName %s\nPort %s\nHost *\nHostKeyAlias test-server\nStrictHostKeyChecking yes\nBatchMode yes\n"+
 			"IdentityFile %[3]s/id\nIdentitiesOnly yes\nUserKnownHostsFile %[3]s/known_hosts\n"+kex, host, port, s.Dir),
 		"ssh": fmt.Sprintf("#!/bin/sh\nexec '%s' -F '%s/config' \"$@\"\n", client, s.Dir),
