@@ -80,6 +80,46 @@ func TestTraefikReadsSeparatedLabels(t *testing.T) {
 	}
 }
 
+// TestStoppedContainerOpensNoPath checks that Traefik keeps a router of its own machine, and thus the router's login, when
+// a container is stopped on which the router depends only indirectly.
+func TestStoppedContainerOpensNoPath(t *testing.T) {
+	t.Parallel()
+	const (
+		errorPages = " http.middlewares.pages.errors.status=404 http.middlewares.pages.errors.query=/ http.middlewares.pages.errors.service=pages"
+		login      = " http.middlewares.auth.headers.customrequestheaders.login=ann"
+		chain      = " http.middlewares.sso.chain.middlewares=central"
+		central    = " http.middlewares.central.headers.customrequestheaders.login=ben"
+	)
+	lab := newTraefikLab(t)
+	withAdminPath := func(name, middlewares, definitions string) inventory.Container {
+		const routers = "http.routers.%[1]s.rule=Host(`%[1]s`) http.routers.%[1]s-admin.rule=Host(`%[1]s`)&&Path(`/admin`) http.routers.%[1]s-admin.middlewares=%[2]s"
+		return lab.webServer("a", name, fmt.Sprintf(routers, name, middlewares)+definitions)
+	}
+	stopped := func(name, labels string) inventory.Container {
+		c := lab.webServer("a", name, labels)
+		c.State = api.ServiceStopped
+		return c
+	}
+	in := inputOf(map[ipam.NodeID]*report{"a": reportOf(
+		withAdminPath("vault", "pages,auth", errorPages+login), stopped("pages", "http.services.pages.loadbalancer.passhostheader=true"),
+		withAdminPath("wiki", "sso", chain), stopped("sso", chain+central),
+	)}, "")
+	in.isConnected = true
+	visit := lab.startTraefik(lab.serve(in.merge().containers), "http: {routers: {file: {rule: 'Host(`file`)', service: noop@internal}}}").Visit
+	wait.Until(t, "Traefik has read the socket", func() error {
+		if got := visit("vault", "/"); got != "vault@a" {
+			return fmt.Errorf("the app answers %q", got)
+		}
+		return nil
+	})
+	if got, want := visit("vault", "/admin"), "vault@a ann"; got != want {
+		t.Errorf("while the service of the error pages is stopped: got %q, want %q", got, want)
+	}
+	if got, want := visit("wiki", "/admin"), "status 403"; got != want {
+		t.Errorf("while a login is stopped whose chain the app repeats: got %q, want %q", got, want)
+	}
+}
+
 // traefikLab is a network namespace for Traefik and its backends. It has the addresses of all nodes' containers.
 type traefikLab struct {
 	t   *testing.T

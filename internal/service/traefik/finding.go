@@ -109,7 +109,7 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 		problem := subject + ", which " + ns.definersOf(t.name) + " define differently, so the router refuses every request"
 		fix := fmt.Sprintf("rename the intended %.128s to a unique name, and use that name in the labels of %s", t.name.Short(), user)
 		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
-	case t.isDownFor(ns.groupOf(router.name, user.Node)):
+	case t.name.kind() == middlewareKind && t.isDownFor(ns.groupOf(router.name, user.Node)):
 		problem := fmt.Sprintf("%s of %s, which is not running or not healthy, so the router refuses every request", subject, t.group.definitions[0].container)
 		return Finding{Problem: problem, Fix: ns.fixForDownMiddleware(t), Severity: Refusal}, true
 	case t.group == nil || t.name.kind() != middlewareKind || !user.isEnabled:

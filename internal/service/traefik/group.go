@@ -41,6 +41,11 @@ func (g *group) hasContainer(c *container) bool {
 	return slices.ContainsFunc(g.definitions, func(d owned) bool { return d.container == c })
 }
 
+// isConfigured reports whether Traefik reads the group's definition from at least one container.
+func (g *group) isConfigured() bool {
+	return slices.ContainsFunc(g.definitions, func(d owned) bool { return d.container.isConfigured() })
+}
+
 // namespace holds the definitions of all containers of a network, divided into groups.
 type namespace struct {
 	Network

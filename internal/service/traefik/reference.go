@@ -46,13 +46,14 @@ type target struct {
 // mustRefuse reports whether requests must be refused, because the meant definition is unavailable or unknown.
 func (t target) mustRefuse() bool { return t.leftOut != nil || t.isAmbiguous }
 
-// isDownFor reports whether the target is a middleware that Traefik lacks right now, because none of its containers is
-// ready. The result is false if one of these containers is in the referring group, which Traefik then lacks too.
+// isDownFor reports whether Traefik lacks the target right now, because none of the target's containers is ready. The
+// result is false if Traefik lacks the referring group too, and the two have a container in common.
 func (t target) isDownFor(from *group) bool {
-	if t.group == nil || t.name.kind() != middlewareKind {
+	if t.group == nil || t.group.isConfigured() {
 		return false
 	}
-	return !slices.ContainsFunc(t.group.definitions, func(d owned) bool { return d.container.isConfigured() || from.hasContainer(d.container) })
+	sharesContainer := slices.ContainsFunc(t.group.definitions, func(d owned) bool { return from.hasContainer(d.container) })
+	return from.isConfigured() || !sharesContainer
 }
 
 // id returns a text that is equal for two references that lead to the same definitions.

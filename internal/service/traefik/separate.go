@@ -170,6 +170,9 @@ func (ns *namespace) servedReference(edit *labelEdit, name Name, from *group) st
 	case kind == middlewareKind && (t.mustRefuse() || t.isDownFor(from)):
 		edit.defineRefusal(newName(protocol, kind, refusingMiddleware))
 		return refusingMiddleware
+	case from.name.kind() == middlewareKind && t.isDownFor(from):
+		// Without its service, such as that of the error pages, Traefik would drop each router that uses the middleware.
+		return refusingService
 	case t.group != nil:
 		return t.group.served.Short()
 	case t.mustRefuse() && protocol == httpProtocol:
