@@ -348,7 +348,7 @@ func (n *node) cli(args ...string) string {
 	n.t.Helper()
 	out, err := n.run(args...)
 	if err != nil {
-		n.t.Fatalf("%v\n%s", err, n.tail())
+		n.t.Fatalf("%v\n%s\n%s", err, out, n.tail())
 	}
 	return out
 }

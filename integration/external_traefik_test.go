@@ -33,7 +33,8 @@ func TestMoveTraefikToServer(t *testing.T) {
 	h.copyTraefikToServer()
 	h.allSitesAnswer()
 	h.follow(readSection(t, moveTraefikGuide, "3.")...)
-	h.follow(readSection(t, moveTraefikGuide, "4.")...)
+	lastSteps := readSection(t, moveTraefikGuide, "4.")
+	h.follow(lastSteps[len(lastSteps)-1]) // TestGuidesInOrder keeps the Traefik at home instead.
 	h.allSitesAnswer()
 	h.server.tracesToTarget("traefik", "nas:5000")
 	h.discoveryOmitsExternalServices()

@@ -48,6 +48,7 @@ func TestGuidesInOrder(t *testing.T) {
 	h.copyTraefikToServer()
 	h.follow(readSection(t, moveTraefikGuide, "3.")...)
 	h.internetGets("notes", "first note for "+homelabVisitor+" via 10.")
+	h.keepTraefikAtHome()
 
 	h.splitByProfiles("172.") // The app and Traefik are on one machine again.
 	h.internetGets("assistant", "assistant")
@@ -55,7 +56,7 @@ func TestGuidesInOrder(t *testing.T) {
 		h.internetGets(private, "Forbidden")
 		h.lanGets(private, private)
 	}
-	h.bothTraefiksAdmit(laptop)
+	h.onlyHomeTraefikServes(laptop)
 }
 
 // connectWithoutRestart types the README's example and undoes it. It then connects the network as the guide for an

@@ -82,16 +82,26 @@ func (h *guideHomelab) laptopOpensNAS(device *laptop) {
 	h.server.refuses(5, "no broken hop found", "trace", "laptop", "nas.proxy:5000")
 }
 
-// bothTraefiksAdmit checks that the private app's name leads to two Traefiks, and that the device opens the app at both.
-func (h *guideHomelab) bothTraefiksAdmit(device *laptop) {
+// keepTraefikAtHome types the steps that lead the private app's record to one of the two Traefiks.
+func (h *guideHomelab) keepTraefikAtHome() {
+	steps := readSection(h.t, moveTraefikGuide, "4.")
+	h.home.addToProject("traefik", steps[0].script)
+	h.follow(steps[1:3]...)
+}
+
+// onlyHomeTraefikServes checks that the private app's name leads only to the Traefik at home, and that the device opens
+// the app there.
+func (h *guideHomelab) onlyHomeTraefikServes(device *laptop) {
+	atHome, err := device.resolve("traefik-home.proxy.stellar.internal")
+	if err != nil {
+		h.t.Fatal(err)
+	}
 	answer, err := device.host.Output("busybox", "nslookup", "-type=a", "photos.example.com", device.dns)
 	addresses := regexp.MustCompile(`\b10\.79\.\d+\.\d+\b`).FindAllString(answer, -1)
-	if err != nil || len(addresses) != 2 {
-		h.t.Fatalf("the name does not lead to two Traefiks: %v\n%s", err, answer)
+	if err != nil || !slices.Equal(addresses, []string{atHome}) {
+		h.t.Fatalf("the name does not lead only to %s: %v\n%s", atHome, err, answer)
 	}
-	for _, address := range addresses {
-		h.awaitPage(device.host, address, "photos", "photos")
-	}
+	h.awaitPage(device.host, atHome, "photos", "photos")
 }
 
 // followDiagnoseGuide types the blocks of the guide for diagnosis on the healthy home machine.
