@@ -95,10 +95,10 @@ func FixForwarding(link string, uplink bool) string {
 // FixRPFilter makes the reverse path filter loose.
 func FixRPFilter(link string) string { return asRoot("sysctl -w %s=2", Sysctl(link, "rp_filter")) }
 
-// FixFDB returns the command that deletes a bridge's forwarding entry. Use it if the entry maps a MAC address to the
-// wrong port.
+// FixFDB returns the command that moves a bridge's forwarding entry to the right port. Deleting the entry would not be
+// enough, because Stellar's bridge neither learns nor floods.
 func FixFDB(mac, port string) string {
-	return asRoot("bridge fdb del %s dev %s master", mac, port)
+	return asRoot("bridge fdb replace %s dev %s master static sticky", mac, port)
 }
 
 // FixNeighbour deletes a wrong neighbour entry.

@@ -103,6 +103,37 @@ func (f Facts) guests6() (out []guest6) {
 	return out
 }
 
+// fars6 returns an IPv6 address of each reachable peer in the default network. Only a running agent supplies IPv6.Peers, so
+// fars6 falls back to the kernel's routes.
+func (f Facts) fars6() (out []far) {
+	for _, p := range f.IPv6.Peers {
+		if p.Problem.Code == "" && f.Tunnel != "" {
+			out = append(out, far{p.sample(), f.Tunnel})
+		}
+	}
+	if len(f.IPv6.Peers) > 0 {
+		return out
+	}
+	for _, p := range f.fars() {
+		addr := f.IPv6.Prefix.Addr(p.addr)
+		if device := f.subnetRoute6(addr); device != "" && f.networkOf(p.addr) == f.Network {
+			out = append(out, far{addr, device})
+		}
+	}
+	return out
+}
+
+// subnetRoute6 returns the interface of the route to the node's subnet that contains an IPv6 address, or "" without such a route.
+func (f Facts) subnetRoute6(addr netip.Addr) string {
+	for _, r := range f.IPv6.Tables {
+		isSubnet := r.Dst.Bits() > f.IPv6.Prefix.Prefix().Bits()
+		if r.Type == unix.RTN_UNICAST && isSubnet && r.Dst.Contains(addr) {
+			return f.LinkName(r.Index)
+		}
+	}
+	return ""
+}
+
 // isStatic reports whether a snapshot has a permanent neighbour entry for an address.
 func isStatic(s host.Snapshot, a netip.Addr) bool {
 	return slices.ContainsFunc(s.Neighbours, func(n netlink.Neigh) bool { return n.State&unix.NUD_PERMANENT != 0 && nlx.IP(n.IP) == a })

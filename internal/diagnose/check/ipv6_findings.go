@@ -46,7 +46,7 @@ func (j *judgement) ipv6() {
 	if v.FiltersRead {
 		ipv4 := j.f
 		j.f.Filters, j.f.Network, j.f.Routes = v.Filters, v.Prefix.Prefix(), nil
-		j.filters6()
+		j.filters6(ipv4.fars6())
 		j.f = ipv4
 	}
 }
@@ -162,16 +162,14 @@ func (j *judgement) ipv4Only(p IPv4Only) {
 //   - from an outside client to a published port.
 //
 // The caller must first set Facts.Filters and Facts.Network to their IPv6 values.
-func (j *judgement) filters6() {
+func (j *judgement) filters6(peers []far) {
 	f := j.f
 	guests, uplink := f.guests6(), f.uplink6()
 	var packets []firewall.Packet
 	for i, g := range guests {
-		for k, p := range f.IPv6.Peers {
-			tunnelled := p.Problem.Code == "" && f.Tunnel != ""
-			sampled := i == 0 || k == 0
-			if tunnelled && sampled {
-				packets = append(packets, f.packet(g.device, f.Tunnel, g.addr, p.sample()), f.packet(f.Tunnel, g.device, p.sample(), g.addr))
+		for k, p := range peers {
+			if isSampled := i == 0 || k == 0; isSampled {
+				packets = append(packets, f.packet(g.device, p.device, g.addr, p.addr), f.packet(p.device, g.device, p.addr, g.addr))
 			}
 		}
 		if first := guests[0]; i > 0 { // IPv6 is routed even between containers on the same bridge.

@@ -90,7 +90,7 @@ func (p *path) table(mac, port, want string, whose api.TraceEnd) {
 	case port == "":
 		v = fine("%s not learned yet: frames are flooded", mac)
 	case port != want:
-		v = broken(cause.FDB, cause.FixFDB(mac, port), "the bridge sends frames for %s (%s) to %s instead of %s", whose, mac, port, want)
+		v = broken(cause.FDB, cause.FixFDB(mac, want), "the bridge sends frames for %s (%s) to %s instead of %s", whose, mac, port, want)
 	default:
 		v = fine("%s on port %s", mac, port)
 	}
