@@ -161,7 +161,7 @@ type TraceSide struct {
 	Answer *TraceAnswer
 }
 
-// TraceAnswer is what a container's resolver answers for a name.
+// TraceAnswer is the answer of a container's resolver for a name.
 type TraceAnswer struct {
 	Addresses     []netip.Addr // the IPv4 addresses; none if the name does not resolve
 	Containers    []string     // the IDs of the node's Docker containers that have one of the addresses

@@ -88,7 +88,8 @@ func (b *Backend) traceAnswer(ctx context.Context, p *parts, d directory, s api.
 func (d directory) isHostName(typed string) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
-	return notAddress != nil && domainName.MatchString(typed) && !isNode && !d.isClient(typed)
+	isDomainName := notAddress != nil && domainName.MatchString(typed)
+	return isDomainName && !isNode && !d.isClient(typed)
 }
 
 // isClient reports whether the typed name or address means a laptop or a phone.
@@ -153,7 +154,8 @@ func (d directory) leadsTo(answer api.TraceAnswer, end api.TraceEnd) bool {
 	return hasEndpoint && slices.ContainsFunc(d.endpoints, func(e place) bool {
 		isAnswered := slices.Contains(answer.Addresses, e.address) || slices.Contains(answer.Containers, e.ref.Container)
 		isSame := e.node == meant.node && e.ref.Container == meant.ref.Container
-		isReplica := e.serviceName != "" && e.serviceName == meant.serviceName && e.project == meant.project && e.network == meant.network
+		isSameService := e.serviceName != "" && e.serviceName == meant.serviceName && e.project == meant.project
+		isReplica := isSameService && e.network == meant.network
 		return isAnswered && (isSame || isReplica)
 	})
 }

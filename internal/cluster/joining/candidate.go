@@ -28,7 +28,8 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 	}
 	own, ok := tls.Identity()
 	otherCluster := tokenCluster != "" && tokenCluster != own.Cluster
-	if !ok || otherCluster || s.Replace != "" || j.isRemoved() {
+	isMember := ok && !otherCluster && !j.isRemoved()
+	if !isMember || s.Replace != "" {
 		return api.Joined{}, j.refuseSecondCluster()
 	}
 	if err := tls.Check(); err != nil {

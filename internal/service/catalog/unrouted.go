@@ -49,7 +49,8 @@ func (k *Keeper) unroutedOf(c inventory.Container, network string, local *invent
 		return found
 	}
 	canJoin := !c.UsesHost && c.NetworkOf == ""
-	if c.State != api.ServiceRunning || c.Stray || !canJoin || slices.ContainsFunc(c.Networks, hasDiscovery) {
+	isServing := c.State == api.ServiceRunning && !c.Stray
+	if !isServing || !canJoin || slices.ContainsFunc(c.Networks, hasDiscovery) {
 		return nil
 	}
 	if c.Namespace != dockerstate.Namespace {

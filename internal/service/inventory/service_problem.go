@@ -72,7 +72,8 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 func isAbsentOn(nodes []string, s api.ServiceInstance, all []api.ServiceInstance) bool {
 	for _, node := range nodes {
 		isAbsent := func(other api.ServiceInstance) bool {
-			return other.Node == node && other.Project == s.Project && other.Service == s.Service && other.State == api.ServiceAbsent
+			isSameService := other.Project == s.Project && other.Service == s.Service
+			return isSameService && other.Node == node && other.State == api.ServiceAbsent
 		}
 		if !slices.ContainsFunc(all, isAbsent) {
 			return false

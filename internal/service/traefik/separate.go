@@ -171,7 +171,7 @@ func (ns *namespace) servedReference(edit *labelEdit, name Name, from *group) st
 		edit.defineRefusal(newName(protocol, kind, refusingMiddleware))
 		return refusingMiddleware
 	case from.name.kind() == middlewareKind && t.isDownFor(from):
-		// Without its service, such as that of the error pages, Traefik would drop each router that uses the middleware.
+		// If a middleware's service is missing, as with stopped error pages, Traefik drops each router that uses the middleware.
 		return refusingService
 	case t.group != nil:
 		return t.group.served.Short()
