@@ -73,7 +73,7 @@ func (s stakes) reasonNotToConvert(n api.DockerNetworkOutcome) string {
 		}
 	}
 	for _, k := range s.restarted {
-		if !slices.ContainsFunc(n.Restarts, func(d api.DockerContainer) bool { return d.Name == k.name() }) {
+		if !restartsContainer(n, k.name()) {
 			continue
 		}
 		for _, hook := range hookKeys {
@@ -91,6 +91,11 @@ func (s stakes) reasonNotToConvert(n api.DockerNetworkOutcome) string {
 		}
 	}
 	return ""
+}
+
+// restartsContainer reports whether a conversion of the network n would restart the container with the given name.
+func restartsContainer(n api.DockerNetworkOutcome, name string) bool {
+	return slices.ContainsFunc(n.Restarts, func(restarted api.DockerContainer) bool { return restarted.Name == name })
 }
 
 // attachedDirectories returns the project directory of each `docker compose up` that runs without --detach, as in a

@@ -20,6 +20,8 @@ import (
 type setting struct {
 	name   string // such as "the variable TRUSTED_PROXIES of the service app"
 	ranges []addressRange
+	// container is the name of the container that has the setting. It is "" for a setting of the project's compose files.
+	container string
 }
 
 // addressRange is an inclusive range of IPv4 addresses.
@@ -78,9 +80,15 @@ func (s setting) hasRangeWithin(subnet netip.Prefix) bool {
 	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, rangeOf(subnet).contains)
 }
 
+// appliesTo reports whether the addresses of the network n can matter to the setting. A container that the compose files
+// do not describe has clients only in its own networks. However, it can use the gateway of any network to reach the host.
+func (s setting) appliesTo(n api.DockerNetworkOutcome) bool {
+	return s.container == "" || restartsContainer(n, s.container) || s.hasRangeWithin(n.FormerSubnet)
+}
+
 // misses reports whether the setting refers to a network's old addresses but does not cover its new addresses.
 func (s setting) misses(n api.DockerNetworkOutcome) bool {
-	if !n.OldRange.Addr().Is4() || s.covers(n.NewRange) {
+	if !s.appliesTo(n) || !n.OldRange.Addr().Is4() || s.covers(n.NewRange) {
 		return false
 	}
 	if s.covers(n.OldRange) {
@@ -133,5 +141,9 @@ func settingsOfContainer(c container) []setting {
 		name, value, _ := strings.Cut(assignment, "=")
 		environment[name] = value
 	}
-	return settingsOf("container "+c.name(), environment, c.Config.Labels, c.Config.Cmd)
+	settings := settingsOf("container "+c.name(), environment, c.Config.Labels, c.Config.Cmd)
+	for i := range settings {
+		settings[i].container = c.name()
+	}
+	return settings
 }
