@@ -41,6 +41,11 @@ func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s a
 	if !isAnswered {
 		return meant, err
 	}
+	// A source in a plain Docker network has no endpoint. The directory may then have found a namesake, whose resolver
+	// says nothing about the source.
+	if isNamesake := meant.From.Container != "" && meant.From.Container != name.Source.Container; isNamesake {
+		return meant, err
+	}
 	if err == nil {
 		name.Meant, name.Wanted = &meant, d.describeEnd(meant.To)
 		name.FullName = d.fullNameOf(meant.To)
