@@ -106,6 +106,14 @@ func (w *World) exitIsUp(p Path) bool {
 	return w.linked(w.NodeOf(p.From), ExitNode) && !w.suffers(ExitNode, LineDown, BlockUDP)
 }
 
+// resolverIsBehindDeadExit reports whether a source's queries for outside names may need an exit that does not work.
+// Docker sends them to the public resolver from the container's own network namespace, so they use the exit.
+// Stellar's DNS server sends them from the host.
+func (w *World) resolverIsBehindDeadExit(from Source) bool {
+	query := Path{From: from, At: AtInternet}
+	return w.Bridged(from) && w.MayUseExit(query) && !w.exitIsUp(query)
+}
+
 // restrictByExit returns the verdict for a path that the other rules allow. The exit carries no IPv6.
 func (w *World) restrictByExit(p Path) Verdict {
 	switch {

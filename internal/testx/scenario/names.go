@@ -128,7 +128,7 @@ func (w *World) resolveIPv4(l Lookup) Answer {
 	case l.Name == OutsideName && w.internal(l.From):
 		return Answer{Specified: true}
 	case l.Name == OutsideName:
-		return Answer{Specified: !w.suffers(asker, LineDown, BlockUDP), Must: []Endpoint{Outside}}
+		return Answer{Specified: !w.suffers(asker, LineDown, BlockUDP) && !w.resolverIsBehindDeadExit(l.From), Must: []Endpoint{Outside}}
 	}
 	a := Answer{Specified: true}
 	for _, e := range w.candidates(l) {

@@ -321,6 +321,22 @@ func TestExit(t *testing.T) {
 	}
 }
 
+// TestOutsideNameBehindExit checks which containers still resolve outside names while the exit node is off.
+func TestOutsideNameBehindExit(t *testing.T) {
+	for client, want := range map[Client]bool{Ctr: true, DockerBridge: false} {
+		w := typical()
+		w.Containers[1].Client = client
+		w = w.After(Event{Kind: ToggleExit})
+		l := Lookup{From: Source{FromContainer, 1}, Name: OutsideName}
+		if !w.Resolve(l).Specified {
+			t.Errorf("%s: the answer is unspecified although the exit works", client)
+		}
+		if got := w.After(Event{Kind: PowerOff}).Resolve(l).Specified; got != want {
+			t.Errorf("%s: without the exit node, the answer is specified: %t, want %t", client, got, want)
+		}
+	}
+}
+
 func TestResolve(t *testing.T) {
 	for _, tt := range []struct {
 		events []Event
