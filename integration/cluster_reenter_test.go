@@ -88,7 +88,7 @@ func TestLeaveAndJoinAnother(t *testing.T) {
 	m.startAgent("--node-name", "nas")
 
 	token := writeConfig(t, second.token())
-	m.refuses(7, "containers still run here", "cluster", "join", "192.0.2.2", "--token-file", token)
+	m.refuses(7, "still has that cluster's state (hint: delete that state with `stellar agent reset`", "cluster", "join", "192.0.2.2", "--token-file", token)
 	if err := m.containerd.KillTask("default", "mine"); err != nil {
 		t.Fatal(err)
 	}
