@@ -82,8 +82,8 @@ func TestOpenRC(t *testing.T) {
 	}
 
 	t.Log("the agent starts before a Docker in the runlevel boot, and does not wait for the containerd of a later runlevel")
-	sh("mkdir -p /etc/runlevels/boot; rc-update add docker boot; rc-service --nodeps stellar restart 2>&1 | grep 'rc-update add stellar boot'")
-	sh(install("v0.2.0") + "; for s in docker stellar containerd; do rc-service $s stop; done; rm /run/seen-by-docker")
+	sh("mkdir -p /etc/runlevels/boot; rc-update add docker boot; rc-service stellar restart 2>&1 | grep 'rc-update add stellar boot'")
+	sh("rc-update add stellar boot; for s in docker stellar containerd; do rc-service $s stop; done; rm /run/seen-by-docker")
 	sh("openrc boot; grep 'Agent: *v0' /run/seen-by-docker; if rc-service containerd status; then false; fi")
 	sh("stellar wait ready --ignore-containerd; openrc default; stellar wait ready")
 
@@ -94,7 +94,8 @@ func TestOpenRC(t *testing.T) {
 		}
 		return nil
 	})
-	sh(install("v0.2.0") + "; stellar status --wait")
+	// Docker is still in the runlevel boot, so a new installation adds the agent there.
+	sh(install("v0.2.0") + "; stellar status --wait; test -L /etc/runlevels/boot/stellar")
 	sh(`/usr/lib/stellar/setup uninstall --purge; test ! -e /var/lib/stellar; test ! -e /var/log/stellar.log; test -z "$(nft list tables | grep stellar)"`)
 
 	t.Log("a script of the machine's owner is used and kept")
