@@ -22,8 +22,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// minKernelRetry and maxKernelRetry bound the delay before setUpHost is retried after the kernel has refused a rule or
-// an interface.
+// minKernelRetry and maxKernelRetry bound the delay before the host's setup is retried, after the kernel has refused a
+// rule or an interface, or another program has changed nftables rules at the same time.
 const minKernelRetry, maxKernelRetry = 250 * time.Millisecond, 5 * time.Second
 
 // requireKernel returns an error if the kernel lacks a feature that is needed to attach containers. The check runs
@@ -54,6 +54,34 @@ func (n *Node) requireKernel(subnetBits int) error {
 		remedy += "; or run this node without a bridge: " + hint.SetConfig("mode", config.ModeRouted).Quoted()
 	}
 	return api.Errorf(api.CodeUnhealthy, "%s", strings.Join(problems, "; ")).WithHint(remedy)
+}
+
+// ensureHost writes the host's interfaces and rules. It retries while another program keeps changing nftables rules, as
+// dockerd does when it starts, because the agent cannot verify its own tables then.
+func (n *Node) ensureHost(ctx context.Context, p *parts) error {
+	for attempt := 0; ; attempt++ {
+		err := n.ensureHostOnce(ctx, p)
+		if !errors.Is(err, rules.ErrBusy) {
+			return err
+		}
+		if attempt == 0 {
+			n.setPhase("waiting to set up the host's network: " + rules.ErrBusy.Error())
+			n.log.Warn("cannot set up the host's network, will retry", "err", rules.ErrBusy)
+		}
+		if !chans.Sleep(ctx, backoff.Delay(attempt, minKernelRetry, maxKernelRetry)) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (n *Node) ensureHostOnce(ctx context.Context, p *parts) error {
+	if err := n.presetOwnDNS(ctx, p); err != nil {
+		return err
+	}
+	if err := p.Net.SetPortForwards(ctx, p.Forwards.Resumed(p.Ways.AdmitsOutside(), p.Exits.State().Role())); err != nil {
+		return err
+	}
+	return p.Net.Ensure(ctx)
 }
 
 // kernelRefusal describes a node whose kernel refuses Stellar's rules or interfaces. Such a node remains a cluster

@@ -48,13 +48,7 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 		if p.Net, err = netsetup.New(n.netConfig(p)); err != nil {
 			return err
 		}
-		if err := n.presetOwnDNS(ctx, p); err != nil {
-			return err
-		}
-		if err := p.Net.SetPortForwards(ctx, p.Forwards.Resumed(p.Ways.AdmitsOutside(), p.Exits.State().Role())); err != nil {
-			return err
-		}
-		if err = p.Net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
+		if err = n.ensureHost(ctx, p); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
 			return err
 		}
 		p.stated = p.Subnet.Mode
