@@ -221,6 +221,17 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 	}
 }
 
+// renewFault breaks the bed again if the agent may have repaired the set-up's fault in the meantime.
+func (b *brokenBed) renewFault(t *testing.T, s broken.Setup) {
+	t.Helper()
+	if !s.Heals {
+		return
+	}
+	if err := b.sh(s.On, s.Break); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // awaitLeaderWithout waits until the other nodes have a leader among themselves, if they are a
 // quorum. `stellar wait leader` would accept a dead leader until the heartbeat timeout.
 func (b *brokenBed) awaitLeaderWithout(t *testing.T, away []string) {

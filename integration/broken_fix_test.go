@@ -61,7 +61,7 @@ func (b *brokenBed) awaitFinding(t *testing.T, node, code string) (finding api.C
 func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
 	t.Helper()
 	if !s.Passes {
-		b.awaitCut(t, s.Traffic)
+		b.awaitCut(t, s)
 	}
 	for _, edit := range s.Edit {
 		if err := b.sh(edit.On, edit.Run); err != nil {

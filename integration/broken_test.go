@@ -176,6 +176,7 @@ func (b *brokenBed) diagnose(t *testing.T, s broken.Setup, commands []string) ou
 		time.Sleep(notice)
 	}
 	for deadline := time.Now().Add(wait.Timeout); ; time.Sleep(200 * time.Millisecond) {
+		b.renewFault(t, s)
 		o, said := b.ask(t, s, commands)
 		done := o.verdict() != "silent"
 		if s.Bed == broken.DockerBed {

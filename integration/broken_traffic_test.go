@@ -246,12 +246,13 @@ func (b *brokenBed) awaitOpen(t *testing.T, when string, probes []broken.Probe) 
 	}
 }
 
-// awaitCut waits until one of the probes fails.
-func (b *brokenBed) awaitCut(t *testing.T, probes []broken.Probe) {
+// awaitCut waits until one of the set-up's probes fails.
+func (b *brokenBed) awaitCut(t *testing.T, s broken.Setup) {
 	t.Helper()
 	err := wait.Poll(func() error {
-		if errors.Join(b.tryAll(probes, closedAfter)...) == nil {
-			return fmt.Errorf("the fault stops none of %v", probes)
+		b.renewFault(t, s)
+		if errors.Join(b.tryAll(s.Traffic, closedAfter)...) == nil {
+			return fmt.Errorf("the fault stops none of %v", s.Traffic)
 		}
 		return nil
 	})

@@ -37,7 +37,8 @@ type Setup struct {
 	Find       []string          `toml:"find"`
 	Trace      []string          `toml:"trace"`
 	Probe      bool              `toml:"probe"`
-	Now        bool              `toml:"now"` // the commands are typed at once
+	Now        bool              `toml:"now"`   // the commands are typed at once
+	Heals      bool              `toml:"heals"` // The agent's periodic audit repairs the fault.
 	Code       string            `toml:"code"`
 	Subject    string            `toml:"subject"`
 	Bed        string            `toml:"bed"`
