@@ -43,7 +43,7 @@ func (n *node) keepChangingRules() (stop func()) {
 }
 
 // TestStartWhileRulesChange checks that a starting agent waits while another program keeps changing nftables rules,
-// and attaches containers afterwards.
+// says why, and attaches containers afterwards.
 func TestStartWhileRulesChange(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, testx.NewLAN(t, 1), 0, nodeOptions{})
@@ -56,11 +56,15 @@ func TestStartWhileRulesChange(t *testing.T) {
 	stop := n.keepChangingRules()
 	n.startAgent()
 	// On a loaded machine, the agent may write its rules between two of the other transactions.
-	n.eventually("the agent meets the other program, or becomes ready", func() error {
-		if strings.Contains(n.tail(), "another program keeps changing nftables rules") {
+	n.eventually("status names the other program, or the agent becomes ready", func() error {
+		status, err := n.run("status")
+		if err != nil {
+			return err
+		}
+		if strings.Contains(status, "waiting to set up the host's network: another program keeps changing nftables rules") {
 			return nil
 		}
-		_, err := n.run("wait", "ready", "--timeout", "1s")
+		_, err = n.run("wait", "ready", "--timeout", "1s")
 		return err
 	})
 	stop()

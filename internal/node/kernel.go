@@ -56,9 +56,10 @@ func (n *Node) requireKernel(subnetBits int) error {
 	return api.Errorf(api.CodeUnhealthy, "%s", strings.Join(problems, "; ")).WithHint(remedy)
 }
 
-// ensureHost writes the host's interfaces and rules. It retries while another program keeps changing nftables rules, as
-// dockerd does when it starts, because the agent cannot verify its own tables then.
+// ensureHost writes the host's interfaces and rules. The agent cannot verify its tables while another program keeps
+// changing nftables rules, as a starting dockerd does. ensureHost then retries until it succeeds or ctx ends.
 func (n *Node) ensureHost(ctx context.Context, p *parts) error {
+	defer n.setPhase(n.currentPhase())
 	for attempt := 0; ; attempt++ {
 		err := n.ensureHostOnce(ctx, p)
 		if !errors.Is(err, rules.ErrBusy) {
