@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. That release has passed this check, so it has the names of all earlier ones.
-latest=a5a7b7d8d5b0ef6e74389d2f27251856e52f0cb6
+latest=02bc79ecef44037b1959844997c94894cd9ac80f
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
