@@ -152,7 +152,7 @@ func (m *machine) run(e expr.Any) {
 	switch e := e.(type) {
 	case *expr.Payload:
 		if e.OperationType == expr.PayloadWrite {
-			m.statement("header%d[%d] = %v, checksum %d at %d", e.Base, e.Offset, m.at(e.SourceRegister)[:e.Len], e.CsumType, e.CsumOffset)
+			m.statement("header%d[%d] = %v, checksums %s", e.Base, e.Offset, m.at(e.SourceRegister)[:e.Len], updatedChecksums(e))
 			return
 		}
 		m.load(e.DestRegister, fmt.Sprint("header", e.Base), e.Offset, e.Len)
@@ -205,6 +205,19 @@ func (m *machine) run(e expr.Any) {
 	default:
 		m.statement("%T%+v", e, e)
 	}
+}
+
+// updatedChecksums describes the checksums that a write to a packet updates. The kernel has two ways to update UDP's
+// checksum after a write to the UDP header: by its offset, as Debian 12's nft asks, or by a flag, as Debian 13's nft asks.
+func updatedChecksums(write *expr.Payload) string {
+	const udpChecksum = 6
+	inTransportHeader := write.Base == expr.PayloadBaseTransportHeader
+	byOffset := write.CsumType == expr.CsumTypeInet && write.CsumOffset == udpChecksum && write.CsumFlags == 0
+	byFlag := write.CsumType == expr.CsumTypeNone && write.CsumFlags == unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR
+	if inTransportHeader && (byOffset || byFlag) {
+		return "of the transport header"
+	}
+	return fmt.Sprintf("of type %d at %d, flags %d", write.CsumType, write.CsumOffset, write.CsumFlags)
 }
 
 // access loads or stores a value whose size only the kernel knows.

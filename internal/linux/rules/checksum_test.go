@@ -1,0 +1,64 @@
+package rules
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/nftsave"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// TestRewrittenPortKeepsChecksum sends datagrams through a rule that rewrites their port, also after nft has saved and
+// loaded that rule. A raw socket sends them, so that the receiver verifies their checksums, as it does behind a link
+// without checksum offload.
+func TestRewrittenPortKeepsChecksum(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "nft")
+	written, loaded := testx.NewNetNS(t), testx.NewNetNS(t)
+	keeper := New(written.FD)
+	t.Cleanup(keeper.Close)
+	rewrite := NewRule("port", Protocol.Is(unix.IPPROTO_UDP), DestPort.Is(be16(53)...), SetDestPort(unix.IPPROTO_UDP, 5353))
+	output := Chain{Name: "output", Type: Filter, Hook: Output, Rules: []Rule{rewrite}}
+	if err := keeper.Section("one", func() {}, IPv4).Sync([]Table{{Family: IPv4, Chains: []Chain{output}}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := nftsave.Load(loaded, nftsave.Save(t, written)); err != nil {
+		t.Fatal(err)
+	}
+	for name, host := range map[string]*testx.NetNS{"Stellar's rule": written, "the rule as nft has loaded it": loaded} {
+		host.Run(t, "ip", "link", "set", "lo", "up")
+		if err := host.Do(sendToPort53); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// sendToPort53 sends an empty datagram from port 4096 to port 53, and waits until it arrives at port 5353.
+func sendToPort53() (err error) {
+	server, err := net.ListenPacket("udp4", "127.0.0.1:5353")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Close()) }()
+	client, err := net.Dial("ip4:udp", "127.0.0.1")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, client.Close()) }()
+	const length, checksum = 8, 0xf1a6 // The checksum also covers the addresses.
+	if _, err := client.Write(slices.Concat(be16(4096), be16(53), be16(length), be16(checksum))); err != nil {
+		return err
+	}
+	if err := server.SetReadDeadline(time.Now().Add(wait.Timeout)); err != nil {
+		return err
+	}
+	_, _, err = server.ReadFrom(make([]byte, 1))
+	return err
+}
