@@ -47,9 +47,9 @@ func TestFixesForRenumberedNetworks(t *testing.T) {
 			"$I -A INPUT -m iprange --src-range 172.16.0.0-172.31.255.255 -j REJECT",
 			"$I -A INPUT ! -s 172.16.0.0/12 -p tcp --dport 80 -j DROP",
 		} {
-			b.sh("I=" + program + "; " + rules)
+			b.sh("I='" + program + " -w'; " + rules)
 			b.fix(program + ": " + rules)
-			b.sh(program + " -F")
+			b.sh(program + " -w -F")
 		}
 	}
 

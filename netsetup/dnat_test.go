@@ -65,7 +65,7 @@ func TestTakenByIptables(t *testing.T) {
 			t.Parallel()
 			b := newBed(t).ensure()
 			b.tryPorts(map[string]string{"8000:80": ""})
-			b.host.Run(t, "sh", "-ec", fmt.Sprintf("%s-restore <<'EOF'\n%sEOF", iptables, iptablesNAT))
+			b.host.Run(t, "sh", "-ec", fmt.Sprintf("%s-restore -w <<'EOF'\n%sEOF", iptables, iptablesNAT))
 			b.tryPorts(map[string]string{
 				"8000:80": iptables + " table nat chain DN-1 (-p tcp -m tcp --dport 8000 -j DNAT --to-destination 10.4.0.2:80)", "8000:80/udp": "",
 				"private:8000:80": "10.4.0.2:80", "127.0.0.1:8000:80": "10.4.0.2:80", "7999-8000:80-81": "10.4.0.2:80",

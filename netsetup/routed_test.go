@@ -96,7 +96,7 @@ func repairRouted(t testing.TB) (slowest time.Duration) {
 	right := func() error {
 		return errors.Join(b.attached(one), b.attached(two),
 			b.hostSays("unreachable 172.16.0.0/22 proto 147 metric 4294967294", "ip", "route"),
-			b.hostSays("inet 169.254.1.1/32 scope link lo", "ip", "address", "show", "lo"),
+			b.hostSays("169.254.1.1/32", "ip", "address", "show", "lo", "scope", "link"),
 			b.hostSays("masquerade", "nft", "list", "ruleset"),
 			b.hostSays("master none", "sh", "-c", "ip -d link show "+port+" | grep -o 'master side0' || echo master none"),
 			b.hostSays("group 147", "ip", "link", "show", port),

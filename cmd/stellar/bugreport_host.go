@@ -54,7 +54,7 @@ func (c *bugreport) hostSources() []func(context.Context) []reportFile {
 func filterCommands() []string {
 	lines := []string{"nft list table ip " + layout.Table, "nft list chain ip filter FORWARD", "nft list chain ip filter DOCKER-USER"}
 	if names, err := os.ReadFile("/proc/thread-self/net/ip_tables_names"); err == nil && slices.Contains(strings.Fields(string(names)), "filter") {
-		lines = append(lines, "iptables-legacy -S FORWARD", "iptables-legacy -S DOCKER-USER")
+		lines = append(lines, "iptables-legacy -w 5 -S FORWARD", "iptables-legacy -w 5 -S DOCKER-USER")
 	}
 	return lines
 }
@@ -66,7 +66,7 @@ func ipv6Commands() []string {
 		"nft list table ip6 " + layout.Table, "nft list table ip6 " + layout.BlockedTable, "nft list chain ip6 filter FORWARD", "nft list chain ip6 filter DOCKER-USER",
 	}
 	if names, err := os.ReadFile("/proc/thread-self/net/ip6_tables_names"); err == nil && slices.Contains(strings.Fields(string(names)), "filter") {
-		lines = append(lines, "ip6tables-legacy -S FORWARD", "ip6tables-legacy -S DOCKER-USER")
+		lines = append(lines, "ip6tables-legacy -w 5 -S FORWARD", "ip6tables-legacy -w 5 -S DOCKER-USER")
 	}
 	return lines
 }

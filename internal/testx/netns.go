@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,9 +118,16 @@ func (ns *NetNS) Do(fn func() error) error { return nsx.Do(netns.NsHandle(ns.FD)
 
 // Command prepares a program and returns how to start it inside the namespace.
 func (ns *NetNS) Command(name string, args ...string) (cmd *exec.Cmd, start func() error) {
+	if takesXtablesLock.MatchString(name) {
+		args = append([]string{"-w"}, args...)
+	}
 	cmd = exec.Command(name, args...)
 	return cmd, func() error { return ns.Do(cmd.Start) }
 }
+
+// takesXtablesLock matches the programs that may belong to legacy iptables. All network namespaces share its lock, and
+// without -w it fails while another test holds that lock.
+var takesXtablesLock = regexp.MustCompile(`(^|/)ip6?tables(-legacy)?(-restore)?$`)
 
 // WithoutNamespaceWarning removes a warning from a program's output. `ip` prints that warning if another test creates or
 // deletes a named namespace while it lists links.
