@@ -65,7 +65,13 @@ func cached(t TB, env, path string) string {
 // docker, or skips the test.
 func Unpacked(t TB, name string) string {
 	t.Helper()
-	root := cached(t, "STELLAR_"+strings.ToUpper(name)+"_ROOT", filepath.Join(".cache", name, "root"))
+	root := UnpackedRoot(t, name)
 	need.Files(t, root)
 	return root
+}
+
+// UnpackedRoot is like Unpacked, but also returns a directory that does not exist.
+func UnpackedRoot(t TB, name string) string {
+	t.Helper()
+	return cached(t, "STELLAR_"+strings.ToUpper(name)+"_ROOT", filepath.Join(".cache", name, "root"))
 }

@@ -18,7 +18,7 @@ elif docker info >/dev/null 2>&1; then
   program=$at/traefik
   docker run --rm --network none --entrypoint cat "traefik:v$version" /usr/local/bin/traefik >"$program"
 else
-  echo "deps: the tests with Traefik will skip; put traefik or micromamba into PATH" >&2
+  echo "deps: the tests with Traefik will skip; to run them, install traefik or micromamba in /usr/local/bin, or start Docker" >&2
   exit 0
 fi
 install -D "$program" "$to.new"

@@ -54,18 +54,28 @@ func runChanged(m *module, packages []*pkg, command []string, out io.Writer) err
 	return errors.Join(runErr, record(m, events, fingerprints))
 }
 
-// record stores the fingerprint of each package that has passed according to events.
+// testEvent is a line of `go test -json`. Test is empty in the events of a whole package.
+type testEvent struct{ Action, Package, Test, Output string }
+
+// record stores the fingerprint of each package that has passed according to events, and each package's skipped tests.
 func record(m *module, events io.Reader, fingerprints map[*pkg]string) error {
 	if err := os.MkdirAll(filepath.Join(m.root, passedDir), 0o755); err != nil {
 		return err
 	}
+	skips := newSkipLog(m.root)
 	for decoder := json.NewDecoder(events); decoder.More(); {
-		var event struct{ Action, Package, Test string }
+		var event testEvent
 		if err := decoder.Decode(&event); err != nil {
 			return fmt.Errorf("decode the events of go test: %w", err)
 		}
 		p := m.packages[event.Package]
-		if p == nil || event.Test != "" || event.Action != "pass" {
+		if p == nil {
+			continue
+		}
+		if err := skips.add(p, event); err != nil {
+			return err
+		}
+		if event.Test != "" || event.Action != "pass" {
 			continue
 		}
 		if err := os.WriteFile(m.passedFile(p), []byte(fingerprints[p]), 0o644); err != nil {
@@ -86,8 +96,11 @@ func forgetPasses(m *module, packages []*pkg) error {
 }
 
 func (m *module) passedFile(p *pkg) string {
-	return filepath.Join(m.root, passedDir, strings.ReplaceAll(p.ImportPath, "/", "_"))
+	return filepath.Join(m.root, passedDir, p.fileName())
 }
+
+// fileName returns the name of the package's records in .cache.
+func (p *pkg) fileName() string { return strings.ReplaceAll(p.ImportPath, "/", "_") }
 
 // fingerprint returns for each package a hash of its inputs, the machine and the command.
 func fingerprint(m *module, packages []*pkg, command []string) (map[*pkg]string, error) {
@@ -95,7 +108,7 @@ func fingerprint(m *module, packages []*pkg, command []string) (map[*pkg]string,
 	if err != nil {
 		return nil, err
 	}
-	machine := describeMachine()
+	machine := describeMachine(m.root)
 	fingerprints := map[*pkg]string{}
 	for _, p := range packages {
 		hash := sha256.New()
@@ -112,9 +125,10 @@ func fingerprint(m *module, packages []*pkg, command []string) (map[*pkg]string,
 }
 
 // describeMachine lists the things outside the checkout that can change a result: the versions of Go, the kernel and the
-// installed packages, and the environment variables that tests read.
-func describeMachine() []string {
-	facts := []string{runtime.Version()}
+// installed packages, the programs that are unpacked in .cache, and the environment variables that tests read.
+func describeMachine(root string) []string {
+	unpacked, _ := fs.Glob(os.DirFS(root), ".cache/*/root") // The pattern is valid.
+	facts := append(unpacked, runtime.Version())
 	for _, path := range []string{"/proc/version", "/var/lib/dpkg/status"} {
 		content, _ := os.ReadFile(path) // Other distributions have no dpkg.
 		facts = append(facts, fmt.Sprintf("%s %x", path, sha256.Sum256(content)))

@@ -3,6 +3,7 @@
 //
 //	testplan changed PACKAGE... -- COMMAND  the packages whose inputs differ from their last pass
 //	testplan all PACKAGE... -- COMMAND      all packages; like changed, it records their passes
+//	testplan skipped                        prints the tests that skipped themselves in their package's last run
 //
 // inputs.go lists the files that can change a result.
 package main
@@ -15,7 +16,7 @@ import (
 	"slices"
 )
 
-var errUsage = errors.New("usage: testplan changed|all PACKAGE... -- COMMAND")
+var errUsage = errors.New("usage: testplan changed|all PACKAGE... -- COMMAND, or testplan skipped")
 
 func main() {
 	if err := run(".", os.Args[1:], os.Stdout); err != nil {
@@ -26,6 +27,9 @@ func main() {
 
 // run executes a command line in the module at root.
 func run(root string, args []string, out io.Writer) error {
+	if slices.Equal(args, []string{"skipped"}) {
+		return printSkipped(root, out)
+	}
 	separator := slices.Index(args, "--")
 	if separator < 2 || separator == len(args)-1 {
 		return errUsage

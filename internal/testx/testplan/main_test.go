@@ -114,3 +114,45 @@ func TestOnlyAPassIsRecorded(t *testing.T) {
 		t.Errorf("with another seed: ran %q, %v; want both packages", ran, err)
 	}
 }
+
+// TestSkippedTestsAreNamed checks that a skipped test is named until it has run, and that its package runs again once a
+// missing program has been unpacked.
+func TestSkippedTestsAreNamed(t *testing.T) {
+	t.Parallel()
+	root := writeModule(t, map[string]string{"a/a_test.go": `package a
+
+import (
+	"os"
+	"testing"
+)
+
+func TestProxy(t *testing.T) {
+	t.Log("looking for the proxy")
+	if _, err := os.Stat("../.cache/proxy/root"); err != nil {
+		t.Skip("needs a proxy")
+	}
+}`})
+	skippedAfterRun := func() string {
+		t.Helper()
+		const goTest = `go test -json -vet=off "$@" >"$STELLAR_TEST_EVENTS"`
+		var out strings.Builder
+		if err := run(root, []string{"changed", "./...", "--", "sh", "-c", goTest, "sh"}, &out); err != nil {
+			t.Fatal(err, out.String())
+		}
+		out.Reset()
+		if err := run(root, []string{"skipped"}, &out); err != nil {
+			t.Fatal(err)
+		}
+		return out.String()
+	}
+	const want = "These tests did not run on this machine:\n  a TestProxy: needs a proxy\n"
+	for _, when := range []string{"the first run", "a run without changes"} {
+		if got := skippedAfterRun(); got != want {
+			t.Errorf("after %s: %q, want %q", when, got, want)
+		}
+	}
+	writeFile(t, root, ".cache/proxy/root/program", "")
+	if got := skippedAfterRun(); got != "" {
+		t.Errorf("with the proxy: %q, want nothing", got)
+	}
+}
