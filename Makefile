@@ -120,12 +120,13 @@ demo-shell: ## Open a shell on the demo's first node; `on b COMMAND` there runs 
 demo-down: ## Remove everything that `make demo` made
 	@./packaging/demo.sh down
 
-# The Debian of test-fresh.
-SUITE ?= bookworm
+# The releases of Debian on which test-fresh runs.
+SUITE ?= bookworm trixie
 
 .PHONY: test-fresh
-test-fresh: root ## Nightly: the demo as newcomers run it, on a bare Debian that is gone afterwards; SUITE=trixie: Debian 13
-	@./packaging/fresh.sh $(SUITE)
+test-fresh: root ## Nightly: `make demo` and `make test` as newcomers run them, on a bare Debian 12 and 13 that are gone afterwards; SUITE=trixie: only on Debian 13
+	@./packaging/deps.sh fresh
+	@status=0; for suite in $(SUITE); do ./packaging/fresh.sh $$suite || status=$$?; done; exit $$status
 
 .PHONY: root
 root:
@@ -167,6 +168,7 @@ test-nodes: root ## The other half: whole nodes on the distribution's containerd
 test: test-deps ## What every change must pass: each package that a change reaches, and the whole-node tests of the main features (needs root); ALL=1: every package
 	@echo "make test: this takes some minutes, and the first run also compiles"
 	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
+	$(TESTPLAN) skipped; \
 	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
 .PHONY: test-rest

@@ -6,6 +6,7 @@
 #   deps.sh ci       what `make test-rest` and `make test-faults` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7 and Docker 28, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
+#   deps.sh fresh    what creates a fresh Debian for `make test-fresh`
 #   deps.sh bench    what the benchmark needs
 #   deps.sh docs     what makes a site of the documentation
 #   deps.sh kernels  what the tests on other kernels need
@@ -33,10 +34,11 @@ case "$what" in
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [ssh]=openssh-client [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  fresh) needs=([git]=git [debootstrap]=debootstrap [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [qemu-system-aarch64]=qemu-system-arm [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
   test | ci | demo) ;;
-  *) echo "deps: unknown set $what; use all, test, ci, lint, demo, bench, docs or kernels" >&2; exit 2 ;;
+  *) echo "deps: unknown set $what; use all, test, ci, lint, demo, fresh, bench, docs or kernels" >&2; exit 2 ;;
 esac
 
 missing=()
@@ -144,9 +146,7 @@ fi
 
 ./packaging/nfpm.sh >/dev/null
 
-# promtool judges the alert rules.
-taken promtool prometheus
-# Prometheus reads the discovery socket.
+# Prometheus reads the discovery socket, and its promtool checks the alert rules. Debian 13 has them in two packages.
 ./internal/testx/unpack-debian.sh .cache/prometheus bookworm prometheus
 
 # NetworkManager judges its drop-in: itself, and the one library that nothing else here

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs `make demo` and `make demo-down` where newcomers do: on a Debian with nothing but
+# Runs `make demo`, `make demo-down` and `make test` where newcomers do: on a Debian with nothing but
 # git, make, sudo and Go, by sudo in a user's own clone of HEAD. Go is not in sudo's
-# PATH, the clone's name has a space, its user's new files are for nobody else, and gcc
-# finds no headers.
+# PATH, the clone's name has a space, its user's new files are for nobody else, and during
+# the demo gcc finds no headers.
 #   fresh.sh [SUITE]     bookworm unless told otherwise
 # The mirror of apt, Go and its caches are this machine's. The bare Debian stays in
 # .cache; all else is gone afterwards, also when this is interrupted.
@@ -53,9 +53,13 @@ mount -t proc proc "$root/proc"
 mount -t sysfs sysfs "$root/sys"
 groups_mount "$root"
 devices "$root"
+# The tests of tunnels need TUN.
+install -D /dev/null "$root/dev/net/tun"
+mount --bind /dev/net/tun "$root/dev/net/tun"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs -o mode=1777 tmpfs "$root/tmp"
 mkdir -p "$root/old" "$root"/{usr/local/go,root/go/pkg/mod,root/.cache/go-build,root/.config/go}
+mkdir -p "$(go env GOMODCACHE)" "$(go env GOCACHE)"
 mount --bind "$(go env GOROOT)" "$root/usr/local/go"
 mount --bind "$(go env GOMODCACHE)" "$root/root/go/pkg/mod"
 mount --bind "$(go env GOCACHE)" "$root/root/.cache/go-build"
@@ -80,10 +84,14 @@ env -i PATH=/usr/local/bin:/usr/bin:/bin TERM=dumb LANG=C.UTF-8 setpriv --reuid 
   export HOME=/home/newcomer
   umask 077
   cd "$HOME/my stellar"
-  for target in demo demo-down; do
-    printf "\nnewcomer$ sudo make %s\n" "$target"
-    sudo make "$target"
-  done
+  type_make() {
+    printf "\nnewcomer$ sudo make %s\n" "$1"
+    sudo make "$1"
+  }
+  type_make demo
+  type_make demo-down
+  sudo rm /usr/local/bin/gcc
+  type_make test
   [ -O bin/stellar ] && rm -r bin .cache || { echo "fresh: sudo make left root-owned files in bin or .cache" >&2; exit 1; }
 '
 exit

@@ -29,8 +29,7 @@ fail() { echo "kernels: $*" >&2; exit 1; }
 release_apt() {
   local release=$1 program=$2 at=$work/$1-$arch mirror
   shift 2
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' 'Label: Debian' | head -n 1)
-  [ -n "$mirror" ] || { echo "apt knows no mirror of Debian, and the packages come from there" >&2; return 1; }
+  mirror=$(internal/testx/debian-mirror.sh)
   mkdir -p "$at/lists/partial" "$at/cache/archives/partial"
   echo "deb $mirror $release main" >"$at/sources"
   "$program" -o "Dir::Etc::SourceList=$at/sources" -o Dir::Etc::SourceParts=/dev/null -o "Dir::State::Lists=$at/lists" -o "Dir::Cache=$at/cache" \

@@ -70,7 +70,7 @@ debian() {
   fi
   echo "making a Debian $2 (a few minutes the first time)" >&2
   command -v debootstrap >/dev/null || { echo "debootstrap is missing; type: sudo make deps" >&2; return 1; }
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' | grep -m 1 -E '/debian/?$') || { echo "apt has no mirror of Debian" >&2; return 1; }
+  mirror=$("$(dirname "${BASH_SOURCE[0]}")/../internal/testx/debian-mirror.sh")
   debootstrap --variant=minbase --include="$3" "$2" "$1" "$mirror" >"$1.log" 2>&1 || { tail -n 20 "$1.log" >&2; return 1; }
   rm -rf "$1"/var/cache/apt/archives/*.deb
   tar -C "$1" --numeric-owner --one-file-system -cf "$4.new" . && mv "$4.new" "$4"

@@ -16,7 +16,7 @@ import (
 // promtool is Prometheus' own judge, which `make deps` brings.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
-	path, err := filepath.Abs("../.cache/promtool/promtool")
+	path, err := filepath.Abs("../.cache/prometheus/root/usr/bin/promtool")
 	if err != nil {
 		t.Fatal(err)
 	}

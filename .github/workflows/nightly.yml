@@ -31,7 +31,8 @@ jobs:
           - test-long SHARD=4/6
           - test-long SHARD=5/6
           - test-long SHARD=6/6
-          - test-fresh
+          - test-fresh SUITE=bookworm
+          - test-fresh SUITE=trixie
           - test-mutations
     steps:
       - uses: actions/checkout@v6

@@ -11,9 +11,8 @@ echo "deps: $1 of Debian $suite"
 at=$(mktemp -d)
 trap 'rm -rf "$at"' EXIT
 mkdir -p "$at"/{lists,cache/archives}/partial "$at/root/usr"
-# shellcheck disable=SC2016 # apt expands it
-mirror=$(apt-get indextargets --format '$(REPO_URI)' | grep -m 1 -E '/debian/?$' || true)
-echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror:-http://deb.debian.org/debian} $suite main" >"$at/sources.list"
+mirror=$("$(dirname "$0")/debian-mirror.sh")
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$at/sources.list"
 apt() {
   apt-get -o Dir::Etc::sourcelist="$at/sources.list" -o Dir::Etc::sourceparts=- -o Dir::State::lists="$at/lists" \
     -o Dir::State::status=/dev/null -o Dir::Cache="$at/cache" -o Acquire::Languages=none "$@"
