@@ -5,6 +5,8 @@
 #   gotest.sh pkgname|testname [FLAGS OF GO TEST] PACKAGES
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# Tests run programs as other users, and compare the modes of files. sudo keeps a stricter umask of its user.
+umask 022
 format=$1
 shift
 # internal/testx/testplan names the file for the events, to learn which packages have passed.

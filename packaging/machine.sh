@@ -57,6 +57,9 @@ devices() {
   mount -t devpts -o newinstance,ptmxmode=0666 devpts "$dev/pts"
   ln -s pts/ptmx "$dev/ptmx"
   ln -s /proc/self/fd "$dev/fd"
+  ln -s fd/0 "$dev/stdin"
+  ln -s fd/1 "$dev/stdout"
+  ln -s fd/2 "$dev/stderr"
 }
 
 # debian DIR SUITE PACKAGES TAR: a minimal Debian with PACKAGES (a,b,c) in DIR. It is made once, and
