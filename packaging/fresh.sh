@@ -53,9 +53,12 @@ mount -t proc proc "$root/proc"
 mount -t sysfs sysfs "$root/sys"
 groups_mount "$root"
 devices "$root"
-# The tests of tunnels need TUN.
-install -D /dev/null "$root/dev/net/tun"
-mount --bind /dev/net/tun "$root/dev/net/tun"
+# The tests of tunnels need TUN, and those of disks FUSE.
+for device in /dev/net/tun /dev/fuse; do
+  [ -e "$device" ] || continue
+  install -D /dev/null "$root$device"
+  mount --bind "$device" "$root$device"
+done
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs -o mode=1777 tmpfs "$root/tmp"
 mkdir -p "$root/old" "$root"/{usr/local/go,root/go/pkg/mod,root/.cache/go-build,root/.config/go}
