@@ -301,6 +301,9 @@ func TestReleasedJournal(t *testing.T) {
 		{"a5a7b7d8/b", journal.Header{Node: "c1cb5fe07d4838d8463e8edd4beda0b3", Cluster: "c4868093fa73749368616c589b6bfb2d"}, map[string]string{
 			"10.79.252.2": level6Web, "10.79.252.4": "nas", "10.79.252.5": "assistant",
 		}},
+		{"02bc79ec/b", journal.Header{Node: "a3dd3a5900e417747c427ffeb459c61f", Cluster: "55fac1c4189bfdb5fe20814ab1c6ccc7"}, map[string]string{
+			"172.16.4.2": "blue-site", "172.16.4.3": "green-site", "172.16.4.4": "storage-files", "172.16.4.5": "archive-files", "172.16.4.7": "new-wiki",
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -334,7 +337,7 @@ func TestReleasedBackup(t *testing.T) {
 		{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29},
 		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21}, {"690196b6", "1d2d92b40088470b0b366d740a25e98a", 24},
 		{"d321ce5a", "cb6ba321c0bbccf411b465d313189d46", 19}, {"2efd1585", "ce291fde84ce2f12e52a74adcc3c1710", 22},
-		{"a5a7b7d8", "c4868093fa73749368616c589b6bfb2d", 32},
+		{"a5a7b7d8", "c4868093fa73749368616c589b6bfb2d", 32}, {"02bc79ec", "55fac1c4189bfdb5fe20814ab1c6ccc7", 20},
 	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))
