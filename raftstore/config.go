@@ -107,8 +107,9 @@ type Config struct {
 	// looked at every SnapshotInterval to twice that. TrailingLogs entries stay in
 	// the log for followers that are behind. Together they bound the log to about
 	// TrailingLogs + SnapshotThreshold entries, some 5 MB when each is about one lease.
-	// When more than LogBytes have come since the last snapshot, and more than twice that
-	// snapshot's size, one is taken at once, and about LogBytes stay.
+	// Each time that more than LogBytes have come, and more than twice the last
+	// snapshot's size, one is taken at once, and about LogBytes stay. A snapshot is also
+	// taken soon after each change of nodes, subnets, networks, settings or tokens.
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 	TrailingLogs      uint64

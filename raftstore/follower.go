@@ -60,7 +60,6 @@ type follower struct {
 	told    map[ipam.NodeID]string // servers, as of the join
 	running atomic.Bool
 	wide    atomic.Bool // something that all nodes should know came since the last save
-	urgent  atomic.Bool // likewise, see changesAccess
 
 	mu         sync.Mutex // guards what follows
 	server     ipam.NodeID
@@ -129,13 +128,6 @@ func (f *follower) removed() (yes bool) {
 func (s *Store) runFollower(ctx context.Context) error {
 	f := s.following
 	s.fsm.hint = func(uint64, uint64) { f.wide.Store(true) }
-	onApply := s.fsm.onApply
-	s.fsm.onApply = func(index uint64, deltas []ipam.Delta) {
-		if changesAccess(deltas) {
-			f.urgent.Store(true)
-		}
-		onApply(index, deltas)
-	}
 	f.running.Store(true)
 	close(s.started)
 	// It has no part in Raft, and serves nobody: a chain of followers would be late.

@@ -152,7 +152,7 @@ func (in *inbound) snapshot(size uint64) error {
 		return err
 	}
 	f.s.fsm.replace(st)
-	f.urgent.Store(true) // a snapshot may contain any change
+	f.s.fsm.topologyUnsaved.Store(true) // a snapshot may contain any change
 	f.mu.Lock()
 	f.strayed, f.heard = false, time.Now()
 	f.snapshots++

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -118,27 +117,15 @@ const (
 	saveSoon  = 30 * time.Second
 	saveLate  = 5 * time.Minute
 	saveShare = 50
-	// savePerNode, for each node of the cluster and up to saveSoon, is the pause after changesAccess or a snapshot.
+	// savePerNode, for each node of the cluster and up to saveSoon, is the pause after changesTopology or a snapshot.
 	savePerNode = 30 * time.Millisecond
 )
-
-// changesAccess reports whether an entry may have removed a node or a client, or ended a grant. A follower
-// that is killed and finds no server must not bring those back.
-func changesAccess(deltas []ipam.Delta) bool {
-	return slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
-		switch d.(type) {
-		case ipam.ClusterPut, ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved:
-			return true
-		}
-		return false
-	})
-}
 
 // savePause returns the least time between the last save, which took so long, and the next. A slow disk
 // does not delay an urgent save.
 func (f *follower) savePause(took time.Duration) (pause time.Duration) {
 	switch {
-	case f.urgent.Load():
+	case f.s.fsm.topologyUnsaved.Load():
 		f.s.View(func(st *ipam.State) {
 			for range st.Nodes() {
 				pause += savePerNode
@@ -163,7 +150,7 @@ func (f *follower) keepSaved(ctx context.Context) {
 		}
 		begin := time.Now()
 		f.wide.Store(false)
-		f.urgent.Store(false)
+		f.s.fsm.topologyUnsaved.Store(false)
 		if err := f.save(); err != nil {
 			f.s.cfg.Logger.Warn("the state cannot be saved, will retry", "error", err)
 			f.wide.Store(true)

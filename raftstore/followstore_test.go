@@ -131,11 +131,12 @@ func testFollowerSlowDisk(t *testing.T) {
 	b.form(1, 1)
 	f := &follower{s: b.followOf(1).Store}
 	const took = 2 * time.Second
+	f.s.fsm.topologyUnsaved.Store(false)
 	f.wide.Store(true)
 	if pause := f.savePause(took); pause != saveShare*took {
 		t.Errorf("an ordinary save waits %s, want %s", pause, saveShare*took)
 	}
-	f.urgent.Store(true)
+	f.s.fsm.topologyUnsaved.Store(true)
 	if pause := f.savePause(took); pause > time.Second {
 		t.Errorf("an urgent save waits %s", pause)
 	}

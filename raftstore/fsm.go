@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -74,6 +75,9 @@ type fsm struct {
 	pending map[tag]chan<- applied // forwarded proposals of this node
 
 	stopped chan struct{} // closed when failed is set
+
+	// topologyUnsaved is set after an entry that changes the topology, and cleared by whoever saves the state.
+	topologyUnsaved atomic.Bool
 }
 
 var (
@@ -132,6 +136,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.wake()
 	}
 	f.mu.Unlock()
+	if changesTopology(out.Deltas) {
+		f.topologyUnsaved.Store(true)
+	}
 	if all {
 		f.hint(l.Index, l.Term)
 	}

@@ -34,16 +34,14 @@ func (w *written) add(logs []*raft.Log) {
 	w.entries.Add(uint64(len(logs)))
 }
 
-// boundLog takes a snapshot when more has been appended since the last one than the log
-// may have, and lets fewer entries stay when they are large.
+// boundLog takes a snapshot when more has been appended since its last one than the log
+// may have, and lets fewer entries stay when they are large. Other snapshots do not reset
+// that count, because they leave TrailingLogs entries of any size.
 func (s *Store) boundLog(ctx context.Context, r *raft.Raft) {
 	interval := min(sizeLook, s.cfg.SnapshotInterval)
-	var last, bytes, entries uint64 // the last snapshot, and what had been written by then
+	var bytes, entries uint64 // what had been written by its last snapshot
 	for chans.Wait(ctx, chans.NextTick(interval)) {
 		w := &s.files.bolt.written
-		if at, _ := lastSnapshot(r); at != last {
-			last, bytes, entries = at, w.bytes.Load(), w.entries.Load()
-		}
 		grown, more := w.bytes.Load()-bytes, w.entries.Load()-entries
 		if grown < s.cfg.LogBytes || grown < 2*s.snapshotSize() {
 			continue
@@ -54,7 +52,6 @@ func (s *Store) boundLog(ctx context.Context, r *raft.Raft) {
 		}
 		// The library's next snapshots are for small entries again.
 		s.keepTrailing(r, s.cfg.TrailingLogs)
-		last, _ = lastSnapshot(r)
 		bytes, entries = w.bytes.Load(), w.entries.Load()
 	}
 }

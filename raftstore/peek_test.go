@@ -30,6 +30,7 @@ func testPeek(t *testing.T) {
 	if n, ok := st.Node(testNode); !ok || !n.Draining {
 		t.Errorf("node %+v, %t", n, ok)
 	}
+	s.mustStop(t) // A running store has the file mapped into memory.
 	if err := os.Truncate(filepath.Join(cfg.Dir, logFile), 100); err != nil {
 		t.Fatal(err)
 	}

@@ -175,6 +175,7 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 	tasks.Go(func() { s.tick(tctx, r) })
 	tasks.Go(func() { s.boundLog(tctx, r) })
+	tasks.Go(func() { s.keepTopologySaved(tctx, r) })
 	tasks.Go(func() { s.lead(tctx, r) })
 	tasks.Go(func() { s.keepCurrent(tctx, r) })
 	if s.cfg.Followers != nil {

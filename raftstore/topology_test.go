@@ -1,0 +1,94 @@
+package raftstore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/ipam"
+)
+
+// countSubnets returns the number of subnets that the node shows.
+func (n *member1) countSubnets() (count int) {
+	n.View(func(s *ipam.State) {
+		for range s.Subnets() {
+			count++
+		}
+	})
+	return count
+}
+
+// TestRestartWithoutLeader stops a young cluster, and starts one voter. That voter must know the subnet that was claimed
+// just before the stop.
+func TestRestartWithoutLeader(t *testing.T) { simulate(t, testRestartWithoutLeader) }
+
+func testRestartWithoutLeader(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(3, 3)
+	leader, survivor := b.leader(), b.follower()
+	for _, n := range b.nodes {
+		b.subnet(leader.Store, n.id)
+	}
+	b.same()
+	for _, n := range b.nodes {
+		n.stop()
+	}
+	survivor.start()
+	time.Sleep(5 * time.Second)
+	if got, leader := survivor.countSubnets(), survivor.Stats().Leader; got != 3 || leader != "" {
+		t.Errorf("the voter knows %d subnets and the leader %q, want 3 subnets and no leader", got, leader)
+	}
+}
+
+// TestTopologyIsSavedSoon checks that a new subnet is on the disk of each member and follower without a shutdown, as a
+// power cut needs it, and that time alone causes no snapshot.
+func TestTopologyIsSavedSoon(t *testing.T) { simulate(t, testTopologyIsSavedSoon) }
+
+func testTopologyIsSavedSoon(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(3, 3)
+	leader := b.leader()
+	members := append([]*member1{}, b.nodes...)
+	worker := b.followOf(3)
+	time.Sleep(5 * time.Second)
+	b.subnet(leader.Store, worker.id)
+	claimed := leader.fsm.index()
+	time.Sleep(3 * time.Second)
+	for _, n := range append(members, worker) {
+		if saved := n.Stats().SnapshotIndex; saved < claimed {
+			t.Errorf("%s has saved the entries up to %d, but the subnet's is %d", n.host, saved, claimed)
+		}
+	}
+	before := leader.Stats().SnapshotIndex
+	time.Sleep(time.Minute)
+	if after := leader.Stats(); after.SnapshotIndex != before || after.AppliedIndex <= before {
+		t.Errorf("after a minute of ticks the snapshot is at %d and the state at %d, want the snapshot to stay at %d", after.SnapshotIndex, after.AppliedIndex, before)
+	}
+}
+
+// TestFrequentSnapshotsBoundTheLog changes the topology more often than LogBytes are written.
+func TestFrequentSnapshotsBoundTheLog(t *testing.T) { simulate(t, testFrequentSnapshotsBoundTheLog) }
+
+func testFrequentSnapshotsBoundTheLog(t *testing.T) {
+	const rounds, entriesPerRound, logBytes = 40, 25, 32 << 10
+	b := newBed(t, func(c *Config) { c.LogBytes = logBytes })
+	b.form(1, 1)
+	n := b.nodes[0]
+	for round := range rounds {
+		for i := range entriesPerRound {
+			version := ipam.VersionOf(strings.Repeat("v", 1+(round+i)%2))
+			if _, err := n.Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{ipam.UpdateNode{Node: n.id, Address: n.address, Version: version}}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Second)
+	}
+	first, err := n.log.FirstIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The log keeps about LogBytes, and as much again may have come since.
+	if kept, most := n.Stats().LastIndex-first, uint64(2*logBytes/entryCost); kept > most {
+		t.Errorf("the log has %d entries, want at most %d", kept, most)
+	}
+}
