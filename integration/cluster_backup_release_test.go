@@ -147,3 +147,35 @@ func namesIn(t *testing.T, dir string) (names []string) {
 	}
 	return names
 }
+
+// TestRestoreFencesVoterWithoutSnapshot restores the backup of one of three voters, and switches that voter's old
+// machine on. The old machine finds no leader, and has no Raft snapshot, as in a young cluster of an earlier release.
+// So its replica stays empty, and it must be fenced nevertheless.
+func TestRestoreFencesVoterWithoutSnapshot(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	var voters []*machine
+	for host := 1; host <= 3; host++ {
+		voters = append(voters, in.newMachine(nodeOptions{}).atPublic(host))
+	}
+	voters[0].startAgent("--init")
+	voters[0].awaitReady()
+	for _, m := range voters[1:] {
+		m.startAgent()
+		m.joinAt(voters[0], "192.0.2.1")
+	}
+	awaitVoters(t, []*node{voters[0].node, voters[1].node, voters[2].node})
+	original := voters[0]
+	file := original.backup()
+	for _, m := range voters {
+		m.powerOff()
+	}
+	if err := os.RemoveAll(filepath.Join(original.dir, "data", "raft", "snapshots")); err != nil {
+		t.Fatal(err)
+	}
+	restored := in.newMachine(nodeOptions{}).atPublic(4)
+	restored.startAgent()
+	restored.cli("cluster", "restore", file, "--wait", "1s")
+	original.powerOn()
+	original.awaitStatus("restored from a backup on another machine")
+}

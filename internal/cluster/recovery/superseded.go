@@ -69,7 +69,8 @@ func (w *Watcher) Admit(other peer.Peer) error {
 // never true of the real leader.
 func (w *Watcher) refuseSuperseded(other peer.Peer) error {
 	if other.Node == w.id.ID && other.Inbound && other.Protocol == peer.API {
-		if own := w.member.Incarnation(); own.Generation > 0 && membership.IncarnationOf(other.Generation).Generation > own.Generation {
+		// The replica may still be empty, if this server has started without a leader.
+		if own := w.lastIncarnation(); own.Generation > 0 && membership.IncarnationOf(other.Generation).Generation > own.Generation {
 			w.superseded.Store(true)
 		}
 	}
