@@ -59,6 +59,8 @@ type RaftStats struct {
 	// of Raft.
 	Followers *RaftFollowers `json:"followers"`
 	Following *RaftFollowing `json:"following"`
+	// Replica says how current this node's copy of the replicated state is. It is empty from an older agent.
+	Replica ReplicaState `json:"replica,omitempty"`
 }
 
 // RaftFollowers is what a member of Raft knows of the nodes that follow it.

@@ -80,7 +80,7 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	var last error
 	defer a.progress().Set(a.progress().Text())
 	for attempt := 0; ; attempt++ {
-		starting := stillStarting(waiting, cl, socket, need)
+		starting := a.stillStarting(waiting, cl, socket, need)
 		if starting == nil && (last == nil || waiting.Err() == nil) {
 			return cl, nil
 		}
@@ -99,13 +99,16 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 
 // stillStarting checks whether the agent has yet to reach the given stage of its startup. If so, it returns an error
 // that describes the agent's progress. It returns nil if the agent has reached that stage, or is not running at all.
-func stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
+// At stageNode, it also records the state of the node's replica.
+func (a *app) stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
 	var err error
 	if need == stageNode {
 		// RaftStats works without a leader, so CodeNoLeader here means that the node is still starting.
-		if _, err = cl.RaftStats(ctx); api.CodeOf(err) == api.CodeNoLeader {
+		var stats api.RaftStats
+		if stats, err = cl.RaftStats(ctx); api.CodeOf(err) == api.CodeNoLeader {
 			return err
 		}
+		a.replica.Store(&stats.Replica)
 	}
 	mayLackSocket := need == stageSocket || api.CodeOf(err) == api.CodeUnreachable
 	if mayLackSocket && socketPending(socket) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,6 +48,9 @@ type app struct {
 
 	args    []string // as typed
 	started bool     // a command's runFunc was reached: what fails now is no wrong usage
+
+	replicaUse replicaUse                       // of the running command
+	replica    atomic.Pointer[api.ReplicaState] // see app.replicaState
 
 	progressOnce sync.Once
 	progressLine *progress.Line // see app.progress
@@ -168,7 +172,8 @@ func (a *app) attach(cmd *cobra.Command, timeout time.Duration, run runFunc) *co
 		a.started = true
 		a.holdStderr()
 		defer a.progress().Clear()
-		return run(ctx, args, a.stdout, a.stderr)
+		a.replicaUse = replicaUseOf(cmd, args)
+		return a.qualifyResult(run(ctx, args, a.stdout, a.stderr))
 	}
 	return cmd
 }

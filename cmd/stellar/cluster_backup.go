@@ -39,6 +39,9 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 		if err != nil {
 			return api.Errorf(api.CodeInternal, "the agent sent no usable backup: %v", err)
 		}
+		if err := a.keepNewerFile(path, api.SnapshotInfo{Cluster: b.Info.Cluster, Generation: b.Info.Generation, Index: b.Info.Index}); err != nil {
+			return err
+		}
 		if path == "-" {
 			_, err = stdout.Write(file)
 		} else if err = ctx.Err(); err == nil {
@@ -47,7 +50,7 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("the backup was not saved: %w", err)
 		}
-		if b.Stale {
+		if b.Stale && a.staleReplica() == "" { // Otherwise app.qualifyResult warns.
 			fmt.Fprintln(stderr, "warning: no leader answers, so the backup may lack the latest changes")
 		}
 		if path == "-" {

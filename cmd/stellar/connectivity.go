@@ -196,7 +196,7 @@ func printConnectivity(a *app, w io.Writer, r api.ConnectivityReport) error {
 		for i := range r.Nodes {
 			r.Nodes[i].Endpoints = nonNil(r.Nodes[i].Endpoints)
 		}
-		return printJSON(w, "ConnectivityReport", r)
+		return a.printResultJSON(w, "ConnectivityReport", r)
 	}
 	rows := pairsOf(r.Results)
 	if a.output == formatName { // of what failed

@@ -68,6 +68,7 @@ func (a *app) dnsLsCommand() *cobra.Command {
 			"leaves the name public while its \"last label names a network\".",
 	}
 	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+		a.askReplicaState(ctx)
 		cl, err := a.names()
 		if err != nil {
 			return err

@@ -48,6 +48,7 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	if err != nil {
 		return err
 	}
+	c.app.askReplicaState(ctx)
 	cl, err := c.app.names()
 	if err != nil {
 		return err

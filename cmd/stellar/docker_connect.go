@@ -85,6 +85,7 @@ func (a *app) dockerListCommand() *cobra.Command {
 			"has no network with its name, as after `docker compose down`. The command needs no leader.",
 	}
 	return a.callAt(stageSocket, cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		a.askReplicaState(ctx)
 		list, err := a.dockerConnector(cl, false).List(ctx)
 		if err != nil {
 			return err

@@ -14,6 +14,7 @@ type scriptExtras struct {
 	mu            sync.Mutex // guards all fields
 	notes, advice []string
 	role          string
+	replica       api.ReplicaState
 }
 
 func (e *scriptExtras) set(verb, value string) {
@@ -26,6 +27,8 @@ func (e *scriptExtras) set(verb, value string) {
 		e.advice = append(e.advice, value)
 	case "role":
 		e.role = value
+	case "replica":
+		e.replica = api.ReplicaState(value)
 	}
 }
 
@@ -53,4 +56,12 @@ func (f extrasFake) Nodes(ctx context.Context) ([]api.Node, error) {
 		}
 	}
 	return nodes, err
+}
+
+func (f extrasFake) RaftStats(ctx context.Context) (api.RaftStats, error) {
+	stats, err := f.dockerFake.RaftStats(ctx)
+	f.extras.mu.Lock()
+	defer f.extras.mu.Unlock()
+	stats.Replica = f.extras.replica
+	return stats, err
 }

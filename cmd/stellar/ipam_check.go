@@ -78,7 +78,7 @@ func (c *ipamCheck) run(ctx context.Context, cl *client.Client, _ []string, stdo
 	}
 	switch {
 	case c.app.output == formatJSON:
-		err = printJSON(stdout, reportKind, r)
+		err = c.app.printResultJSON(stdout, reportKind, r)
 	case len(r.Problems) > 0 || c.app.output == formatName:
 		err = problemList.print(c.app, stdout, r.Problems)
 	default:

@@ -131,6 +131,7 @@ func (f *fakeAgent) stop() {
 //	fake finding CODE SEVERITY SUBJECT MESSAGE MEND
 //	fake note TEXT; fake advice TEXT: parts of the report of `stellar check`
 //	fake project NAME NETWORK; fake role ROLE: of this node
+//	fake replica STATE: an api.ReplicaState
 //	fake event TYPE SUBJECT MESSAGE
 //	fake node NAME ROLE; fake lease NODE IP; fake lose NODE [found]
 //	fake followed: by two nodes; fake follow SERVER BEHIND AGE; fake follow: none is reached
@@ -217,7 +218,7 @@ func (f *fakeAgent) do(args []string) error {
 		f.Lose(arg(1), arg(2) != "found")
 	case "finding":
 		f.Find(api.CheckFinding{Node: apitest.NodeName, Code: arg(1), Severity: arg(2), Subject: arg(3), Message: arg(4), Mend: arg(5)})
-	case "note", "advice", "role":
+	case "note", "advice", "role", "replica":
 		f.extras.set(args[0], arg(1))
 	case "project":
 		_, err := f.UpProject(context.Background(), api.ProjectSpec{Name: arg(1), Networks: []api.ProjectNetwork{{Name: arg(2)}}})

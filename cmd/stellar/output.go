@@ -47,7 +47,7 @@ type listing[T any] struct {
 func (l listing[T]) print(a *app, w io.Writer, items []T) error {
 	switch a.output {
 	case formatJSON:
-		return printJSON(w, l.kind, struct {
+		return a.printResultJSON(w, l.kind, struct {
 			Items []T `json:"items"`
 		}{nonNil(items)})
 	case formatName:
@@ -95,7 +95,7 @@ func withField(fields []field, key, value string) []field {
 func printObject(a *app, w io.Writer, kind string, v any, name string, fields []field) error {
 	switch a.output {
 	case formatJSON:
-		return printJSON(w, kind, v)
+		return a.printResultJSON(w, kind, v)
 	case formatName:
 		_, err := fmt.Fprintln(w, printable(name))
 		return err
@@ -129,12 +129,16 @@ func printJSON(w io.Writer, kind string, v any) error {
 	if err != nil {
 		return err
 	}
+	return printIndented(w, data)
+}
+
+func printIndented(w io.Writer, data []byte) error {
 	var out bytes.Buffer
 	if err := json.Indent(&out, data, "", "  "); err != nil {
 		return err
 	}
 	out.WriteByte('\n')
-	_, err = w.Write(out.Bytes())
+	_, err := w.Write(out.Bytes())
 	return err
 }
 

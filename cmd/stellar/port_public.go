@@ -53,7 +53,7 @@ func (a *app) listPublicPorts(ctx context.Context, cl *client.Client, stdout, st
 		return err
 	}
 	if a.output == formatJSON {
-		return printJSON(stdout, "PublicPortList", struct {
+		return a.printResultJSON(stdout, "PublicPortList", struct {
 			api.PublicView
 			Complete bool     `json:"complete"`
 			Unseen   []string `json:"unseen"`

@@ -90,6 +90,7 @@ func statsFields(s api.RaftStats) []field {
 		{"Voters", strconv.Itoa(s.Voters)}, {"Servers", strconv.Itoa(s.Servers)}, {"Tolerates", strconv.Itoa(s.Tolerates)},
 		{"Generation", strconv.FormatUint(s.Generation, 10)}, {"Log bytes", strconv.FormatInt(s.LogBytes, 10)},
 	}
+	fields = withField(fields, "Replica", string(s.Replica))
 	if f := s.Followers; f != nil {
 		fields = append(fields, field{"Followers", strconv.Itoa(f.Count)},
 			field{"Slowest behind by", strconv.FormatUint(f.BehindMax, 10)}, field{"Snapshots sent", strconv.FormatUint(f.SnapshotsSent, 10)})

@@ -50,6 +50,9 @@ func (a *app) saveSnapshot(ctx context.Context, cl *client.Client, path string) 
 	if err != nil {
 		return info, err
 	}
+	if err := a.keepNewerFile(path, info); err != nil {
+		return info, err
+	}
 	if err := f.Commit(); err != nil {
 		return info, fmt.Errorf("save snapshot: %w", err)
 	}

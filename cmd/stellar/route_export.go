@@ -75,12 +75,15 @@ func (c *routeExport) run(ctx context.Context, cl *client.Client, _ []string, st
 	if err != nil {
 		return err
 	}
+	if err := c.app.refuseOldReplica("the export could delete the routes of running nodes"); err != nil {
+		return err
+	}
 	e, err := readExport(ctx, cl, nextHops)
 	if err != nil {
 		return err
 	}
 	if c.app.output == formatJSON || name == formatJSON {
-		err = printJSON(stdout, "RouterRoutes", struct {
+		err = c.app.printResultJSON(stdout, "RouterRoutes", struct {
 			Items []exported `json:"items"`
 		}{e.current()})
 	} else {

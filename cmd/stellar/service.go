@@ -110,7 +110,7 @@ func (a *app) printServices(w io.Writer, list api.ServiceList) error {
 	}
 	switch a.output {
 	case formatJSON:
-		return printJSON(w, "ServiceList", api.ServiceList{Items: items, Silent: list.Silent, External: external})
+		return a.printResultJSON(w, "ServiceList", api.ServiceList{Items: items, Silent: list.Silent, External: external})
 	case formatName:
 		items = slices.CompactFunc(items, func(x, y api.ServiceInstance) bool { return table.name(x) == table.name(y) })
 		external = slices.CompactFunc(external, func(x, y api.ExternalService) bool { return x.Name == y.Name })

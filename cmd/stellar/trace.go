@@ -93,7 +93,7 @@ func subjectCell(s string) string {
 
 func printTrace(a *app, w io.Writer, t api.Trace) error {
 	if a.output == formatJSON {
-		return printJSON(w, "Trace", t)
+		return a.printResultJSON(w, "Trace", t)
 	}
 	if a.output == formatName {
 		if t.Cause != nil {

@@ -30,6 +30,7 @@ func FromRaftStats(s api.RaftStats) *stellarv1.RaftStatsResponse {
 		LastIndex: s.LastIndex, CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex, SnapshotIndex: s.SnapshotIndex,
 		Voters: int32(s.Voters), Servers: int32(s.Servers), LogBytes: s.LogBytes,
 		Generation: s.Generation, Tolerates: int32(s.Tolerates), Error: text(s.Error), Ahead: s.Ahead,
+		Replica: string(s.Replica),
 	}
 	if s.LastContact >= 0 {
 		m.LastContact = durationpb.New(s.LastContact)
@@ -53,6 +54,7 @@ func ToRaftStats(m *stellarv1.RaftStatsResponse) api.RaftStats {
 		LastIndex: m.GetLastIndex(), CommitIndex: m.GetCommitIndex(), AppliedIndex: m.GetAppliedIndex(), SnapshotIndex: m.GetSnapshotIndex(),
 		Voters: int(m.GetVoters()), Servers: int(m.GetServers()), LogBytes: m.GetLogBytes(),
 		Generation: m.GetGeneration(), Tolerates: int(m.GetTolerates()), Error: m.GetError(), Ahead: m.GetAhead(), LastContact: -1,
+		Replica: api.ReplicaState(m.GetReplica()),
 	}
 	if m.GetLastContact() != nil {
 		s.LastContact = m.GetLastContact().AsDuration()

@@ -262,7 +262,9 @@ type RaftStatsResponse struct {
 	// Absent on a node that follows a server itself.
 	Followers *RaftFollowers `protobuf:"bytes,17,opt,name=followers,proto3" json:"followers,omitempty"`
 	// Absent on a member of Raft.
-	Following     *RaftFollowing `protobuf:"bytes,18,opt,name=following,proto3" json:"following,omitempty"`
+	Following *RaftFollowing `protobuf:"bytes,18,opt,name=following,proto3" json:"following,omitempty"`
+	// How current this node's replica is: "current", "leaderless" or "not-caught-up". An older agent leaves it empty.
+	Replica       string `protobuf:"bytes,30,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +423,13 @@ func (x *RaftStatsResponse) GetFollowing() *RaftFollowing {
 		return x.Following
 	}
 	return nil
+}
+
+func (x *RaftStatsResponse) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
 }
 
 type RaftFollowers struct {
@@ -1661,7 +1670,7 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"\x05voter\x18\x05 \x01(\bR\x05voter\x12!\n" +
 	"\fcommit_index\x18\x06 \x01(\x04R\vcommitIndex\x12(\n" +
 	"\x10trails_leader_by\x18\a \x01(\x03R\x0etrailsLeaderBy\"\x12\n" +
-	"\x10RaftStatsRequest\"\xe0\x04\n" +
+	"\x10RaftStatsRequest\"\xfa\x04\n" +
 	"\x11RaftStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -1684,7 +1693,8 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"\x05error\x18\x0f \x01(\tR\x05error\x12\x14\n" +
 	"\x05ahead\x18\x10 \x01(\x04R\x05ahead\x127\n" +
 	"\tfollowers\x18\x11 \x01(\v2\x19.stellar.v1.RaftFollowersR\tfollowers\x127\n" +
-	"\tfollowing\x18\x12 \x01(\v2\x19.stellar.v1.RaftFollowingR\tfollowing\"k\n" +
+	"\tfollowing\x18\x12 \x01(\v2\x19.stellar.v1.RaftFollowingR\tfollowing\x12\x18\n" +
+	"\areplica\x18\x1e \x01(\tR\areplica\"k\n" +
 	"\rRaftFollowers\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x1d\n" +
 	"\n" +

@@ -61,6 +61,7 @@ func (a Backend) RaftStats(context.Context) (api.RaftStats, error) {
 		Generation: n.Generation(), Tolerates: max(0, (s.Voters-1)/2),
 		Ahead: s.Ahead,
 	}
+	out.Replica = n.ReplicaState()
 	if n.Follows() {
 		out.Following = &api.RaftFollowing{Connected: s.Following != "", Behind: s.Behind, LastBeat: s.Heard, SnapshotsReceived: s.Received}
 		if s.Following != "" {

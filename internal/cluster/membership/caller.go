@@ -64,6 +64,17 @@ func (n *Member) Current() bool {
 	return s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack
 }
 
+// ReplicaState reports how current this node's replica is.
+func (n *Member) ReplicaState() api.ReplicaState {
+	switch {
+	case !n.confirmed.Load():
+		return api.ReplicaNotCaughtUp
+	case !n.Current():
+		return api.ReplicaLeaderless
+	}
+	return api.ReplicaCurrent
+}
+
 // caller returns who sent the request that ctx belongs to.
 func (n *Member) caller(ctx context.Context) (peerapi.Caller, bool) {
 	other, ok := peer.Caller(ctx)

@@ -27,11 +27,15 @@ type Presence struct {
 	Raft      map[ipam.NodeID]string
 	Following Following
 	Peers     monitor.Snapshot
+
+	// notCaughtUp is true if no leader has answered since this node started. The listed members may then be long gone.
+	notCaughtUp bool
+	self        ipam.NodeID
 }
 
 // Presence asks the leader and the servers which members are up. It waits at most leaderTimeout.
 func (n *Member) Presence(ctx context.Context) Presence {
-	var p Presence
+	p := Presence{notCaughtUp: !n.confirmed.Load(), self: n.id.ID}
 	var tasks sync.WaitGroup
 	tasks.Go(func() { p.Following = n.AskFollowers(ctx) })
 	p.Raft = n.raftStates(ctx)
@@ -58,11 +62,15 @@ func (p Presence) Status(m ipam.Node) string {
 		return api.NodeLost
 	case state != "", p.Following.Heard[m.ID]:
 		return api.NodeReady
+	case p.notCaughtUp && peer.State == monitor.Alive: // Without a leader, followers keep changing their server.
+		return api.NodeReady
 	case streamed && p.Following.complete, peer.Down():
 		return api.NodeLost
 	case peer.State == monitor.Alive:
 		return api.NodeReady
 	case peer.RelayDown, peer.Unanswered >= unansweredProbes, streamed && p.Following.unanswered:
+		return api.NodeUnknown
+	case p.notCaughtUp && m.ID != p.self:
 		return api.NodeUnknown
 	}
 	return api.NodeReady

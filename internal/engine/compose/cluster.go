@@ -114,7 +114,7 @@ func (c *Cluster) planRequests(networks []Network, existing []api.Network) (r pr
 			r.specs = append(r.specs, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
 			continue
 		case n.External && !exists:
-			return r, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
+			return r, api.Errorf(api.CodeNotFound, "%w", missingNetworkError(n.Key)).
 				WithHint(missingNetworkHint(n, existing))
 		case n.External:
 		case !exists || !n.Named || have.Project == own.Name:
@@ -348,3 +348,12 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 		}
 	}
 }
+
+// missingNetworkError is returned for the external network with this key. It matches ipam.ErrNetworkNotFound.
+type missingNetworkError string
+
+func (e missingNetworkError) Error() string {
+	return "the external network " + string(e) + " does not exist"
+}
+
+func (missingNetworkError) Unwrap() error { return ipam.ErrNetworkNotFound }
