@@ -257,7 +257,7 @@ const (
 	GradeHeld Grade = "held"
 	// GradeEarly: the program had not been started when the endpoint was up.
 	GradeEarly Grade = "early"
-	// GradeLate: the program may have run before the endpoint was up.
+	// GradeLate: the program may have run before the endpoint was up, or before it could resolve the cluster's names.
 	GradeLate Grade = "late"
 	// GradeAdopted: the endpoint was there when this agent started.
 	GradeAdopted Grade = "adopted"

@@ -63,7 +63,6 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	if err := failpoint.Err(failpoint.AgentAttached); err != nil {
 		return err
 	}
-	parked := p.task.ns.Parked()
 	p.clock.attach(timing)
 	if rec.onDockerBridge() || spec.Connected {
 		rec.endpoint = &e // The hosts file below needs the address that Docker assigned.
@@ -81,7 +80,8 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	if p.failed && !rec.routed {
 		rec.routesFor.primary = false // Another endpoint of the container may still hold the default route.
 	}
-	p.settle(ctx, rec, e, timing.Adopted, parked)
+	// The hold may have expired while the names were set up, so only now is it known whether the program is in time.
+	p.settle(ctx, rec, e, timing.Adopted, p.task.ns.Parked())
 	p.agent.cfg.Leases.Attached(rec.owner, true)
 	failpoint.Hit(failpoint.AgentSettled)
 	if moving && !timing.Adopted {
@@ -207,6 +207,8 @@ func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, ado
 	clientWaitsForTask := waits && client.pid == p.task.ns.PID()
 	switch {
 	case adopted && !first && !again: // The endpoint keeps its readiness grade.
+	case p.files.timedOut && !adopted: // The program starts without its names.
+		rec.grade = GradeLate
 	case clientWaitsForTask && (parked || p.c.isAttachment()):
 		rec.grade = GradeSync
 	case p.c.shared.more == 0 && p.hold.releaseOpened():
@@ -265,8 +267,14 @@ func (p *pass) finishArrivals(ctx context.Context) {
 	}
 	rec := p.c.representative()
 	mayStart := p.hold.allReady() && p.files.mountCurrent(ctx, rec)
-	if mayStart && p.agent.cfg.Hold != nil && p.agent.cfg.Hold.Release(p.c.Key, p.task.pid) {
+	parked := rec.proc != nil && rec.proc.Parked()
+	held := mayStart && p.agent.cfg.Hold != nil && p.agent.cfg.Hold.Release(p.c.Key, p.task.pid)
+	switch {
+	case !mayStart:
+	case held && !p.files.timedOut:
 		p.reporter.markHeld()
+	case !parked || p.files.timedOut:
+		p.reporter.markLate(p.arrived)
 	}
 	for _, a := range p.arrived {
 		p.reporter.reportAttached(a.record, a.adopted, a.phases)

@@ -261,6 +261,17 @@ func (rep *reporter) markHeld() {
 	}
 }
 
+// markLate corrects the grade of endpoints that were up before the container's program started, but whose names were not.
+func (rep *reporter) markLate(arrived []arrival) {
+	rep.agent.mu.Lock()
+	defer rep.agent.mu.Unlock()
+	for _, a := range arrived {
+		if r := a.record; r.grade == GradeEarly {
+			r.grade, r.shared.shown.Grade = GradeLate, GradeLate
+		}
+	}
+}
+
 // leaseNames returns the names that the lease and the container's id do not give. A lease keeps
 // the host name that it was bound with, which is all that members of level 2 know. AAAA is the
 // label alone; whoever announces it checks the address.

@@ -260,6 +260,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	p.offers.Store(offers)
 	p.LocalNames = offers.Local
 	p.relays = feeder.NewRelayKeeper(control.SocketOf(n.opts.Config.SocketPath()), n.log)
+	p.relays.AllowSlowServer(n.opts.Config.Hold.Deadline.Duration) // A container may wait that long for its names.
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{

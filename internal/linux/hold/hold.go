@@ -162,6 +162,7 @@ type Holder struct {
 
 	mu      sync.Mutex // guards what follows
 	armed   map[Key]arming
+	expired map[Key]int // the process of each armed container whose last hold has reached its deadline
 	roots   []string
 	queue   []func(*loop) // what the loop is to do next
 	wakeup  int           // the loop's eventfd, -1 if no loop runs
@@ -178,7 +179,7 @@ func New(cfg Config) *Holder {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	h := &Holder{cfg: cfg, log: cfg.Logger, newInotify: newInotify, armed: make(map[Key]arming), wakeup: -1}
+	h := &Holder{cfg: cfg, log: cfg.Logger, newInotify: newInotify, armed: make(map[Key]arming), expired: make(map[Key]int), wakeup: -1}
 	h.status.Ends = make(map[How]uint64)
 	h.refusal = notRunning
 	for _, root := range cfg.Roots {
@@ -233,6 +234,7 @@ func (h *Holder) Disarm(k Key) {
 	h.mu.Lock()
 	_, armed := h.armed[k]
 	delete(h.armed, k)
+	delete(h.expired, k)
 	h.mu.Unlock()
 	if armed {
 		h.tell(func(l *loop) { l.disarm(k) })
@@ -279,6 +281,14 @@ func (h *Holder) Learn(root string) {
 	if !known {
 		h.tell(func(l *loop) { l.watch.addRoot(root) })
 	}
+}
+
+// HasExpired reports whether the deadline has ended the hold of this process of an armed container.
+func (h *Holder) HasExpired(k Key, pid int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	last, ok := h.expired[k]
+	return ok && last == pid
 }
 
 // Status is a snapshot.

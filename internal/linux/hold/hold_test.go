@@ -185,6 +185,9 @@ func TestDeadline(t *testing.T) {
 			if r := b.h.Release(one, p.pid); r.Held || !r.Known {
 				t.Errorf("Release afterwards: %+v", r)
 			}
+			if !b.h.HasExpired(one, p.pid) || b.h.HasExpired(one, p.pid+1) {
+				t.Error("HasExpired does not name the process whose hold has expired")
+			}
 		})
 	}
 }

@@ -130,6 +130,9 @@ func (tr *tracer) ended(t *tracee, how How) {
 	}
 	tr.l.h.mu.Lock()
 	tr.l.h.status.Ends[how]++
+	if _, armed := tr.l.h.armed[t.key]; armed && how == Expired {
+		tr.l.h.expired[t.key] = t.pid
+	}
 	if t.before {
 		tr.l.h.status.Holding--
 	}

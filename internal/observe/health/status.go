@@ -101,7 +101,7 @@ func (b *Backend) collect(ctx context.Context) api.StatusReport {
 	}
 	r.Cluster = p.ClusterID()
 	b.checkContainerd(p, add)
-	checkHold(p, add)
+	checkHold(p, b.Config.Hold.Deadline.Duration, add)
 	p.Report(ctx, add)
 	checkAddresses(p.Networks.Usage(), p.Agent.Reclaimable, add)
 	r.Checks = append(r.Checks, b.Mode())
@@ -147,21 +147,6 @@ func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	default:
 		add("containerd", api.Warn, "not connected yet: new containers get no network ("+fix+")")
 	}
-}
-
-// checkHold adds the status check "hold". It shows whether the agent can delay a container's program until the
-// container's network is up.
-func checkHold(p *service.Parts, add addCheck) {
-	if p.Hold == nil {
-		add("hold", api.OK, "switched off: a program may start before its network is up")
-		return
-	}
-	s := p.Hold.Status()
-	if !s.Working {
-		add("hold", api.Warn, s.Reason+": a program may start before its network is up")
-		return
-	}
-	add("hold", api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
 }
 
 // checkAddresses reports the address usage of the default network, and of any other network that is nearly full. Only a

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -23,6 +24,9 @@ var ErrNoNetwork = errors.New("no such network")
 
 // Client asks the server of this node over its local socket. The agent need not live.
 type Client struct {
+	// RelayTimeout bounds each exchange of SetRelay and SetRelayTCP.
+	RelayTimeout time.Duration
+
 	path string
 	http *http.Client
 }
@@ -32,7 +36,7 @@ func NewClient(path string) *Client { return newClient(path, func() {}) }
 
 // newClient's hung is called when the server has closed a connection.
 func newClient(path string, hung func()) *Client {
-	return &Client{path, &http.Client{Transport: &http.Transport{
+	return &Client{RelayTimeout: relayTimeout, path: path, http: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, "unix", path)
 			return watchedConn{c, hung}, err

@@ -152,7 +152,7 @@ func (c *Client) passSockets(ctx context.Context, path string, r Relay, withSock
 		return fmt.Errorf("%w: %w", ErrNoServer, err)
 	}
 	defer func() { _ = conn.Close() }() // a failed close does not affect the handover
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(relayTimeout)), request.Write(conn)); err != nil {
+	if err := errors.Join(conn.SetDeadline(time.Now().Add(c.RelayTimeout)), request.Write(conn)); err != nil {
 		return err
 	}
 	answers := bufio.NewReader(conn)

@@ -30,7 +30,9 @@ type RelayKeeper struct {
 	log    *slog.Logger
 	wake   chan struct{}
 
-	sending sync.Mutex // allows one exchange with the server at a time, so that no namespace gets two sockets
+	// sending allows one exchange with the server at a time for each container, so that no namespace gets two sockets.
+	// Containers that start together do not wait for each other.
+	sending ownerLocks
 
 	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
@@ -50,6 +52,12 @@ type keptRelay struct {
 // NewRelayKeeper returns a RelayKeeper for the DNS server whose control socket is at the given path.
 func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
 	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
+}
+
+// AllowSlowServer lets each exchange with the DNS server take the given time, if that is longer than the default of one
+// second. Call it before any other method.
+func (k *RelayKeeper) AllowSlowServer(timeout time.Duration) {
+	k.client.RelayTimeout = max(k.client.RelayTimeout, timeout)
 }
 
 // Set registers a Docker container with the DNS server, so that the server answers the container's queries.
@@ -75,11 +83,11 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 // Remove deletes the relay's rules and sockets from a running container, so that Docker answers its DNS queries again.
 // pid and exited have the same meaning as in Set. Remove is idempotent.
 func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited func() bool) error {
-	k.sending.Lock() // A registration that is under way must end first.
+	unlock := k.sending.lock(owner) // A registration that is under way must end first.
 	k.mu.Lock()
 	delete(k.byOwner, owner)
 	k.mu.Unlock()
-	k.sending.Unlock()
+	unlock()
 	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
 		return err
@@ -126,8 +134,7 @@ func (k *RelayKeeper) sendLater(owners ...string) {
 // send registers one container with the DNS server, using the container's latest configuration. The parameter owner is
 // the container's Relay.Owner.
 func (k *RelayKeeper) send(ctx context.Context, owner string) error {
-	k.sending.Lock()
-	defer k.sending.Unlock()
+	defer k.sending.lock(owner)()
 	k.mu.Lock()
 	r, pins := k.byOwner[owner], k.pins
 	k.mu.Unlock()
@@ -206,7 +213,7 @@ func (k *RelayKeeper) Run(ctx context.Context) error {
 }
 
 // sendUnsent tries once to register each container in k.unsent with the DNS server. It stops after the first timeout:
-// each further attempt on a frozen server would hold k.sending, and so delay calls of Set.
+// each further attempt on a frozen server would only take as long.
 func (k *RelayKeeper) sendUnsent(ctx context.Context) (failed error) {
 	k.mu.Lock()
 	owners := k.unsent

@@ -83,3 +83,40 @@ func TestRefusedHandoverIsRetried(t *testing.T) {
 		t.Errorf("after the retry: %d requests, %v; want 2 requests and no error", requests.Load(), err)
 	}
 }
+
+// TestBurstIsRegisteredTogether uses a server that answers only when the requests of all containers have arrived.
+func TestBurstIsRegisteredTogether(t *testing.T) {
+	t.Parallel()
+	const containers = 8
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int32
+	allArrived := make(chan struct{})
+	mux := http.NewServeMux()
+	mux.HandleFunc(control.PathRelay, func(_ http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == containers {
+			close(allArrived)
+		}
+		select {
+		case <-allArrived:
+		case <-t.Context().Done():
+		}
+	})
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(server.Close)
+	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
+	k.AllowSlowServer(wait.Timeout)
+	var starts sync.WaitGroup
+	for i := range containers {
+		starts.Go(func() {
+			if err := k.Set(t.Context(), control.Relay{Owner: fmt.Sprint("app", i)}, os.Getpid(), func() bool { return false }); err != nil {
+				t.Errorf("container %d: %v", i, err)
+			}
+		})
+	}
+	starts.Wait()
+}

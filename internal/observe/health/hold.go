@@ -1,0 +1,55 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/plural"
+	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/service"
+)
+
+// longestDeadline is the largest value that the configuration accepts for the hold's deadline.
+const longestDeadline = time.Minute
+
+// checkHold adds the status check "hold". It shows whether the agent can delay a container's program until the
+// container's network is up, and names the running containers for which the deadline was too short.
+func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
+	if p.Hold == nil {
+		add("hold", api.OK, "switched off: a program may start before its network is up")
+		return
+	}
+	s := p.Hold.Status()
+	if !s.Working {
+		add("hold", api.Warn, s.Reason+": a program may start before its network is up")
+		return
+	}
+	late := startedByDeadline(p.Agent.Endpoints(), p.Hold)
+	if len(late) == 0 {
+		add("hold", api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
+		return
+	}
+	problem := fmt.Sprintf("the hold of %s ran out, so these containers started before their network and names were ready: %s", deadline, strings.Join(late, ", "))
+	fix := "restart those that have failed"
+	if deadline < longestDeadline {
+		fix += "; to hold programs longer from now on: " + hint.SetConfig("hold.deadline", "1m").Quoted()
+	}
+	add("hold", api.Warn, problem, fix)
+}
+
+// startedByDeadline returns the sorted names of the running containers that are late because their hold has expired.
+func startedByDeadline(endpoints []agent.Endpoint, holder *hold.Holder) (names []string) {
+	for _, e := range endpoints {
+		if e.Grade == agent.GradeLate && holder.HasExpired(hold.Key(e.Key), e.PID) {
+			names = append(names, cmp.Or(e.Name, e.Key.ID))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
