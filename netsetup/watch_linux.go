@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -180,6 +181,8 @@ func (w *watcher) try(ctx context.Context, step func(context.Context) error) {
 	case err == nil || ctx.Err() != nil:
 	case errors.Is(err, netlink.ErrDumpInterrupted):
 		w.interrupted = true
+	case logs.IsTransient(err):
+		w.n.log.Info("network repair postponed", "reason", brief(err))
 	default:
 		w.n.log.Warn("network repair failed, will retry", "err", brief(err))
 	}

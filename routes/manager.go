@@ -221,13 +221,13 @@ func (m *Manager) Conditions() []Condition {
 	return slices.Clone(m.conditions)
 }
 
-// publish makes the outcome of a round visible and returns the one before.
-func (m *Manager) publish(status []Status, conditions []Condition) (old []Status, oldConditions []Condition) {
+// publish makes the outcome of a round visible and returns the conditions of the round before.
+func (m *Manager) publish(status []Status, conditions []Condition) (oldConditions []Condition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	old, oldConditions = m.last, m.conditions
+	oldConditions = m.conditions
 	m.last, m.conditions = status, conditions
-	return old, oldConditions
+	return oldConditions
 }
 
 // Wants returns what the routes follow from. The caller must not change its slices.

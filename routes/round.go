@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/linux/nlx"
@@ -34,6 +35,7 @@ type round struct {
 	repaired int // in the last round
 	// noIPv6Left: IPv6 is off, and the kernel has no routes of an earlier prefix.
 	noIPv6Left bool
+	trouble    troubleLog
 }
 
 func newRound(m *Manager, k fib) *round {
@@ -101,8 +103,8 @@ func (r *round) run(dryRun bool) ([]Change, error) {
 	failed := r.done(actions, errs, have)
 	conditions := r.conditions(w, goals, have)
 	status := compare(w, goals, have, failed, r.k.name)
-	old, oldConditions := r.m.publish(status, conditions)
-	logTrouble(r.m.log, old, status, oldConditions, conditions)
+	oldConditions := r.m.publish(status, conditions)
+	logTrouble(r.m.log, r.trouble.due(time.Now(), status), oldConditions, conditions)
 	r.remember(goals, have)
 	return changesOf(actions), errors.Join(failure(actions, errs), err6)
 }

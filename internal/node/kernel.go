@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/feature"
@@ -60,6 +61,7 @@ func (n *Node) requireKernel(subnetBits int) error {
 // changing nftables rules, as a starting dockerd does. ensureHost then retries until it succeeds or ctx ends.
 func (n *Node) ensureHost(ctx context.Context, p *parts) error {
 	defer n.setPhase(n.currentPhase())
+	warned := false
 	for attempt := 0; ; attempt++ {
 		err := n.ensureHostOnce(ctx, p)
 		if !errors.Is(err, rules.ErrBusy) {
@@ -67,7 +69,11 @@ func (n *Node) ensureHost(ctx context.Context, p *parts) error {
 		}
 		if attempt == 0 {
 			n.setPhase("waiting to set up the host's network: " + rules.ErrBusy.Error())
-			n.log.Warn("cannot set up the host's network, will retry", "err", rules.ErrBusy)
+			n.log.Info("waiting to set up the host's network", "reason", rules.ErrBusy)
+		}
+		if !warned && !logs.IsTransient(err) {
+			n.log.Warn("cannot set up the host's network, will retry", "err", err)
+			warned = true
 		}
 		if !chans.Sleep(ctx, backoff.Delay(attempt, minKernelRetry, maxKernelRetry)) {
 			return ctx.Err()

@@ -122,6 +122,12 @@ type handler struct {
 func (h handler) Enabled(ctx context.Context, lv slog.Level) bool { return h.next.Enabled(ctx, lv) }
 
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
+	if isTransientWarning(r) {
+		r.Level = slog.LevelInfo
+		if !h.Enabled(ctx, r.Level) {
+			return nil
+		}
+	}
 	h.log.count[rank(r.Level)].Add(1)
 	_ = h.kept.Handle(ctx, r.Clone()) // it writes to memory
 	return h.next.Handle(ctx, r)

@@ -20,6 +20,7 @@ type Keeper struct {
 	ipv6 ipv6State
 	// canRewrite is the answer of CanRewrite, or nil before the kernel has given one.
 	canRewrite *bool
+	busy       busyPeriod
 }
 
 // New returns a Keeper for the network namespace with the descriptor nsfd, or for the calling thread's namespace if nsfd

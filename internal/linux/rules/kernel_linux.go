@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -72,7 +73,7 @@ func (s *Section) read() (*state, error) {
 			return nil, readErr
 		}
 	}
-	return nil, ErrBusy
+	return nil, s.keeper.busy.fail(time.Now())
 }
 
 func (st *state) readSection(c *nftables.Conn, s *Section) error {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
@@ -308,7 +309,7 @@ func (k *Keeper) write(ipv6 ipv6State, drafts ...draft) error {
 			return nil
 		}
 	}
-	return ErrBusy
+	return k.busy.fail(time.Now())
 }
 
 // difference returns the changes that turn the elements of the section's sets from have into want.
