@@ -39,10 +39,12 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 	first.startAgent()
 	first.refuses(2, "server a at 192.0.2.1:9640 still runs", "cluster", "restore", file)
 	server.powerOff()
+	heal := hidden.cut("output") // Otherwise the other member soon tells this node the new address.
 	if out := first.cli("cluster", "restore", file, "--wait", "1s"); !strings.Contains(out, "stellar cluster join 192.0.2.4:9640") {
 		t.Errorf("the command for the other nodes is not named:\n%s", out)
 	}
 	first.awaitStatus("no answer yet from c;")
+	heal()
 	hidden.cli("cluster", "join", "192.0.2.4:9640")
 	first.awaitRestored()
 	hidden.awaitIPv6("app", mappedAddr(app.Address))
