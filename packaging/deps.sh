@@ -64,8 +64,8 @@ if [ "${#missing[@]}" -gt 0 ]; then
   trap '[ -z "$policy" ] || rm -f /usr/sbin/policy-rc.d' EXIT
   # A source that cannot be read may not be needed. Another installation may be under
   # way, on a new machine often its own updates. Debian's containerd and runc conflict with
-  # Docker's containerd.io, so apt may remove nothing.
-  if ! { apt-get update || true; apt-get -o DPkg::Lock::Timeout=600 install -y --no-remove --no-install-recommends "${missing[@]}"; } >"$log" 2>&1; then
+  # Docker's containerd.io, so apt may remove nothing. A configuration file that exists stays, without a question.
+  if ! { apt-get update || true; apt-get -o DPkg::Lock::Timeout=600 -o DPkg::Options::=--force-confold install -y --no-remove --no-install-recommends "${missing[@]}"; } >"$log" 2>&1; then
     tail -n 20 "$log" >&2
     echo "deps: apt-get failed, see above; fix that and repeat your command" >&2
     exit 1
