@@ -128,6 +128,7 @@ if [ "$what" = bench ]; then
 fi
 
 ./packaging/modules.sh
+./internal/testx/fetch-traefik.sh .cache/traefik2 2.11
 
 # In CI, nerdctl runs on this containerd, because Debian 12's lacks most restart policies.
 ./internal/testx/unpack-debian.sh .cache/containerd-1.7 trixie containerd

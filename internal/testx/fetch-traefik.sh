@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Puts Traefik, which Debian lacks, at DIR/root/usr/bin/traefik. It takes the program from PATH, or from conda-forge if
 # micromamba is installed, or from Traefik's image if Docker runs.
-#   fetch-traefik.sh DIR
+#   fetch-traefik.sh DIR [VERSION]   with VERSION, it ignores PATH
 set -euo pipefail
-to=${1:?a directory}/root/usr/bin/traefik version=3.7
+to=${1:?a directory}/root/usr/bin/traefik version=${2:-3.7}
 [ ! -x "$to" ] || exit 0
 
-echo "deps: Traefik"
+echo "deps: Traefik $version"
 at=$(mktemp -d)
 trap 'rm -rf "$at"' EXIT
-if command -v traefik >/dev/null; then
+if [ $# = 1 ] && command -v traefik >/dev/null; then
   program=$(command -v traefik)
 elif command -v micromamba >/dev/null; then
   program=$at/env/bin/traefik

@@ -32,8 +32,14 @@ type Socket struct {
 // Sockets yields the sockets of the calling thread's network namespace from one table: tcp,
 // tcp6, udp or udp6. IPv4-mapped addresses are unmapped. A table that the kernel lacks is empty.
 func Sockets(table string) iter.Seq2[Socket, error] {
+	// /proc/net would show the namespace of the main thread.
+	return socketsOf("/proc/thread-self", table)
+}
+
+// socketsOf is Sockets for the network namespace of the thread or process with the given directory under /proc.
+func socketsOf(dir, table string) iter.Seq2[Socket, error] {
 	return func(yield func(Socket, error) bool) {
-		lines, err := readTable(table)
+		lines, err := readTable(dir, table)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			yield(Socket{}, err)
 			return
@@ -50,9 +56,8 @@ func Sockets(table string) iter.Seq2[Socket, error] {
 	}
 }
 
-func readTable(table string) (procfs.NetTCP, error) {
-	// /proc/net would show the namespace of the main thread.
-	thread, err := procfs.NewFS("/proc/thread-self")
+func readTable(dir, table string) (procfs.NetTCP, error) {
+	thread, err := procfs.NewFS(dir)
 	if err != nil {
 		return nil, err
 	}

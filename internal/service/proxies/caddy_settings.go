@@ -34,6 +34,8 @@ var understoodCaddySettings = []caddySetting{
 	{"process-caddyfile", "CADDY_DOCKER_PROCESS_CADDYFILE"},
 	{"polling-interval", "CADDY_DOCKER_POLLING_INTERVAL"},
 	{"event-throttle-interval", "CADDY_DOCKER_EVENT_THROTTLE_INTERVAL"},
+	{"log-level", "CADDY_DOCKER_LOG_LEVEL"},
+	{"log-format", "CADDY_DOCKER_LOG_FORMAT"},
 	{"", "CADDY_DOCKER_NO_SCOPE"},
 }
 

@@ -2,11 +2,9 @@ package proxies
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/service/traefik"
 )
@@ -28,11 +26,13 @@ func TestGaps(t *testing.T) {
 		{commandLine: "traefik --providers.docker.watch=false", want: "providers.docker.watch"},
 		{commandLine: "traefik --providers.docker.future=secret", want: "providers.docker.future"},
 		{commandLine: "traefik", environment: "TRAEFIK_PROVIDERS_HTTP_ENDPOINT=secret", want: "providers.http"},
+		{commandLine: "traefik traefik", environment: "TRAEFIK_PROVIDERS_HTTP_ENDPOINT=secret", want: "providers.http"},
+		{commandLine: "traefik traefik", want: "no file, flag or variable"},
 		{commandLine: "traefik --hub.token=secret", want: "hub"},
 		{commandLine: "traefik", environment: "LISTEN_FDS=1", want: "socket activation"},
 		{commandLine: "traefik --configfile=/gone.yml", want: "/gone.yml does not exist"},
-		{commandLine: "traefik --providers.file.filename=/gone.yml", want: "cannot read its file /gone.yml"},
-		{commandLine: directory, want: "cannot read its directory /d"},
+		{commandLine: "traefik --providers.file.filename=/gone.yml", want: "its file /gone.yml does not exist"},
+		{commandLine: directory, want: "its folder /d does not exist"},
 		{commandLine: directory, files: map[string]string{"/d/empty.yml": ""}},
 		{commandLine: directory, files: map[string]string{"/d/a.yml": "secret"}, want: "/d/a.yml is malformed"},
 		{commandLine: directory, files: manyFiles, want: "more than 1024 entries"},
@@ -56,14 +56,10 @@ func TestGaps(t *testing.T) {
 
 func TestEditedFileOfProviderIsGapWithoutWatch(t *testing.T) {
 	t.Parallel()
-	for watch, want := range map[string]int{"true": 0, "false": 1} {
+	for watch, want := range map[string]string{"true": "", "false": "/a.yml has changed"} {
 		procDir, root := fakeProcess(t, "traefik --providers.file.filename=/a.yml --providers.file.watch="+watch, "", map[string]string{"/a.yml": ""})
-		if err := os.Chtimes(root+"/a.yml", time.Time{}, time.Now().Add(2*time.Hour)); err != nil {
-			t.Fatal(err)
-		}
-		if gaps := findOne(t, procDir).Gaps(nil); len(gaps) != want {
-			t.Errorf("watch=%s: got the gaps %v", watch, gaps)
-		}
+		editLater(t, root+"/a.yml")
+		wantOneGap(t, "watch="+watch, findOne(t, procDir), want)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -15,12 +16,19 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // maxFileBytes limits the size of a configuration file, which a container controls.
 const maxFileBytes = 128 << 10
 
-var errNoTextFile = errors.New("not a regular file of at most 128 KiB")
+// Each of these errors is a reason why a path of a process cannot be read. Its text follows the path.
+var (
+	errNotRegular   = errors.New("is not a regular file")
+	errTooLarge     = fmt.Errorf("has more than %d KiB", maxFileBytes>>10)
+	errAbsoluteLink = errors.New("is behind an absolute link")
+)
 
 // process is a process's directory under /proc. If the process exits, its methods return empty results.
 type process string
@@ -40,13 +48,28 @@ func (p process) arguments() []string { return p.list("cmdline")[1:] }
 
 func (p process) environment() []string { return p.list("environ") }
 
-func (p process) getenv(key string) string {
-	for _, variable := range p.environment() {
-		if value, found := strings.CutPrefix(variable, key+"="); found {
-			return value
+// variables returns the environment by name. As in a Go program, the first of two equal names counts.
+func (p process) variables() map[string]string {
+	values := map[string]string{}
+	for _, variable := range slices.Backward(p.environment()) {
+		key, value, _ := strings.Cut(variable, "=")
+		values[key] = value
+	}
+	return values
+}
+
+func (p process) getenv(key string) string { return p.variables()[key] }
+
+// listeningPorts implements Proxy.ListeningPorts.
+func (p process) listeningPorts(protocol string) (ports []int, err error) {
+	addrs, err := procfs.ListenersOf(string(p), protocol)
+	for _, addr := range addrs {
+		if !addr.Addr().IsLoopback() {
+			ports = append(ports, int(addr.Port()))
 		}
 	}
-	return ""
+	slices.Sort(ports)
+	return slices.Compact(ports), err
 }
 
 func (p process) netNS() uint64 {
@@ -86,54 +109,66 @@ func (p process) belowRoot(name string) string {
 }
 
 // readFile reads a regular file of the process. It follows no link that leaves the process's root directory.
-func (p process) readFile(name string) (text []byte, modified time.Time, err error) {
+func (p process) readFile(name string) (text []byte, info fs.FileInfo, err error) {
 	root, err := os.OpenRoot(string(p) + "/root")
 	if err != nil {
-		return nil, modified, err
+		return nil, nil, err
 	}
 	defer root.Close()
 	name = p.belowRoot(name)
-	info, err := root.Stat(name)
-	if err != nil {
-		return nil, modified, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
-		return nil, modified, errNoTextFile
+	info, err = root.Stat(name)
+	switch {
+	case err != nil:
+		return nil, nil, explainEscape(err)
+	case !info.Mode().IsRegular():
+		return nil, nil, errNotRegular
+	case info.Size() > maxFileBytes:
+		return nil, nil, errTooLarge
 	}
 	file, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, modified, err
+		return nil, nil, err
 	}
 	defer file.Close()
 	// The container may have replaced the file since the check above.
-	if opened, err := file.Stat(); err != nil || !os.SameFile(info, opened) {
-		return nil, modified, errNoTextFile
+	if opened, err := file.Stat(); err != nil || !opened.Mode().IsRegular() {
+		return nil, nil, errNotRegular
 	}
 	text, err = io.ReadAll(io.LimitReader(file, maxFileBytes))
-	return text, info.ModTime(), err
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err = file.Stat() // The times must be at least as new as the text.
+	return text, info, err
+}
+
+// explainEscape returns errAbsoluteLink if os.Root has refused a path. That refusal is its only error without an errno.
+func explainEscape(err error) error {
+	var errno syscall.Errno
+	if errors.As(err, &errno) {
+		return err
+	}
+	return errAbsoluteLink
 }
 
 // readDir returns at most limit entries of a directory of the process, sorted by name.
-func (p process) readDir(name string, limit int) (entries []fs.DirEntry, modified time.Time, err error) {
+func (p process) readDir(name string, limit int) (entries []fs.DirEntry, info fs.FileInfo, err error) {
 	root, err := os.OpenRoot(string(p) + "/root")
 	if err != nil {
-		return nil, modified, err
+		return nil, nil, err
 	}
 	defer root.Close()
 	directory, err := root.OpenFile(cmp.Or(p.belowRoot(name), "."), os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, modified, err
+		return nil, nil, explainEscape(err)
 	}
 	defer directory.Close()
-	info, err := directory.Stat()
-	if err != nil {
-		return nil, modified, err
-	}
 	if entries, err = directory.ReadDir(limit); err != nil && !errors.Is(err, io.EOF) {
-		return nil, modified, err
+		return nil, nil, err
 	}
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return cmp.Compare(a.Name(), b.Name()) })
-	return entries, info.ModTime(), nil
+	info, err = directory.Stat()
+	return entries, info, err
 }
 
 // hasFile reports whether the process's file system has a path. The answer is unknown behind an absolute link.

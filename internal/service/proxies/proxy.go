@@ -28,7 +28,10 @@ const (
 // Proxy is a running reverse proxy.
 type Proxy struct {
 	Program string
+	PID     int
 	NetNS   uint64 // the inode of its network namespace
+	// ListeningPorts returns the sorted ports at which the process listens, except on loopback. The protocol is "tcp" or "udp".
+	ListeningPorts func(protocol string) ([]int, error)
 	// ReadsLabels is false for a Traefik without the Docker provider.
 	ReadsLabels bool
 	// Sockets has the Unix socket of each Docker API from which the proxy reads labels. An item is nil for TCP or SSH.
@@ -45,6 +48,8 @@ type Proxy struct {
 type Gap struct {
 	Reason string // a clause in which "it" is the proxy
 	Fix    string
+	// IsOutdated is true if the proxy may still use an earlier version of its files.
+	IsOutdated bool
 }
 
 // unfollowed returns the gap for the named settings, if there are any.
@@ -76,6 +81,25 @@ func (p Proxy) Gaps(containers []traefik.Labelled) []Gap {
 	return gaps
 }
 
+// PortGaps returns a gap if the proxy listens at one of the ports from first to last, although its settings, as Stellar
+// reads them, have no such port. This catches a misread configuration, whatever the cause.
+func (p Proxy) PortGaps(protocol string, first, last int, containers []traefik.Labelled) []Gap {
+	ports, err := p.ListeningPorts(protocol)
+	if err != nil {
+		return []Gap{{Reason: fmt.Sprintf("Stellar cannot list its sockets (%v)", err), Fix: p.FixAskProxy()}}
+	}
+	for _, port := range ports {
+		if port < first || port > last {
+			continue
+		}
+		if _, isExpected := p.Routes(protocol, port, port, containers); !isExpected {
+			reason := fmt.Sprintf("it listens at port %d/%s, which Stellar does not find in its settings", port, protocol)
+			return []Gap{{Reason: reason, Fix: p.FixAskProxy()}}
+		}
+	}
+	return nil
+}
+
 // FixAskProxy returns the advice for a gap that the user need not remove: where the proxy itself lists its routes.
 func (p Proxy) FixAskProxy() string {
 	if p.Program == Caddy {
@@ -88,10 +112,11 @@ func (p Proxy) FixAskProxy() string {
 func Find(procDir string) (all []Proxy, err error) {
 	entries, err := os.ReadDir(procDir)
 	for _, e := range entries {
-		if _, notPID := strconv.Atoi(e.Name()); notPID != nil {
+		pid, notPID := strconv.Atoi(e.Name())
+		if notPID != nil {
 			continue
 		}
-		if p, isProxy := inspect(process(procDir + "/" + e.Name())); isProxy {
+		if p, isProxy := inspect(procDir, pid); isProxy {
 			all = append(all, p)
 		}
 	}
@@ -99,16 +124,17 @@ func Find(procDir string) (all []Proxy, err error) {
 }
 
 // Inspect returns the proxy that runs in the given process.
-func Inspect(pid int) (p Proxy, isProxy bool) { return inspect(process("/proc/" + strconv.Itoa(pid))) }
+func Inspect(pid int) (p Proxy, isProxy bool) { return inspect("/proc", pid) }
 
-func inspect(proc process) (p Proxy, isProxy bool) {
+func inspect(procDir string, pid int) (p Proxy, isProxy bool) {
+	proc := process(procDir + "/" + strconv.Itoa(pid))
 	switch proc.name() {
 	case "traefik":
-		args := proc.arguments()
-		if len(args) > 0 && args[0] == "healthcheck" {
+		flags, isServer := traefikFlags(proc.arguments())
+		if !isServer {
 			return p, false
 		}
-		p = inspectTraefik(proc, args)
+		p = inspectTraefik(proc, flags)
 	case "caddy":
 		args := proc.arguments()
 		if !slices.Contains(args, "docker-proxy") {
@@ -118,7 +144,7 @@ func inspect(proc process) (p Proxy, isProxy bool) {
 	default:
 		return p, false
 	}
-	p.NetNS = proc.netNS()
+	p.PID, p.NetNS, p.ListeningPorts = pid, proc.netNS(), proc.listeningPorts
 	return p, p.NetNS != 0
 }
 

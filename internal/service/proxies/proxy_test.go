@@ -77,7 +77,10 @@ func TestTraefikUsesItsFirstSource(t *testing.T) {
 		want        string
 	}{
 		{"traefik", nil, "app [variables]"},
+		{"traefik traefik", nil, "app [variables]"},
 		{flags, nil, "app [flags]"},
+		{"traefik " + flags, nil, "app [flags]"},
+		{"traefik traefik", map[string]string{"/etc/traefik/traefik.yml": yamlFile}, "app [yaml more]"},
 		{flags, map[string]string{"/etc/traefik/traefik.yml": yamlFile}, "app [yaml more]"},
 		{flags, map[string]string{"/traefik.toml": tomlFile}, "app [toml]"},
 		{flags, map[string]string{"/home/.config/traefik.toml": tomlFile}, "app [toml]"},
@@ -130,7 +133,7 @@ func TestSocketBehindVarRun(t *testing.T) {
 
 func TestOtherProcessesAreNoProxies(t *testing.T) {
 	t.Parallel()
-	for _, commandLine := range []string{"nginx", "caddy run", "traefik healthcheck --ping"} {
+	for _, commandLine := range []string{"nginx", "caddy run", "traefik healthcheck --ping", "traefik traefik healthcheck", "traefik traefik --help"} {
 		procDir, _ := fakeProcess(t, commandLine, "", nil)
 		if all, err := Find(procDir); err != nil || len(all) > 0 {
 			t.Errorf("%s: found %v: %v", commandLine, all, err)

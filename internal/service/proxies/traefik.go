@@ -1,17 +1,12 @@
 package proxies
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"path"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/pelletier/go-toml/v2"
-	"go.yaml.in/yaml/v3"
 
 	"stellar.io/stellar/internal/service/traefik"
 )
@@ -23,29 +18,34 @@ const startupGrace = 10 * time.Second
 const (
 	fixAskTraefik = "look up the other routers in Traefik's dashboard"
 	fixRestart    = "restart Traefik"
-	fixFile       = "make the file a regular, valid file of at most 128 KiB"
 )
-
-// errEdited means that Traefik's file is newer than its process. Traefik reads that file only when it starts.
-var errEdited = errors.New("its static configuration file has changed since it started")
 
 // fileExtensions lists the formats of Traefik's files, in the order in which Traefik looks for its static configuration.
 var fileExtensions = []string{".toml", ".yaml", ".yml"}
 
+// traefikFlags returns Traefik's arguments without the name of its main command, which Traefik skips. The entry point of
+// the official image runs `traefik traefik`. isServer is false for a process that serves nothing, such as the
+// `traefik traefik --help` with which that entry point begins.
+func traefikFlags(args []string) (flags []string, isServer bool) {
+	if len(args) > 0 && args[0] == "traefik" {
+		args = args[1:]
+	}
+	hasSubcommand := len(args) > 0 && slices.Contains([]string{"healthcheck", "version"}, args[0])
+	return args, !hasSubcommand && !slices.Contains(args, "--help")
+}
+
 func inspectTraefik(proc process, args []string) Proxy {
-	static, err := readStatic(proc, args)
+	static, gap := readStatic(proc, args)
+	if proc.getenv("LISTEN_FDS") != "" {
+		gap = &Gap{Reason: "it gets its ports from systemd's socket activation", Fix: fixAskTraefik}
+	}
 	p := Proxy{Program: Traefik, Sockets: traefikSockets(proc, static), Traefik: traefik.Installation{HasFile: proc.hasFile}}
 	p.Traefik.Files, p.gaps = readFileProvider(proc, static)
 	p.gaps = append(p.gaps, unfollowed(static.UnfollowedSettings(), fixAskTraefik)...)
-	switch {
-	case errors.Is(err, errEdited):
-		p.gaps = append(p.gaps, Gap{Reason: err.Error(), Fix: fixRestart})
-	case err != nil:
-		p.gaps = append(p.gaps, Gap{Reason: err.Error(), Fix: fixFile})
-	case proc.getenv("LISTEN_FDS") != "":
-		p.gaps = append(p.gaps, Gap{Reason: "it gets its ports from systemd's socket activation", Fix: fixAskTraefik})
-	default:
+	if gap == nil {
 		p.Traefik.Static = static
+	} else {
+		p.gaps = append(p.gaps, *gap)
 	}
 	p.ReadsLabels = p.Traefik.Static.ReadsLabels()
 	return p
@@ -64,39 +64,49 @@ func traefikSockets(proc process, static traefik.Static) []fs.FileInfo {
 	return []fs.FileInfo{proc.socket(variable), configured}
 }
 
-// startedBefore reports whether a file that was modified at the given time is newer than what Traefik read at its start.
-func (p process) startedBefore(modified time.Time) bool {
-	return modified.After(p.started().Add(startupGrace))
-}
+// loaded returns the time by which Traefik has first read its files. Traefik may lack any later change.
+func (p process) loaded() time.Time { return p.started().Add(startupGrace) }
 
 // readStatic reads Traefik's static configuration. Like Traefik, it uses only the first source that exists: a file, the
-// command line or the environment. With errEdited, it returns the settings in the edited file.
-func readStatic(proc process, args []string) (traefik.Static, error) {
+// command line or the environment. It returns a gap if Traefik may have other settings. If the cause is an edit of the
+// file, it also returns the edited settings.
+func readStatic(proc process, args []string) (traefik.Static, *Gap) {
 	flags := traefik.StaticFromFlags(args)
 	for _, name := range staticFiles(proc, flags["configfile"]) {
-		text, modified, err := proc.readFile(name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
+		static, gap, exists := readStaticFile(proc, name)
+		if exists {
+			return static, gap
 		}
-		if err != nil {
-			return nil, fmt.Errorf("its file %.200s is unreadable", name)
-		}
-		document, err := decodeDocument(name, text)
-		if err != nil {
-			return nil, err
-		}
-		if proc.startedBefore(modified) {
-			err = errEdited
-		}
-		return traefik.StaticFromDocument(document), err
 	}
 	if named := flags["configfile"]; named != "" && len(flags) == 1 {
-		return nil, fmt.Errorf("its file %.200s does not exist", named) // The file may have existed when Traefik started.
+		return nil, new(fileGap("file", named, fs.ErrNotExist)) // The file may have existed when Traefik started.
 	}
 	if len(args) > 0 {
 		return flags, nil
 	}
-	return traefik.StaticFromEnvironment(proc.environment()), nil
+	if variables := traefik.StaticFromEnvironment(proc.environment()); len(variables) > 0 {
+		return variables, nil
+	}
+	// A Traefik without any settings serves nothing, so this one has probably read a file that is gone.
+	return nil, &Gap{Reason: "Stellar finds no file, flag or variable that configures it", Fix: fixAskTraefik}
+}
+
+func readStaticFile(proc process, name string) (static traefik.Static, gap *Gap, exists bool) {
+	text, info, err := proc.readFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, false
+	}
+	if err != nil {
+		return nil, new(fileGap("file", name, err)), true
+	}
+	document, _, err := decodeDocument(name, text)
+	if err != nil {
+		return nil, new(fileGap("file", name, err)), true
+	}
+	if info.ModTime().After(proc.loaded()) { // Traefik reads this file only when it starts.
+		gap = &Gap{Reason: "its static configuration file has changed since it started", Fix: fixRestart}
+	}
+	return traefik.StaticFromDocument(document), gap, true
 }
 
 // staticFiles returns the paths at which Traefik looks for its file, in order. named is the value of --configfile.
@@ -110,16 +120,4 @@ func staticFiles(proc process, named string) (names []string) {
 		}
 	}
 	return names
-}
-
-func decodeDocument(name string, text []byte) (map[string]any, error) {
-	decode := yaml.Unmarshal
-	if strings.EqualFold(path.Ext(name), ".toml") {
-		decode = toml.Unmarshal
-	}
-	var document map[string]any
-	if decode(bytes.TrimPrefix(text, []byte("\ufeff")), &document) != nil { // The decoder's error would quote the file.
-		return nil, fmt.Errorf("its file %.200s is malformed", name)
-	}
-	return document, nil
 }

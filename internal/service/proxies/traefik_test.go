@@ -31,6 +31,7 @@ type traefikSetup struct {
 	environment string
 	files       map[string]string
 	routers     string // routers that Traefik must report, which shows that it has read each source
+	onlyV3      bool
 	gap         string // a text in the gaps; empty if the list must be complete
 }
 
@@ -54,6 +55,7 @@ var traefikSetups = []traefikSetup{{
 	environment: "TRAEFIK_GLOBAL_CHECKNEWVERSION=false TRAEFIK_API_INSECURE=true TRAEFIK_PROVIDERS_DOCKER_ENDPOINT=SOCKET TRAEFIK_PROVIDERS_FILE_FILENAME=nas.yml",
 }, {
 	name: "DOCKER_HOST", flags: "--providers.docker.endpoint=unix:///missing.sock", environment: "DOCKER_HOST=SOCKET", routers: "web-my-shop@docker",
+	onlyV3: true,
 }, {
 	name: "a static file that is the dynamic file too", routers: "nas@file",
 	files: map[string]string{"traefik.yml": "global: {checkNewVersion: false}\napi: {insecure: true}\nentryPoints: {81: {address: ':81'}}\n" +
@@ -68,6 +70,9 @@ var traefikSetups = []traefikSetup{{
 		"dynamic/ssh.yml":          "tcp: {routers: {ssh: {rule: 'HostSNI(`*`)', entryPoints: [lan], service: ssh}}, services: {ssh: {loadBalancer: {servers: [{address: '127.0.0.1:22'}]}}}}",
 		"dynamic/notes.txt":        "{{ not read",
 	},
+}, {
+	name: "variables in a file", flags: "--providers.file.filename=nas.yml", environment: "DOMAIN=example", routers: "nas@file",
+	files: map[string]string{"nas.yml": "# {{ env `UNSET` }}\n" + strings.Replace(nasFile, "example", ` {{- env "DOMAIN" }}`, 1)},
 }, {
 	name: "a template", flags: "--providers.file.filename=nas.yml", routers: "nas@file", gap: "nas.yml is a template",
 	files: map[string]string{"nas.yml": strings.Replace(nasFile, "nas.example", `{{ "nas" }}`, 1)},
@@ -90,33 +95,77 @@ var setupContainers = []traefik.Labelled{
 func TestRoutesMatchRealTraefik(t *testing.T) {
 	t.Parallel()
 	for _, setup := range traefikSetups {
-		t.Run(setup.name, func(t *testing.T) {
-			socket := serveContainers(t, setupContainers)
-			running := setup.start(t, socket)
-			routers := awaitRouters(t, running, strings.Fields(setup.routers))
-			p, _ := Inspect(running.PID)
-			var containers []traefik.Labelled
-			if len(p.Sockets) == 1 && IsSocketAt(socket)(p.Sockets[0]) {
-				containers = setupContainers
-			}
-			gaps := p.Gaps(containers)
-			if (len(gaps) > 0) != (setup.gap != "") || !strings.Contains(fmt.Sprint(gaps), setup.gap) {
-				t.Fatalf("got the gaps %v, want %q", gaps, setup.gap)
-			}
-			for _, r := range routers {
-				if routes, _ := p.Routes(r.Protocol, r.Port, r.Port, containers); len(gaps) == 0 && !r.IsIn(routes) {
-					t.Errorf("Traefik has the router %+v, but the routes are %+v", r, routes)
-				}
-			}
-		})
+		t.Run("3/"+setup.name, func(t *testing.T) { setup.compare(t, traefiktest.Program(t)) })
+		if !setup.onlyV3 {
+			t.Run("2.11/"+setup.name, func(t *testing.T) { setup.compare(t, traefiktest.ProgramV2(t)) })
+		}
 	}
 }
 
-func (s traefikSetup) start(t *testing.T, socket string) *traefiktest.Traefik {
+func (s traefikSetup) compare(t *testing.T, program string) {
+	socket := serveContainers(t, setupContainers)
+	running := s.start(t, program, socket)
+	routers := awaitRouters(t, running, strings.Fields(s.routers))
+	p, _ := Inspect(running.PID)
+	if args := process(fmt.Sprint("/proc/", running.PID)).list("cmdline"); len(args) < 2 || args[1] != "traefik" {
+		t.Fatalf("the command line is %q, unlike that of the official image", args)
+	}
+	var containers []traefik.Labelled
+	if len(p.Sockets) == 1 && IsSocketAt(socket)(p.Sockets[0]) {
+		containers = setupContainers
+	}
+	gaps := slices.Concat(p.Gaps(containers), p.PortGaps("tcp", 1, 65535, containers), p.PortGaps("udp", 1, 65535, containers))
+	if (len(gaps) > 0) != (s.gap != "") || !strings.Contains(fmt.Sprint(gaps), s.gap) {
+		t.Fatalf("got the gaps %v, want %q", gaps, s.gap)
+	}
+	for _, r := range routers {
+		if routes, _ := p.Routes(r.Protocol, r.Port, r.Port, containers); len(gaps) == 0 && !r.IsIn(routes) {
+			t.Errorf("Traefik has the router %+v, but the routes are %+v", r, routes)
+		}
+	}
+}
+
+// TestPortWithoutEntryPointIsGap deletes the file from which Traefik has its entry points. Stellar then reads the flags,
+// which Traefik has ignored.
+func TestPortWithoutEntryPointIsGap(t *testing.T) {
+	t.Parallel()
+	dir, ns := t.TempDir(), testx.NewNetNS(t)
+	const file = "{global: {checkNewVersion: false}, api: {insecure: true}, " +
+		"entryPoints: {web: {address: ':81'}, game: {address: ':82/udp'}, local: {address: '127.0.0.1:83'}}}"
+	if err := os.WriteFile(dir+"/traefik.yml", []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	running := traefiktest.Start(t, ns, traefiktest.Options{Dir: dir, Flags: []string{"--api.insecure"}})
+	awaitRouters(t, running, []string{"api@internal"})
+	var otherProgram net.Listener
+	err := ns.Do(func() (err error) {
+		otherProgram, err = net.Listen("tcp", ":84")
+		return err
+	})
+	if err := errors.Join(err, os.Remove(dir+"/traefik.yml")); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = otherProgram.Close() }() // The listener has no data to lose.
+	p, _ := Inspect(running.PID)
+	for _, tt := range []struct {
+		protocol    string
+		first, last int
+		want        string
+	}{
+		{"tcp", 80, 90, "port 81/tcp"}, {"udp", 80, 90, "port 82/udp"}, {"tcp", 82, 8080, ""},
+	} {
+		gaps := p.PortGaps(tt.protocol, tt.first, tt.last, nil)
+		if (len(gaps) > 0) != (tt.want != "") || !strings.Contains(fmt.Sprint(gaps), tt.want) {
+			t.Errorf("%+v: got the gaps %v", tt, gaps)
+		}
+	}
+}
+
+func (s traefikSetup) start(t *testing.T, program, socket string) *traefiktest.Traefik {
 	fields := func(text string) []string {
 		return strings.Fields(strings.ReplaceAll(text, "SOCKET", "unix://"+socket))
 	}
-	o := traefiktest.Options{Dir: t.TempDir(), Environment: fields(s.environment)}
+	o := traefiktest.Options{Program: program, Dir: t.TempDir(), Environment: fields(s.environment)}
 	if s.flags != "" {
 		o.Flags = fields(commonFlags + s.flags)
 	}

@@ -27,15 +27,22 @@ func (s *scan) proxyAt(netNS uint64, port api.PublicPort) *api.Proxy {
 			continue
 		}
 		source := s.labelsSeenBy(p)
-		routes, listens := p.Routes(port.Protocol, port.ContainerPort, port.ContainerPort+port.Count-1, source.containers)
-		gaps := append(p.Gaps(source.containers), source.gaps...)
+		first, last := port.ContainerPort, port.ContainerPort+port.Count-1
+		routes, isExpected := p.Routes(port.Protocol, first, last, source.containers)
+		portGaps := p.PortGaps(port.Protocol, first, last, source.containers)
+		gaps := slices.Concat(p.Gaps(source.containers), source.gaps, portGaps)
+		listens := isExpected || len(portGaps) > 0
 		// Each of Caddy's sites names its own port, so an unknown site may listen anywhere.
 		if mayListen := p.Program == proxies.Caddy && len(gaps) > 0; !listens && !mayListen {
 			continue
 		}
 		for _, gap := range gaps {
+			effect := "may serve further host names"
+			if gap.IsOutdated {
+				effect = "may serve earlier routers, without the middlewares of its changed files"
+			}
 			s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.Discovery, gap.Fix,
-				"the proxy %s on node %s may serve further host names, because %s", port.Target, s.backend.Name, gap.Reason))
+				"the proxy %s on node %s %s, because %s", port.Target, s.backend.Name, effect, gap.Reason))
 		}
 		found = append(found, &api.Proxy{Program: p.Program, Discovery: source.discovery, Routes: routes})
 	}
@@ -122,7 +129,9 @@ func (s *scan) labelsSeenBy(p proxies.Proxy) (source labelSource) {
 			Node: s.backend.Name, Name: c.Name(), Labels: c.Labels, ExposesPorts: len(c.Ports) > 0, IsStopped: c.isStopped(),
 		})
 	}
-	if unknown := slices.DeleteFunc(remaining, proxies.IsSocketAt(s.backend.Docker.Socket())); len(unknown) > 0 {
+	unknown := slices.DeleteFunc(remaining, proxies.IsSocketAt(s.backend.Docker.Socket()))
+	hasUnknownSettings := p.Program == proxies.Traefik && p.Traefik.Static == nil // The proxy's own gap names that cause.
+	if len(unknown) > 0 && !hasUnknownSettings {
 		const reason = "its Docker endpoint is neither Docker's socket nor a discovery socket, and the list only assumes that the endpoint leads to that node's Docker"
 		source.gaps = append(source.gaps, proxies.Gap{Reason: reason, Fix: p.FixAskProxy()})
 	}

@@ -27,6 +27,9 @@ func scanWith(proxy proxies.Proxy, ports ...dockerPort) *scan {
 	const dockerSocket = "/" // Any file can stand for the socket, because only its identity matters.
 	socket, _ := os.Stat(dockerSocket)
 	proxy.NetNS, proxy.ReadsLabels, proxy.Sockets = proxyNetNS, true, append(proxy.Sockets, socket)
+	if proxy.ListeningPorts == nil {
+		proxy.ListeningPorts = func(string) ([]int, error) { return nil, nil }
+	}
 	return &scan{
 		backend:     &Backend{Name: "home", Docker: dockerstate.NewAPI(dockerSocket), Served: func() []catalog.Served { return nil }},
 		isInSwarm:   func() bool { return false },
@@ -93,6 +96,22 @@ func TestGapsOfProxyWithDockersSocket(t *testing.T) {
 	}
 }
 
+func TestListeningPortWithoutEntryPointIsGap(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{proxies.Traefik, proxies.Caddy} {
+		s := scanWith(proxies.Proxy{
+			Program: program, Traefik: traefik.Installation{Static: traefik.Static{}},
+			ListeningPorts: func(string) ([]int, error) { return []int{80, 8443}, nil },
+		})
+		if s.proxyAt(proxyNetNS, portTo(80, 1)) == nil || s.proxyAt(proxyNetNS, portTo(22, 1)) != nil || len(s.gaps) > 0 {
+			t.Errorf("%s: the known port or the closed port is wrong, with the gaps %+v", program, s.gaps)
+		}
+		if s.proxyAt(proxyNetNS, portTo(8443, 1)) == nil || len(s.gaps) != 1 || !strings.Contains(s.gaps[0].Message, "listens at port 8443/tcp") {
+			t.Errorf("%s: got the gaps %+v, want a proxy with one gap", program, s.gaps)
+		}
+	}
+}
+
 func TestProxyOfOlderReleaseIsGap(t *testing.T) {
 	t.Parallel()
 	withProxy := api.PublicView{Items: []api.PublicPort{{Proxy: &api.Proxy{}}}}
@@ -112,6 +131,10 @@ func TestUnseenNamesOnlyLimitsThatApply(t *testing.T) {
 	}
 	if got := Unseen(api.PublicView{Items: []api.PublicPort{unknown, unknown}}); len(got) != 2 || !strings.HasSuffix(got[1], "by nginx") {
 		t.Errorf("with an unknown web server: %q", got)
+	}
+	known.Proxy.Program = proxies.Traefik
+	if got := Unseen(api.PublicView{Items: []api.PublicPort{known}}); len(got) != 1 || !strings.Contains(got[0], "whether Traefik has accepted") {
+		t.Errorf("with Traefik: %q", got)
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/ipam"
 )
 
@@ -41,9 +42,13 @@ const (
 	codeOlderRelease = "older-release"
 )
 
-// Unseen returns what a view does not cover even without gaps, as phrases for users. The first phrase holds for every view.
+// Unseen returns what a view does not cover even without gaps, as phrases for users. Every view has the first phrase.
 func Unseen(view api.PublicView) []string {
 	phrases := []string{"firewalls, and the ports that other programs or your router open"}
+	hasTraefik := slices.ContainsFunc(view.Items, func(p api.PublicPort) bool { return p.Proxy != nil && p.Proxy.Program == proxies.Traefik })
+	if hasTraefik {
+		phrases[0] = "firewalls, the ports that other programs or your router open, and whether Traefik has accepted the last edit of its files"
+	}
 	var targets []string
 	for _, p := range view.Items {
 		if MayBeUnknownProxy(p) && p.Inactive == "" && !slices.Contains(targets, p.Target) {

@@ -27,7 +27,9 @@ type Dependents struct {
 	Dependency
 	nodeName string
 	isRemote bool
-	routers  []string // such as "admin of vault"
+	// mayHaveTraefik is false if the routers' machine is known to run no Traefik, and so has no definition of its own.
+	mayHaveTraefik bool
+	routers        []string // such as "admin of vault"
 	// areGuarded is true if the requests of all these routers are refused while the dependency is missing.
 	areGuarded bool
 }
@@ -41,7 +43,7 @@ type Installation struct {
 }
 
 // dependents returns what the routers of the running containers need from Traefik's own configuration.
-func (ns *namespace) dependents(routers []servedRouter) (all []*Dependents) {
+func (ns *namespace) dependents(routers []servedRouter, guards map[*container][]guard) (all []*Dependents) {
 	type key struct {
 		Dependency
 		nodeName string
@@ -52,14 +54,18 @@ func (ns *namespace) dependents(routers []servedRouter) (all []*Dependents) {
 			continue
 		}
 		label := fmt.Sprintf("%.128s of %.128s", r.name.Short(), r.container.Name)
+		mayLoseTie := slices.ContainsFunc(guards[r.container], func(g guard) bool { return g.router.definition == r.definition && g.isTied })
 		for _, dependency := range ns.dependenciesOf(r) {
 			k := key{dependency, r.container.NodeName}
 			if byKey[k] == nil {
-				byKey[k] = &Dependents{Dependency: dependency, nodeName: k.nodeName, isRemote: r.isRemote, areGuarded: r.isRemote}
+				byKey[k] = &Dependents{
+					Dependency: dependency, nodeName: k.nodeName, isRemote: r.isRemote, areGuarded: r.isRemote,
+					mayHaveTraefik: !slices.Contains(ns.WithoutTraefik, r.container.Node),
+				}
 				all = append(all, byKey[k])
 			}
 			byKey[k].routers = append(byKey[k].routers, label)
-			byKey[k].areGuarded = byKey[k].areGuarded && r.name.protocol() == httpProtocol
+			byKey[k].areGuarded = byKey[k].areGuarded && r.name.protocol() == httpProtocol && !mayLoseTie
 		}
 	}
 	return all
@@ -121,15 +127,22 @@ func (i Installation) supplies(d Dependency) (exists, isKnown bool) {
 	case d.plugin != "":
 		return i.Static.hasSection("experimental.plugins."+d.plugin) || i.Static.hasSection("experimental.localplugins."+d.plugin), true
 	}
-	exists = i.Files.names[d.definition]
+	_, exists = i.Files.names[d.definition]
 	return exists, exists || !i.Files.IsPartial
 }
 
 // Examine says whether this Traefik supplies what the routers need. A router of Traefik's own machine causes a finding
-// only if its dependency is missing.
+// only if its dependency is missing. A malformed file is always a finding, and stands for all definitions in files.
 func (i Installation) Examine(dependents []*Dependents) (findings []Finding) {
+	for _, path := range i.Files.Malformed {
+		findings = append(findings, Finding{
+			Problem: fmt.Sprintf("the file %.200s of this node's Traefik is malformed, so Traefik loads none of the files of its file provider", path),
+			Fix:     "correct the error that Traefik's log names",
+		})
+	}
 	for _, d := range dependents {
 		switch exists, isKnown := i.supplies(d.Dependency); {
+		case d.definition != "" && len(i.Files.Malformed) > 0:
 		case isKnown && !exists:
 			f := d.missing()
 			if i.Static["providers.docker.constraints"] != "" {
@@ -143,7 +156,13 @@ func (i Installation) Examine(dependents []*Dependents) (findings []Finding) {
 				Fix:      "look for errors of routers in the log of this node's Traefik",
 				Severity: Note,
 			})
-		case d.plugin == "":
+		case i.Files.names[d.definition] == UnwatchedChange:
+			findings = append(findings, Finding{
+				Problem:  d.usage() + ", whose file has changed since this node's Traefik started, and Traefik does not watch that file",
+				Fix:      "restart Traefik",
+				Severity: Note,
+			})
+		case d.plugin == "" && d.mayHaveTraefik:
 			findings = append(findings, Finding{
 				Problem:  d.usage() + ", and this node's Traefik applies its own definition of it",
 				Fix:      "if node " + d.nodeName + " has a Traefik too, compare the two definitions",

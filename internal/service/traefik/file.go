@@ -12,9 +12,31 @@ const fileProvider = "@file"
 // definitions. The zero value stands for a Traefik without such files.
 type Files struct {
 	IsPartial bool // At least one file could not be read, so Traefik may have further definitions.
+	// Malformed has the paths of the files that cannot be parsed. While there is one, Traefik loads none of the files.
+	Malformed []string
 
-	names   map[Name]bool
-	routers []*definition
+	names   map[Name]Change // the state of the file that defines each name
+	routers []fileRouter
+}
+
+// Change says whether a file has changed since Traefik started.
+type Change int
+
+// The values of Change.
+const (
+	Unchanged       Change = iota
+	WatchedChange          // Traefik reads the file again by itself.
+	UnwatchedChange        // The file is in a subfolder, or Traefik watches no file.
+)
+
+type fileRouter struct {
+	*definition
+	change Change
+}
+
+// mayBeUnloaded reports whether Traefik may still use an earlier version of a file.
+func (f Files) mayBeUnloaded(change Change) bool {
+	return change == UnwatchedChange || change == WatchedChange && len(f.Malformed) > 0
 }
 
 // FileProvider returns the path that the file provider reads, or "" if Traefik has no file provider. As in Traefik, a
@@ -30,31 +52,37 @@ func (s Static) FileProvider() (path string, isDirectory bool) {
 func (s Static) WatchesFiles() bool { return s.flag("providers.file.watch", true) }
 
 // Add reads a decoded YAML or TOML file. As in Traefik, the first definition of a name counts.
-func (f *Files) Add(document map[string]any) {
+func (f *Files) Add(document map[string]any, change Change) {
 	if f.names == nil {
-		f.names = map[Name]bool{}
+		f.names = map[Name]Change{}
 	}
 	for protocol, kinds := range document {
 		for kind, definitions := range childrenOf(kinds) {
+			if len(protocol)+len(kind) > maxKeyBytes {
+				continue
+			}
 			for short, options := range childrenOf(definitions) {
 				name := newName(strings.ToLower(protocol), strings.ToLower(kind), short)
-				if isProtocol(name.protocol()) && name.kind() == routerKind && !f.names[name] {
-					f.addRouter(name, childrenOf(options))
+				if _, isDefined := f.names[name]; isDefined {
+					continue
 				}
-				f.names[name] = true
+				f.names[name] = change
+				if isProtocol(name.protocol()) && name.kind() == routerKind {
+					f.addRouter(name, childrenOf(options), change)
+				}
 			}
 		}
 	}
 }
 
-func (f *Files) addRouter(name Name, options map[string]any) {
+func (f *Files) addRouter(name Name, options map[string]any, change Change) {
 	router := &definition{name: name + fileProvider, options: map[string]label{}}
 	for option, value := range options {
 		router.options[strings.ToLower(option)] = label{value: optionText(value)}
 	}
 	// A router with parents listens at no entry point. It only divides the requests of its parents, which are listed.
 	if router.option("parentrefs") == "" && !router.usesDefaultRule() {
-		f.routers = append(f.routers, router)
+		f.routers = append(f.routers, fileRouter{router, change})
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/ipam"
 )
 
 // wantFindings compares the findings' severities, and looks for a text in their problems and fixes.
@@ -64,8 +66,15 @@ func TestGuardTiesWithRouter(t *testing.T) {
 		return findingsWith([]Reader{{}}, app("b/q/vault", append(labels, host("admin", "w")+"&&Path(`/admin`)", uses("admin", "x@file"))...))
 	}
 	const open, admin = "http.routers.open.priority=", "http.routers.admin.priority="
-	wantFindings(t, "a tie", vault(host("open", "w"), open+"1", admin+"2"), "traefik."+admin+"3", Warning)
+	wantFindings(t, "a tie", vault(host("open", "w"), open+"1", admin+"2"), "traefik."+admin+"3", Note)
 	wantFindings(t, "after the fix", vault(host("open", "w"), open+"1", admin+"3"), "")
+	wantFindings(t, "a router with a login", vault(host("open", "w"), uses("open", "login@file"), open+"99", admin+"100"), "")
+	for taken, want := range map[string]string{"2": "renumber", "3": "renumber", "4": "renumber", "5": admin + "3"} {
+		feed := []string{host("feed", "w") + "&&Path(`/admin/feed`)", "http.routers.feed.priority=" + taken}
+		wantFindings(t, "a third router at "+taken, vault(append(feed, host("open", "w"), open+"1", admin+"2")...), want, Note)
+	}
+	wantFindings(t, "a catch-all router", vault(host("open", "w"), open+"1", admin+"2", "http.routers.all.rule=Path(`/a`)", "http.routers.all.priority=3"), "renumber", Note)
+	wantFindings(t, "the next priority is 0", vault(host("open", "w"), open+"-2", admin+"-1"), "renumber", Note)
 	wantFindings(t, "another host", vault(host("open", "x"), open+"1", admin+"2"), "")
 	wantFindings(t, "another path that is one letter shorter", vault(host("open", "w")+"&&Path(`/auth`)"), "")
 }
@@ -78,7 +87,11 @@ func TestDependencies(t *testing.T) {
 	}
 	own, other := dependents("a/p/vault"), dependents("b/p/vault")
 	lacking, having := Installation{Static: Static{}}, Installation{Static: Static{}}
-	having.Files.Add(map[string]any{"http": map[string]any{"middlewares": map[string]any{"lan": "secret"}}})
+	file := map[string]any{"http": map[string]any{"middlewares": map[string]any{"lan": "secret"}}}
+	having.Files.Add(file, WatchedChange)
+	unwatched, malformed := lacking, having
+	unwatched.Files.Add(file, UnwatchedChange)
+	malformed.Files.Malformed = []string{"/conf/nas.yml"}
 	partial, constrained := Installation{Static: Static{}, Files: Files{IsPartial: true}}, Installation{Static: Static{"providers.docker.constraints": "x"}}
 	const usage = "the router admin of vault on node b uses the middleware lan@file"
 	wantFindings(t, "missing", lacking.Examine(other), usage+", which this node's Traefik lacks", Refusal)
@@ -86,6 +99,14 @@ func TestDependencies(t *testing.T) {
 	wantFindings(t, "defined", having.Examine(other), usage+", and this node's Traefik applies its own definition", Note)
 	wantFindings(t, "defined for an own router", having.Examine(own), "")
 	wantFindings(t, "an unreadable file", partial.Examine(other), "cannot tell", Note)
+	wantFindings(t, "edited in a subfolder", unwatched.Examine(other), "restart Traefik", Note)
+	wantFindings(t, "a malformed file", malformed.Examine(other), "/conf/nas.yml of this node's Traefik is malformed", Warning)
+	wantFindings(t, "a malformed file that no router needs", malformed.Examine(nil), "/conf/nas.yml", Warning)
 	wantFindings(t, "constraints", constrained.Examine(other), usage, Note)
 	wantFindings(t, "no Traefik", DependencyNotes(other), usage, Note)
+
+	vault := app("b/p/vault", host("admin", "w"), uses("admin", "lan@file"), "http.routers.admin.priority=2", host("open", "w"), "http.routers.open.priority=1")
+	tied := Separate(Network{Self: "a", Containers: []Container{vault}, WithoutTraefik: []ipam.NodeID{"b"}}).Dependents
+	wantFindings(t, "defined only on this machine", having.Examine(tied), "")
+	wantFindings(t, "missing, and the guard may lose", lacking.Examine(tied), "other routers may serve", Refusal)
 }

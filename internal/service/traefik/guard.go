@@ -22,6 +22,7 @@ type guard struct {
 	router   servedRouter
 	options  map[string]string // the guard's labels, by their path
 	findings []Finding
+	isTied   bool // Another router has the guard's priority, and may win.
 }
 
 // guards returns the guards that each container needs.
@@ -38,7 +39,7 @@ func (ns *namespace) guards(routers []servedRouter) map[*container][]guard {
 		if ns.reader.rejectsSyntaxOf(r) {
 			g.adaptSyntax(ns.reader)
 		}
-		g.checkPriority(index)
+		g.checkPriority(index, routers)
 		if ns.reader.HasExited || !r.container.isConfigured() {
 			g.findings = nil
 		}
@@ -93,8 +94,7 @@ func (g *guard) moveToDefaultEntryPoints(index hostIndex) bool {
 	r := g.router
 	_, isNeeded := index.findOverlapping(r, func(other route) bool {
 		isServedInstead := other.option("entrypoints") == "" && other.priority() < r.priority()
-		hasFewerMiddlewares := len(splitList(other.option("middlewares"))) < len(splitList(r.option("middlewares")))
-		return other.container.Node == r.container.Node && isServedInstead && hasFewerMiddlewares
+		return other.container.Node == r.container.Node && isServedInstead && other.hasFewerMiddlewaresThan(r.definition)
 	})
 	if isNeeded {
 		delete(g.options, "entrypoints")
@@ -123,20 +123,46 @@ func (g *guard) adaptSyntax(reader Reader) {
 	})
 }
 
-// checkPriority warns if another router has the guard's priority. Traefik chooses between two such routers at random.
-func (g *guard) checkPriority(index hostIndex) {
+// checkPriority looks for another router with the guard's priority. Traefik chooses between two such routers at random.
+// That matters only once Traefik drops the guarded router, so the finding is a note, and only for a router with fewer
+// middlewares.
+func (g *guard) checkPriority(index hostIndex, routers []servedRouter) {
 	r := g.router
-	other, ties := index.findOverlapping(r, func(other route) bool {
-		return other.container.isConfigured() && other.priority() == guardPriority(r)
+	ties := func(other route) bool { return other.container.isConfigured() && other.priority() == guardPriority(r) }
+	_, g.isTied = index.findOverlapping(r, ties)
+	other, mayLoseMiddleware := index.findOverlapping(r, func(other route) bool {
+		return ties(other) && other.hasFewerMiddlewaresThan(r.definition)
 	})
-	if !ties {
+	if !mayLoseMiddleware {
 		return
+	}
+	fix := "renumber the priorities of that host name's routers in steps of 10, in their present order, and create their containers again"
+	if r.canRaisePriority(routers) {
+		fix = fmt.Sprintf("set the label %.256s.priority=%d on %s, and create that container again", r.name, r.priority()+1, r.container)
 	}
 	g.findings = append(g.findings, Finding{
 		Problem: fmt.Sprintf("%s has a priority directly above the router %.128s of %s, so if Traefik ever rejects the first router, "+
 			"the second router may serve its requests; Stellar needs a free priority between the two to prevent that", r, other.name.Short(), other.container),
-		Fix: fmt.Sprintf("set the label %.256s.priority=%d on %s, and create that container again", r.name, r.priority()+1, r.container),
+		Fix:      fix,
+		Severity: Note,
 	})
+}
+
+// canRaisePriority reports whether a router and its guard can both move up by one. No router that may serve the same
+// host name must have one of the new priorities, or need one of them for its own guard.
+func (r servedRouter) canRaisePriority(routers []servedRouter) bool {
+	raised := r.priority() + 1
+	if raised == 0 { // Traefik would replace that priority by the length of the rule.
+		return false
+	}
+	return !slices.ContainsFunc(routers, func(other servedRouter) bool {
+		isAdjacent := raised-1 <= other.priority() && other.priority() <= raised+1
+		return other.group != r.group && other.name.protocol() == httpProtocol && isAdjacent && r.mayShareHostWith(other)
+	})
+}
+
+func (d *definition) hasFewerMiddlewaresThan(other *definition) bool {
+	return len(splitList(d.option("middlewares"))) < len(splitList(other.option("middlewares")))
 }
 
 // write adds the guard's labels. The guard's name includes a checksum of its options, because Traefik would delete a

@@ -20,6 +20,8 @@ type Network struct {
 	// The order of the other machines must be stable, because it decides the suffix of a name that several machines share.
 	Containers []Container
 	LeftOut    []LeftOut
+	// WithoutTraefik lists the machines that are known to run no Traefik.
+	WithoutTraefik []ipam.NodeID
 	// Readers has the settings of each Traefik that reads the socket.
 	Readers []Reader
 }

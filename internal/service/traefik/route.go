@@ -37,12 +37,27 @@ func (i Installation) Routes(protocol string, first, last int, containers []Labe
 			continue
 		}
 		listens = true
-		routes = append(routes, s.routesAt(e, slices.Concat(i.Files.routers, s.internalRouters()), Labelled{})...)
+		routes = append(routes, s.routesAt(e, s.internalRouters(), Labelled{})...)
+		routes = append(routes, i.fileRoutesAt(e)...)
 		for _, c := range containers {
 			routes = append(routes, s.routesAt(e, s.routersOf(c), c)...)
 		}
 	}
 	return Sorted(routes), listens
+}
+
+// fileRoutesAt returns the routes of the file provider's routers. If Traefik may still use an earlier version of a router,
+// its routes show nothing that restricts them, except the middlewares of the entry point.
+func (i Installation) fileRoutesAt(e entryPoint) (routes []api.ProxyRoute) {
+	for _, router := range i.Files.routers {
+		for _, route := range i.Static.routesAt(e, []*definition{router.definition}, Labelled{}) {
+			if i.Files.mayBeUnloaded(router.change) {
+				route.Middlewares, route.Conditional, route.Refused = e.middlewaresOf(&definition{name: router.name}), false, false
+			}
+			routes = append(routes, route)
+		}
+	}
+	return routes
 }
 
 // routersOf returns the routers that Traefik reads from a container's labels, except the guards.

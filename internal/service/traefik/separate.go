@@ -80,7 +80,7 @@ func Separate(n Network) (r Result) {
 	}
 	r.Findings = slices.Concat(r.Findings,
 		ns.referenceFindings(routers), ns.conflictFindings(conflicts), ns.ownerlessNotes(), ns.defaultRuleFindings(routers))
-	r.Dependents = ns.dependents(routers)
+	r.Dependents = ns.dependents(routers, guards)
 	return r
 }
 

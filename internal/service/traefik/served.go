@@ -1,6 +1,9 @@
 package traefik
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // servedRouter is a router that Traefik gets from the socket whenever the router's container runs.
 type servedRouter struct {
@@ -42,6 +45,13 @@ func (ns *namespace) isActive(r servedRouter) bool {
 
 func (r servedRouter) String() string {
 	return fmt.Sprintf("the router %.128s of %s", r.name.Short(), r.container)
+}
+
+// mayShareHostWith reports whether two routers name the same host, or one of them may serve any host.
+func (r servedRouter) mayShareHostWith(other servedRouter) bool {
+	return slices.ContainsFunc(r.alternatives, func(a alternative) bool {
+		return slices.ContainsFunc(other.alternatives, func(b alternative) bool { return !a.hasOtherHostsThan(b) })
+	})
 }
 
 // hostIndex holds the HTTP routers by each host name in their rules.

@@ -12,6 +12,10 @@ import (
 // internalEntryPoint is the entry point of Traefik's own dashboard. It is no default entry point of a router.
 const internalEntryPoint = "traefik"
 
+// maxKeyBytes limits the path of a section in a file. No section of Traefik is that long, and the path is copied for each
+// of the section's entries.
+const maxKeyBytes = 256
+
 // Static is Traefik's static configuration. Its keys are the names of the flags in lower case, such as
 // "entrypoints.web.address". The items of a list are joined by commas. The values can hold secrets.
 //
@@ -62,7 +66,7 @@ func StaticFromDocument(document map[string]any) Static {
 }
 
 func (s Static) addTree(key string, value any, depth int) {
-	if depth > maxNesting {
+	if depth > maxNesting || len(key) > maxKeyBytes {
 		return
 	}
 	switch value := value.(type) {

@@ -1,5 +1,5 @@
-// Package traefiktest runs the real Traefik for tests, and compares the routers in Traefik's API with Stellar's list of
-// routes. STELLAR_TRAEFIK_ROOT selects another Traefik, such as version 2.11.
+// Package traefiktest runs the real Traefik for tests as its official image does, and compares the routers in Traefik's
+// API with Stellar's list of routes. STELLAR_TRAEFIK_ROOT and STELLAR_TRAEFIK2_ROOT select other builds of Traefik 3 and 2.11.
 //
 // Start reading at traefik.go.
 package traefiktest
@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -17,13 +18,17 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// Program returns the path of Traefik. It skips the test if Traefik is missing.
+// Program returns the path of Traefik 3. It skips the test if Traefik is missing.
 func Program(t *testing.T) string { return testx.Unpacked(t, "traefik") + "/usr/bin/traefik" }
+
+// ProgramV2 is Program for Traefik 2.11.
+func ProgramV2(t *testing.T) string { return testx.Unpacked(t, "traefik2") + "/usr/bin/traefik" }
 
 // Options say how Traefik starts.
 type Options struct {
-	Dir         string // the working directory
-	Flags       []string
+	Program     string   // empty for the result of Program
+	Dir         string   // the working directory and the home
+	Flags       []string // Without flags, Traefik gets DefaultCommand.
 	Environment []string
 }
 
@@ -39,8 +44,15 @@ type Traefik struct {
 // Start runs Traefik in a network namespace. It does not wait until Traefik listens.
 func Start(t *testing.T, ns *testx.NetNS, o Options) *Traefik {
 	t.Helper()
-	cmd, start := ns.Command(Program(t), o.Flags...)
-	cmd.Dir, cmd.Env = o.Dir, append([]string{"HOME=" + o.Dir}, o.Environment...)
+	if o.Program == "" {
+		o.Program = Program(t)
+	}
+	command := o.Flags
+	if len(command) == 0 {
+		command = []string{DefaultCommand}
+	}
+	cmd, start := ns.Command("sh", append([]string{"-c", entryPoint, "entrypoint.sh"}, command...)...)
+	cmd.Dir, cmd.Env = o.Dir, append([]string{"HOME=" + o.Dir, "PATH=" + filepath.Dir(o.Program)}, o.Environment...)
 	cmd.Stdout = t.Output()
 	cmd.Stderr = cmd.Stdout
 	if err := start(); err != nil {
