@@ -137,13 +137,17 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	}
 	k.state = k.state.inBoot(k.cfg.BootID)
 	k.dropReassignedAddresses()
+	k.rereadEmptySettings()
 	var awaited chan struct{} // the channel on which a new reader waits for the next round
 	for ctx.Err() == nil {
-		var retry <-chan time.Time
+		var retry, recheck <-chan time.Time
 		if finished := k.round(ctx); !finished {
 			retry = time.After(retryInterval)
 		} else if expiry, found := k.state.nextExpiry(); found {
 			retry = time.After(time.Until(expiry))
+		}
+		if at := k.localTraefik.recheckAt; !at.IsZero() {
+			recheck = time.After(time.Until(at))
 		}
 		if awaited != nil {
 			close(awaited)
@@ -153,6 +157,7 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 		case <-ctx.Done():
 		case <-k.wake:
 		case <-retry:
+		case <-recheck:
 		case a := <-k.arrivals:
 			k.addReader(a)
 			awaited = a.applied
@@ -187,11 +192,12 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 		unreachable = src.Unreachable
 	}
 	local := k.local.Load()
+	k.localTraefik.update(local, k.cfg.DockerSocket, time.Now())
+	k.state.Readers = k.currentReaders()
 	k.state.Reports = k.latestReports(local)
 	pinned := k.pinAddresses()
 	failures := k.sockets.reconcile(ctx, k.state.Networks)
 	k.state.Removed = k.removedContainers(time.Now())
-	k.state.Readers = k.currentReaders()
 	next := &outcome{networks: map[string]networkOutcome{}, replaced: make(chan struct{})}
 	for name, n := range k.state.Networks {
 		reports := k.state.Reports[name]
@@ -267,6 +273,7 @@ func (k *Keeper) updateOwnReport(network string, local *inventory.Snapshot, repo
 		return
 	}
 	reports[self] = own
+	own.LacksTraefik = !k.runsTraefik()
 	if previous != nil && local.DockerErr != nil {
 		own.LeftOut = previous.LeftOut
 	} else {

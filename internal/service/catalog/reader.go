@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -70,6 +71,29 @@ func (k *Keeper) prepareFor(ctx context.Context, network string, pid int, userAg
 	}
 }
 
+// rereadEmptySettings corrects the saved readers that have only Traefik's defaults. Earlier releases saved those defaults
+// for a Traefik whose official image takes its settings from variables.
+func (k *Keeper) rereadEmptySettings() {
+	if len(k.state.Readers) == 0 {
+		return
+	}
+	next := map[string][]reader{}
+	for network, readers := range k.state.Readers {
+		next[network] = slices.Clone(readers)
+		for i, r := range readers {
+			defaults := traefik.Static{}.Reader()
+			defaults.MajorVersion = r.Settings.MajorVersion
+			if !reflect.DeepEqual(r.Settings, defaults) || k.hasExited(r) {
+				continue
+			}
+			proxy, _ := proxies.Inspect(r.Process.PID)
+			next[network][i].Settings = proxy.Traefik.Static.Reader()
+			next[network][i].Settings.MajorVersion = r.Settings.MajorVersion
+		}
+	}
+	k.state.Readers = next
+}
+
 func hasProcess(readers []reader, id processID) bool {
 	return slices.ContainsFunc(readers, func(r reader) bool { return r.Process == id })
 }
@@ -130,25 +154,29 @@ func (k *Keeper) runningReaders(n networkOutcome) (running []reader) {
 	return running
 }
 
-// dependencyFindings compares the routers' dependencies with the files of each Traefik that reads the socket. It reads
-// those files at each call, because they change without an event.
-func (k *Keeper) dependencyFindings(n networkOutcome) (findings []traefik.Finding) {
-	running := k.runningReaders(n)
-	if len(n.dependents) == 0 {
-		return nil
+// inspectReaders reads the present configuration of each running reader, because files change without an event. For a
+// process that is not Traefik, the configuration is unknown.
+func (k *Keeper) inspectReaders(n networkOutcome) (readers []proxies.Proxy) {
+	for _, r := range k.runningReaders(n) {
+		proxy, _ := proxies.Inspect(r.Process.PID)
+		readers = append(readers, proxy)
 	}
-	for _, r := range running {
-		proxy, _ := proxies.Inspect(r.Process.PID) // For a process that is not Traefik, the configuration is unknown.
-		findings = append(findings, proxy.Traefik.Examine(n.dependents)...)
+	return readers
+}
+
+// dependencyFindings examines the files of each given Traefik, and compares them with the routers' dependencies.
+func (n networkOutcome) dependencyFindings(readers []proxies.Proxy) (findings []traefik.Finding) {
+	for _, p := range readers {
+		findings = append(findings, p.Traefik.Examine(n.dependents)...)
 	}
 	return findings
 }
 
 // expectedDependencyFindings is dependencyFindings for a user who is about to point a Traefik at the socket. While the
 // socket has no reader, it examines each Traefik that still reads this node's dockerd.
-func (k *Keeper) expectedDependencyFindings(n networkOutcome) (findings []traefik.Finding) {
-	if len(n.dependents) == 0 || len(k.runningReaders(n)) > 0 {
-		return k.dependencyFindings(n)
+func (k *Keeper) expectedDependencyFindings(n networkOutcome) []traefik.Finding {
+	if readers := k.inspectReaders(n); len(n.dependents) == 0 || len(readers) > 0 {
+		return n.dependencyFindings(readers)
 	}
 	candidates, _ := proxies.Find("/proc") // Without the list of processes, the general notes below still hold.
 	candidates = slices.DeleteFunc(candidates, func(p proxies.Proxy) bool {
@@ -157,8 +185,5 @@ func (k *Keeper) expectedDependencyFindings(n networkOutcome) (findings []traefi
 	if len(candidates) == 0 {
 		return traefik.DependencyNotes(n.dependents)
 	}
-	for _, p := range candidates {
-		findings = append(findings, p.Traefik.Examine(n.dependents)...)
-	}
-	return findings
+	return n.dependencyFindings(candidates)
 }

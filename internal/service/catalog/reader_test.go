@@ -109,7 +109,7 @@ func TestDroppedRouterRefuses(t *testing.T) {
 	}
 	awaitPage(t, proxy, "file", "/admin", "file@b ann")
 	socket := a.keeper.Load().Describe(t.Context(), ipam.DefaultNetwork)
-	if strings.Contains(fmt.Sprint(socket.Problems), "lan@file") || !strings.Contains(fmt.Sprint(socket.Notes), "lan@file, and this node's Traefik applies its own") {
+	if strings.Contains(fmt.Sprint(socket.Problems, socket.Notes), "lan@file") {
 		t.Errorf("after the fix, the problems are %q and the notes %q", socket.Problems, socket.Notes)
 	}
 }

@@ -30,6 +30,8 @@ type report struct {
 	OmittedNames []string `json:"omittedNames,omitempty"`
 	// LeftOut lists the node's containers that have proxy labels but are not part of this report.
 	LeftOut []leftOut `json:"leftOut,omitempty"`
+	// LacksTraefik is true if no Traefik of the node reads labels. An older agent never sets the field, and ignores it.
+	LacksTraefik bool `json:"lacksTraefik,omitempty"`
 }
 
 type entry struct {

@@ -119,7 +119,8 @@ func (k *Keeper) Checks() (checks []api.Check) {
 	networks := k.published.Load().networks
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
 		n := networks[name]
-		for _, c := range slices.Concat(n.checks(), traefikChecks(k.dependencyFindings(n)), k.unroutedChecks(n)) {
+		readers := k.inspectReaders(n)
+		for _, c := range slices.Concat(n.checks(), k.outsideChecks(n, readers), traefikChecks(n.dependencyFindings(readers)), k.unroutedChecks(n)) {
 			checks = append(checks, inNetwork(name, c))
 		}
 	}

@@ -33,6 +33,9 @@ func (in listInput) separate(all []nodeEntry) ([]traefik.Finding, []*traefik.Dep
 			}
 		}
 		n.LeftOut = append(n.LeftOut, m.leftOutDependencies(in.reports)...)
+		if r := in.reports[m.ID]; r != nil && r.LacksTraefik {
+			n.WithoutTraefik = append(n.WithoutTraefik, m.ID)
+		}
 	}
 	result := traefik.Separate(n)
 	for i, position := range positions {

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -181,8 +182,13 @@ func (lab traefikLab) startTraefik(socket, file string, flags ...string) *traefi
 	if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 		lab.t.Fatal(err)
 	}
-	return traefiktest.Start(lab.t, lab.ns, traefiktest.Options{Dir: lab.dir, Flags: append([]string{
+	flags = slices.Concat(traefikFlags(socket), []string{"--providers.file.filename=" + path}, flags)
+	return traefiktest.Start(lab.t, lab.ns, traefiktest.Options{Dir: lab.dir, Flags: flags})
+}
+
+func traefikFlags(socket string) []string {
+	return []string{
 		"--global.checknewversion=false", "--entrypoints.web.address=:80", "--providers.providersthrottleduration=10ms",
-		"--providers.docker.endpoint=unix://" + socket, "--providers.file.filename=" + path,
-	}, flags...)})
+		"--providers.docker.endpoint=unix://" + socket,
+	}
 }

@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 
@@ -11,7 +10,6 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/service/inventory"
-	"stellar.io/stellar/internal/service/proxies"
 )
 
 // UnroutedApp is a running container that has Traefik's labels, but has forgotten the proxy's network. It is in no network
@@ -36,12 +34,6 @@ type unrouted struct {
 	DockerNetwork string `json:"dockerNetwork,omitempty"`
 }
 
-// localTraefik caches whether a Traefik of this machine reads Docker's own socket, because finding that out scans all processes.
-type localTraefik struct {
-	snapshot    *inventory.Snapshot // the snapshot for which readsDocker is valid
-	readsDocker bool
-}
-
 // unroutedOf returns the value of leftOut.Unrouted for a local container that asks for a route outside the given network.
 func (k *Keeper) unroutedOf(c inventory.Container, network string, local *inventory.Snapshot) *unrouted {
 	hasDiscovery := func(name string) bool {
@@ -56,37 +48,27 @@ func (k *Keeper) unroutedOf(c inventory.Container, network string, local *invent
 	if c.Namespace != dockerstate.Namespace {
 		return &unrouted{Service: c.Service}
 	}
-	if k.localTraefik.snapshot != local {
-		k.localTraefik = localTraefik{snapshot: local, readsDocker: hasTraefikOn(k.cfg.DockerSocket)}
-	}
 	if k.localTraefik.readsDocker {
 		return nil
 	}
-	return &unrouted{Service: c.Service, DockerNetwork: dockerNameOf(network, local)}
+	dockerName, _ := dockerNameOf(network, local)
+	return &unrouted{Service: c.Service, DockerNetwork: dockerName}
 }
 
-// hasTraefikOn reports whether a Traefik of this machine may read the given socket. A socket proxy may lead there too.
-func hasTraefikOn(dockerSocket string) bool {
-	running, _ := proxies.Find("/proc") // After an error, the list has the processes that could be read.
-	mayBeDockers := func(socket fs.FileInfo) bool { return socket == nil || proxies.IsSocketAt(dockerSocket)(socket) }
-	return slices.ContainsFunc(running, func(p proxies.Proxy) bool {
-		return p.Program == proxies.Traefik && p.ReadsLabels && slices.ContainsFunc(p.Sockets, mayBeDockers)
-	})
-}
-
-// dockerNameOf returns the name that a Stellar network has in this machine's Docker.
-func dockerNameOf(network string, local *inventory.Snapshot) string {
+// dockerNameOf returns the name that a Stellar network has in this machine's Docker. If the snapshot shows no such Docker
+// network, it returns the Stellar network's own name.
+func dockerNameOf(network string, local *inventory.Snapshot) (name string, found bool) {
 	for _, name := range slices.Sorted(maps.Keys(local.Connections)) {
 		if local.Connections[name] == network {
-			return name
+			return name, true
 		}
 	}
 	for _, c := range local.Containers {
 		if name := c.DockerNetworks[network]; name != "" {
-			return name
+			return name, true
 		}
 	}
-	return network
+	return network, false
 }
 
 // fix returns the steps that add a container to the network.

@@ -1,0 +1,58 @@
+package catalog
+
+import (
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/ipam"
+)
+
+func TestTraefikOutsideNetwork(t *testing.T) {
+	t.Parallel()
+	docker := func(name string, networks ...string) inventory.Container {
+		return inventory.Container{Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Name: name, Networks: networks}
+	}
+	sidecar, service := docker("traefik"), docker("traefik")
+	sidecar.NetworkOf, service.Service = derivedID("vpn"), "edge"
+	ofCtr := inventory.Container{Key: events.Key{Namespace: "default", ID: derivedID("traefik")}, Name: "traefik"}
+	ofNerdctl := ofCtr
+	ofNerdctl.PlainEngine = true
+	app := running("app", "10.1.1.2")
+	app.DockerNetworks = map[string]string{ipam.DefaultNetwork: "proxy_net"}
+	in := inputOf(map[ipam.NodeID]*report{"b": reportOf(app)}, "")
+	in.network.Name = "proxy"
+	connected := map[string]string{"web": "proxy"}
+	for _, tt := range []struct {
+		name        string
+		containers  []inventory.Container
+		connections map[string]string
+		isManaged   bool
+		fix         string // empty if Traefik is not outside
+	}{
+		{name: "in the network", containers: []inventory.Container{docker("traefik", "office", "proxy")}},
+		{name: "in a network with a grant", containers: []inventory.Container{docker("traefik", "granted")}},
+		{name: "beside a member", containers: []inventory.Container{sidecar, docker("vpn", "proxy")}},
+		{name: "in no known container", containers: []inventory.Container{docker("other")}},
+		{name: "in an unknown namespace of ctr", containers: []inventory.Container{ofCtr}},
+		{name: "not connected here", containers: []inventory.Container{docker("traefik")}, fix: "on node a: stellar docker connect proxy_net"},
+		{name: "connected here", containers: []inventory.Container{docker("traefik", "office")}, connections: connected, fix: "docker network connect web traefik"},
+		{name: "managed", containers: []inventory.Container{docker("traefik")}, isManaged: true, fix: "docker network connect proxy traefik"},
+		{name: "beside an outsider", containers: []inventory.Container{sidecar, docker("vpn")}, connections: connected, fix: "connect web vpn"},
+		{name: "a compose service", containers: []inventory.Container{service}, connections: connected, fix: "network web to the networks of the service edge"},
+		{name: "nerdctl", containers: []inventory.Container{ofNerdctl}, fix: "proxy in its label stellar.io/network"},
+	} {
+		local := &inventory.Snapshot{Outsiders: tt.containers, Connections: tt.connections}
+		access := networkAccess{from: []string{"proxy", "granted"}, isManaged: tt.isManaged}
+		for _, cgroup := range []string{"/docker/" + derivedID("traefik"), "/system.slice/docker-" + derivedID("traefik") + ".scope"} {
+			var fix string
+			if c, isOutside := containerOutside([]string{"/", cgroup}, local, access); isOutside {
+				fix = in.joinFix(c, "a", local, access)
+			}
+			if (fix == "") != (tt.fix == "") || !strings.Contains(fix, tt.fix) {
+				t.Errorf("%s: got the fix %q, want %q", tt.name, fix, tt.fix)
+			}
+		}
+	}
+}
