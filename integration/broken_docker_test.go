@@ -52,7 +52,7 @@ func traefikScript(t *testing.T, m *dockerBed) string {
 	choice := "socket=" + m.discoverySocket("edge") + `; [ "${1-}" != docker ] || socket=` + m.daemon.socket() + "\n"
 	mounts := append(traefikMounts(t), "$socket:/docker.sock:ro")
 	return choice + "exec docker run -d --name traefik --stop-signal KILL --network edge -v " + strings.Join(mounts, " -v ") + " " + testx.BusyboxName +
-		" /traefik --global.checknewversion=false --entrypoints.web.address=:80 --providers.docker.exposedbydefault=false" +
+		" " + traefikEntryPoint + " --global.checknewversion=false --entrypoints.web.address=:80 --providers.docker.exposedbydefault=false" +
 		" --providers.providersthrottleduration=10ms --providers.docker.endpoint=unix:///docker.sock"
 }
 

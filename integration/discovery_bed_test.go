@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/traefiktest"
 )
 
 // discoveryBed is a test cluster of two Docker machines: a server with a public address, and a home machine behind a
@@ -83,7 +84,7 @@ func offlineTraefikExample(m *dockerBed) string {
 	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(m.t, "compose.yaml"), "")
 	const nextFlag = "\n      - "
 	return strings.NewReplacer(
-		"docker.io/library/traefik:3", testx.BusyboxName+"\n    pull_policy: never\n    entrypoint: [/traefik]\n    user: '1000'\n    stop_signal: SIGKILL",
+		"docker.io/library/traefik:3", testx.BusyboxName+"\n    pull_policy: never\n    entrypoint: ["+traefikEntryPoint+"]\n    user: '1000'\n    stop_signal: SIGKILL",
 		"tls.certresolver=letsencrypt", "tls=true"+nextFlag+"--global.checknewversion=false"+nextFlag+"--entrypoints.raw.address=:7000"+
 			nextFlag+"--providers.providersthrottleduration=10ms"+nextFlag+"--api.insecure",
 		`"80:80"`, `"80:80", "7000:7000"`,
@@ -104,10 +105,14 @@ func (b *discoveryBed) startTraefik() {
 	})
 }
 
-// traefikMounts returns the bind mounts that put the Traefik binary and the host's dynamic loader into a container.
-// Importing these files as an image would take seconds.
+// traefikEntryPoint starts Traefik as its official image does, in a container with traefikMounts. Its arguments are
+// flags, or else traefiktest.DefaultCommand.
+const traefikEntryPoint = "/entrypoint.sh"
+
+// traefikMounts returns the bind mounts that put the Traefik binary, traefikEntryPoint and the host's dynamic loader into
+// a container. Importing these files as an image would take seconds.
 func traefikMounts(t testing.TB) []string {
-	mounts := []string{testx.Unpacked(t, "traefik") + "/usr/bin/traefik:/traefik:ro"}
+	mounts := []string{testx.Unpacked(t, "traefik") + "/usr/bin/traefik:/bin/traefik:ro", traefiktest.WriteEntryPoint(t) + ":" + traefikEntryPoint + ":ro"}
 	loaders, _ := filepath.Glob("/lib*/ld-linux*") // Glob fails only for a malformed pattern.
 	for _, loader := range loaders {
 		mounts = append(mounts, loader+":"+loader+":ro")

@@ -119,7 +119,7 @@ func (b exposureBed) runTraefik(socket string) {
 	for _, mount := range append(traefikMounts(b.t), filepath.Dir(socket)+":/sock:ro") {
 		args = append(args, "-v", mount)
 	}
-	b.server.docker(append(args, testx.BusyboxName, "/traefik", "--global.checknewversion=false", "--entrypoints.web.address=:80",
+	b.server.docker(append(args, testx.BusyboxName, traefikEntryPoint, "--global.checknewversion=false", "--entrypoints.web.address=:80",
 		"--providers.docker.endpoint=unix:///sock/"+filepath.Base(socket), "--providers.docker.exposedbydefault=false",
 		"--providers.providersthrottleduration=10ms", "--serverstransport.forwardingtimeouts.dialtimeout=2s")...)
 }

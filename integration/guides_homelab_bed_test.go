@@ -90,7 +90,7 @@ services:
   traefik:
     image: ` + testx.BusyboxName + `
     container_name: traefik
-    entrypoint: [/traefik]
+    entrypoint: [` + traefikEntryPoint + `]
     stop_signal: SIGKILL
     restart: unless-stopped
     command:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/traefiktest"
 )
 
 // namesakeBed runs the generated hosts on a public server and on a machine behind a NAT. Each has its own Traefik.
@@ -31,6 +32,8 @@ type namesakeMachine struct {
 	outside *testx.NetNS // where the visitors of Traefik are
 	address string       // of the machine, for these visitors
 	pids    map[string]string
+	// usesVariables is true if variables configure Traefik, and false if flags do.
+	usesVariables bool
 }
 
 // newNamesakeBed starts all containers under plain Docker. No agent runs yet.
@@ -42,7 +45,7 @@ func newNamesakeBed(t *testing.T, g namesakeHosts) *namesakeBed {
 	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
 	home := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 12) })
 	b := &namesakeBed{namesakeHosts: g, t: t, differing: map[namesakeRequest]bool{}, machines: [2]*namesakeMachine{
-		{dockerBed: server, outside: in.lan.Outside, address: "192.0.2.1"},
+		{dockerBed: server, outside: in.lan.Outside, address: "192.0.2.1", usesVariables: true},
 		{dockerBed: home, outside: site.router, address: "192.168.1.12"},
 	}}
 
@@ -81,7 +84,7 @@ func (m *namesakeMachine) startCommands(h *namesakeHost) [][]string {
 // /socket/docker.sock.
 func (m *namesakeMachine) traefikCommand(h *namesakeHost, socketMount string) []string {
 	command := []string{
-		"/traefik", "--global.checknewversion=false", "--log.nocolor", "--api.insecure", "--providers.providersthrottleduration=10ms",
+		"--global.checknewversion=false", "--log.nocolor", "--api.insecure", "--providers.providersthrottleduration=10ms",
 		"--providers.docker.endpoint=unix:///socket/docker.sock", "--providers.docker.exposedbydefault=false", "--providers.docker.network=proxy",
 		"--providers.file.filename=/routes.yaml", "--providers.file.watch=false", "--entrypoints." + webEntryPoint.name + ".asdefault=true",
 	}
@@ -93,6 +96,10 @@ func (m *namesakeMachine) traefikCommand(h *namesakeHost, socketMount string) []
 		command = append(command, fmt.Sprintf("--entrypoints.%s.address=:%s/%s", e.name, e.port, e.protocol))
 		ports = append(ports, fmt.Sprintf("%s:%[1]s/%s", e.port, e.protocol))
 	}
+	environment := traefiktest.Variables("--providers.docker.exposedbydefault") // Traefik ignores its variables if it has flags.
+	if m.usesVariables {
+		command, environment = []string{traefiktest.DefaultCommand}, traefiktest.Variables(command...)
+	}
 	volumes := append(traefikMounts(m.t), socketMount, "./routes.yaml:/routes.yaml:ro", "./users:"+h.usersFile()+":ro")
 	list := func(items []string) string { return `["` + strings.Join(items, `", "`) + `"]` }
 	m.traefik.write("compose.yaml", fmt.Sprintf(`networks: {proxy: {external: true}}
@@ -103,10 +110,12 @@ services:
     stop_signal: SIGKILL
     container_name: traefik
     networks: [proxy]
+    entrypoint: [%s]
     command: %s
+    environment: %s
     ports: %s
     volumes: %s
-`, testx.BusyboxName, list(command), list(ports), list(volumes)))
+`, testx.BusyboxName, traefikEntryPoint, list(command), list(environment), list(ports), list(volumes)))
 	return []string{"compose", "--project-directory", m.traefik.path, "up", "-d"}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/traefiktest"
 )
 
 // homeTraefikFile is a static configuration with a default rule, and with an entry point that only the LAN is to use.
@@ -98,15 +99,27 @@ func (b publicBed) startHomeTraefik() {
 		args = append(args, "-v", mount)
 	}
 	// Traefik is not the container's first process, and ignores its flags because it has a file.
-	b.home.docker(append(args, testx.BusyboxName, "sh", "-c", "/traefik --providers.docker.exposedbydefault=false; sleep 1")...)
+	b.home.docker(append(args, testx.BusyboxName, "sh", "-c", traefikEntryPoint+" --providers.docker.exposedbydefault=false; sleep 1")...)
 	b.home.project("apps", homeApps).plain("up", "-d")
 	b.home.cli("docker", "connect", "proxy")
+}
+
+// awaitTraefikBehind waits until the server knows a port's target, and the target's entry point has executed Traefik.
+func (b publicBed) awaitTraefikBehind(port, target string) {
+	b.t.Helper()
+	b.server.eventually("the preview of the port names Traefik", func() error {
+		r := b.server.output(b.server.command("/", binary, "port", "add", port, target, "--dry-run"))
+		if r.code != 0 || !strings.Contains(r.String(), "Traefik in") {
+			return fmt.Errorf("got %v", r)
+		}
+		return nil
+	})
 }
 
 func (b publicBed) asksBeforeForwarding() {
 	const add, question = "stellar port add 8080 edge:80", "Really forward port 8080/tcp to edge?"
 	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "add later become public too"}
-	b.server.awaitOutput("8080", "port", "add", "8080", "edge:80", "--dry-run")
+	b.awaitTraefikBehind("8080", "edge:80")
 	b.server.awaitOutput("2222", "port", "add", "2222", "nas:80", "--dry-run")
 	b.server.says("/", add+" --dry-run", 0, notice...)
 	b.server.says("/", declined(add), 1, append(notice, question, "nothing was changed")...)
@@ -127,11 +140,13 @@ func (b publicBed) followsExternalServices() {
 	for _, mount := range traefikMounts(b.t) {
 		args = append(args, "-v", mount)
 	}
-	b.home.docker(append(args, testx.BusyboxName, "/traefik", "--global.checknewversion=false", "--entrypoints.lan.address=:8123",
-		"--providers.docker.endpoint=unix:///docker.sock")...)
+	for _, variable := range traefiktest.Variables("--global.checknewversion=false", "--entrypoints.lan.address=:8123", "--providers.docker.endpoint=unix:///docker.sock") {
+		args = append(args, "-e", variable)
+	}
+	b.home.docker(append(args, testx.BusyboxName, traefikEntryPoint, traefiktest.DefaultCommand)...)
 	b.home.cli("service", "add", "hostproxy", "host", "--network", "proxy", "--port", "8123")
 	b.home.cli("service", "add", "disk", "192.168.1.50", "--network", "proxy", "--port", "5001")
-	b.server.awaitOutput("8123", "port", "add", "8123", "hostproxy", "--dry-run")
+	b.awaitTraefikBehind("8123", "hostproxy")
 	b.server.awaitOutput("5001", "port", "add", "5001", "disk", "--dry-run")
 	b.server.says("/", "stellar port add 8123 hostproxy", 0, "Traefik in hostproxy on b", "printer.example.com")
 	b.server.says("/", "stellar port add 5002 disk", 0, "opens disk:5002 (the LAN device 192.168.1.50)")

@@ -2,7 +2,11 @@ package traefiktest
 
 import (
 	_ "embed"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"testing"
 )
 
 // DefaultCommand is the command of the official image, which applies if the user gives no flags.
@@ -12,6 +16,16 @@ const DefaultCommand = "traefik"
 //
 //go:embed entrypoint.sh
 var entryPoint string
+
+// WriteEntryPoint returns the path of a copy of the entry point, which every user of a container may execute.
+func WriteEntryPoint(t testing.TB) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "entrypoint.sh")
+	if err := errors.Join(os.WriteFile(path, []byte(entryPoint), 0o600), os.Chmod(path, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
 
 // Variables converts flags to the environment variables that make the same settings.
 func Variables(flags ...string) (variables []string) {
