@@ -8,7 +8,8 @@ import (
 )
 
 // PinPortForward sets the Pin of a forwarded port. Only the listening node may send it; the command of another node is
-// refused with ErrInvalid. It changes nothing if the forward has been removed or added again. It requires Level 7.
+// refused with ErrInvalid. It changes nothing if the forward has been removed or added again, or if an operator has
+// chosen another target. It requires Level 7.
 type PinPortForward struct {
 	Node   NodeID
 	Port   ListenPort
@@ -33,16 +34,17 @@ func (c PinPortForward) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%w: node %s may not pin a port of node %s", ErrInvalid, sender.Name, c.Port.Node)}
 	}
 	f, forwarded := parsePortForward(c.Port.key(), t.Setting(c.Port.key()))
-	if forwarded && t.PortRevision(c.Port) == c.Added {
-		t.putSetting(f.pinKey(), f.pinValue(c.Target))
+	f.Pin, f.PinChosen = t.portPin(c.Port)
+	overridesOperator := f.PinChosen && !f.Pin.IsSame(c.Target)
+	if forwarded && t.PortRevision(c.Port) == c.Added && !overridesOperator {
+		f.Pin = c.Target
+		t.putSetting(f.pinKey(), f.pinValue())
 	}
 	return Result{}
 }
 
 func (c PinPortForward) checkSizes() error {
-	return errors.Join(checkNodeSize(c.Node), checkSize("node name", c.Port.Node, maxName),
-		checkSize("node name", c.Target.Node, maxName), checkSize("project name", c.Target.Project, maxHostname),
-		checkSize("service name", c.Target.Service, maxHostname), checkSize("target name", c.Target.Name, maxHostname))
+	return errors.Join(checkNodeSize(c.Node), checkSize("node name", c.Port.Node, maxName), c.Target.checkSizes())
 }
 
 func (c PinPortForward) pb() (*ipampb.Command, error) {

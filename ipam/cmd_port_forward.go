@@ -70,7 +70,7 @@ func (c AddPortForward) pb() (*ipampb.Command, error) {
 	}}}, nil
 }
 
-func addPortForwardFromPB(m *ipampb.AddPortForward) Command {
+func addPortForwardFromPB(m *ipampb.AddPortForward) AddPortForward {
 	return AddPortForward{listenPortFromPB(m.GetListen()), m.GetNetwork(), m.GetTarget(), narrow[uint16](m.GetTargetPort()), AllowFrom(m.GetAllowFrom())}
 }
 

@@ -94,7 +94,8 @@ func (s *State) describe() map[label]string {
 		} else if network, ok := strings.CutPrefix(key, settingExit); ok {
 			out[label{"setting", "exit of network " + network}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
-			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort), s.portPin(f.ListenPort))
+			pin, _ := s.portPin(f.ListenPort)
+			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort), pin)
 		} else if key != SettingRelay && !isPortAttribute(key) {
 			out[label{"setting", key}] = value
 		}

@@ -195,6 +195,8 @@ func commandFromPB(p *ipampb.Command) Command {
 		return addPortForwardFromPB(k.AddPortForward)
 	case *ipampb.Command_SetOverride:
 		return SetOverride{Name: k.SetOverride.GetName(), Value: k.SetOverride.GetValue()}
+	case *ipampb.Command_AddPinnedPortForward:
+		return addPinnedPortForwardFromPB(k.AddPinnedPortForward)
 	case *ipampb.Command_PinPortForward:
 		return pinPortForwardFromPB(k.PinPortForward)
 	case *ipampb.Command_RemovePortForward:

@@ -130,6 +130,8 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case AddPortForward:
 		return c.checkSizes()
+	case AddPinnedPortForward:
+		return c.checkSizes()
 	case PinPortForward:
 		return c.checkSizes()
 	case RemovePortForward:
@@ -156,6 +158,8 @@ func checkContent(c Command) error {
 	case SetPlacement:
 		return c.validate()
 	case AddPortForward:
+		return c.validate()
+	case AddPinnedPortForward:
 		return c.validate()
 	case PinPortForward:
 		return c.validate()

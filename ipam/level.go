@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 7
+const Level = 8
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as
@@ -70,6 +70,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.ReportRevoked.exit_node":    ExitLevel,
 
 	"stellar.ipam.v1.Command.pin_port_forward": PortPinLevel,
+
+	"stellar.ipam.v1.Command.add_pinned_port_forward": ChosenPinLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

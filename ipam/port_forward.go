@@ -48,11 +48,13 @@ type PortForward struct {
 	// Pin is the only target to which the port may lead, besides that target's replicas. It is zero while the port follows
 	// the name in Target.
 	Pin PortTarget `json:"pin,omitzero"`
+	// PinChosen is true if an operator has chosen Pin. Only an operator can move such a pin to another target.
+	PinChosen bool `json:"pinChosen,omitempty"`
 }
 
 // SameTarget reports whether f and o forward the same ports to the same target.
 func (f PortForward) SameTarget(o PortForward) bool {
-	f.TransitPort, f.AllowFrom, f.Pin = o.TransitPort, o.AllowFrom, o.Pin
+	f.TransitPort, f.AllowFrom, f.Pin, f.PinChosen = o.TransitPort, o.AllowFrom, o.Pin, o.PinChosen
 	return f == o
 }
 
@@ -141,7 +143,8 @@ func (t *tables) portForwards() (all []PortForward) {
 			break
 		}
 		f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
-		f.AllowFrom, f.Pin = t.portAllowFrom(f.ListenPort), t.portPin(f.ListenPort)
+		f.AllowFrom = t.portAllowFrom(f.ListenPort)
+		f.Pin, f.PinChosen = t.portPin(f.ListenPort)
 		all = append(all, f)
 	}
 	revision := func(f PortForward) Revision { return t.revision(object{kindSetting, f.key()}) }

@@ -10,6 +10,12 @@ import (
 // PortPinLevel is the Level that introduced the pin of a forwarded port.
 const PortPinLevel = 7
 
+// ChosenPinLevel is the Level that introduced AddPinnedPortForward.
+const ChosenPinLevel = 8
+
+// chosenSuffix ends the stored value of a pin that an operator has chosen.
+const chosenSuffix = " chosen"
+
 // settingPortPin is the key prefix of the settings that store pins. The rest of the key is the key of the forward. Like
 // an allow-list, a pin has a revision of its own, so that pinning a port does not change the order of the forwards.
 const settingPortPin = "pin/"
@@ -40,6 +46,17 @@ func (t PortTarget) String() string {
 	return "node " + t.Node
 }
 
+// IsSame reports whether t and other describe one target, whose labels or networks may have changed.
+func (t PortTarget) IsSame(other PortTarget) bool {
+	sameName := t.Name == other.Name && (t.Name != "" || t.Service == other.Service)
+	return t.Node == other.Node && t.External == other.External && t.Project == other.Project && sameName
+}
+
+func (t PortTarget) checkSizes() error {
+	return errors.Join(checkSize("node name", t.Node, maxName), checkSize("project name", t.Project, maxHostname),
+		checkSize("service name", t.Service, maxHostname), checkSize("target name", t.Name, maxHostname))
+}
+
 func (t PortTarget) validate() error {
 	isNamed := t.Name != "" || t.Project != "" && t.Service != ""
 	isPlain := plainText(t.Project, maxHostname) && plainText(t.Service, maxHostname) && plainText(t.Name, maxHostname)
@@ -51,32 +68,38 @@ func (t PortTarget) validate() error {
 
 func (l ListenPort) pinKey() string { return settingPortPin + l.key() }
 
-// pinValue encodes a pin of f. The value begins with the name that f follows, so that a merge cannot attach the pin to
+// pinValue encodes the pin of f. The value begins with the name that f follows, so that a merge cannot attach the pin to
 // a forward of the same ports to another name.
-func (f PortForward) pinValue(t PortTarget) string {
-	return fmt.Sprintf("%s %s %s %s %s %s %t %t %t", f.Network, f.Target, t.Node, t.Project, t.Service, t.Name, t.External, t.ByLabel, t.Connected)
+func (f PortForward) pinValue() string {
+	t := f.Pin
+	value := fmt.Sprintf("%s %s %s %s %s %s %t %t %t", f.Network, f.Target, t.Node, t.Project, t.Service, t.Name, t.External, t.ByLabel, t.Connected)
+	if f.PinChosen {
+		value += chosenSuffix
+	}
+	return value
 }
 
-// parsePortPin is the inverse of PortForward.pinValue. It sets only the Network, Target and Pin of f.
+// parsePortPin is the inverse of PortForward.pinValue. It sets only the Network, Target, Pin and PinChosen of f.
 func parsePortPin(value string) (f PortForward, ok bool) {
-	fields := strings.Split(value, " ")
+	text, chosen := strings.CutSuffix(value, chosenSuffix)
+	fields := strings.Split(text, " ")
 	if len(fields) != 9 {
 		return f, false
 	}
-	f.Network, f.Target = fields[0], fields[1]
+	f.Network, f.Target, f.PinChosen = fields[0], fields[1], chosen
 	f.Pin = PortTarget{Node: fields[2], Project: fields[3], Service: fields[4], Name: fields[5]}
 	// A malformed flag fails the comparison with value below.
 	f.Pin.External, _ = strconv.ParseBool(fields[6])
 	f.Pin.ByLabel, _ = strconv.ParseBool(fields[7])
 	f.Pin.Connected, _ = strconv.ParseBool(fields[8])
-	return f, f.Pin.validate() == nil && f.pinValue(f.Pin) == value
+	return f, f.Pin.validate() == nil && f.pinValue() == value
 }
 
 // portPin returns the pin of a forwarded port, or the zero PortTarget if the port has none.
-func (t *tables) portPin(l ListenPort) PortTarget {
+func (t *tables) portPin(l ListenPort) (pin PortTarget, chosen bool) {
 	value, _ := t.settings.get(l.pinKey())
 	pinned, _ := parsePortPin(value)
-	return pinned.Pin
+	return pinned.Pin, pinned.PinChosen
 }
 
 // PortRevision returns when the forward of exactly these ports was added. It tells a forward from an earlier one that
@@ -91,7 +114,12 @@ func (t *tables) checkPortPinSetting(key, value string) error {
 	if value == "" {
 		return nil
 	}
-	if _, parsed := parsePortPin(value); !parsed || t.cluster.Level < PortPinLevel {
+	pinned, parsed := parsePortPin(value)
+	level := uint32(PortPinLevel)
+	if pinned.PinChosen {
+		level = ChosenPinLevel
+	}
+	if !parsed || t.cluster.Level < level {
 		return errors.New("invalid pin of a port")
 	}
 	return nil

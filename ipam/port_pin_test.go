@@ -133,3 +133,64 @@ func TestRestoreDropsPinWithPort(t *testing.T) {
 	}
 	equal(t, "pins", pins(restoredFrom(t, merged)), []PortTarget{{}, {}, {}})
 }
+
+func TestAddPinnedPortForward(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 2)
+	choose := AddPinnedPortForward{forwardCmd(1, 25, 1), homeProxy}
+	data, err := Envelope{Commands: []Command{choose}}.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if level, _, err := EntryLevel(data); level != ChosenPinLevel || err != nil {
+		t.Errorf("level %d (%v), want %d", level, err, ChosenPinLevel)
+	}
+	ok(t, s, choose)
+	unchanged(t, s, choose)
+	ok(t, s, restrictCmd(25, deskList))
+	ok(t, s, forwardCmd(1, 80, 1))
+	want := s.PortForwards()
+	if want[0].Pin != homeProxy || !want[0].PinChosen {
+		t.Fatalf("the new port is %+v", want[0])
+	}
+
+	choose.Pin, want[0].Pin = atticProxy, atticProxy
+	ok(t, s, choose)
+	equal(t, "ports after a move, with their order and allow-lists", restoredFrom(t, s).PortForwards(), want)
+
+	unchanged(t, s, pinCmd(s, homeProxy))
+	unchanged(t, s, forwardCmd(1, 25, 1))
+	want[0].Pin.Connected = true
+	ok(t, s, pinCmd(s, want[0].Pin))
+	equal(t, "ports after the listener has updated the chosen target", s.PortForwards(), want)
+
+	otherName := choose
+	otherName.Add.Network, otherName.Add.Target = "forge", "mail"
+	refused(t, s, ErrInvalid, otherName)
+	refused(t, s, ErrInvalid, AddPinnedPortForward{choose.Add, PortTarget{Node: "home"}})
+	refused(t, s, ErrNodeNotFound, AddPinnedPortForward{forwardCmd(9, 25, 1), homeProxy})
+
+	backup := restoredFrom(t, s)
+	choose.Add.Network, choose.Pin = "forge", homeProxy
+	want[0].Network, want[0].Pin = "forge", homeProxy
+	want[0], want[1] = want[1], want[0] // In another network the port counts as new.
+	ok(t, s, choose)
+	merged, err := backup.ForRestore(s, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "ports after a move to another network and a restore", restoredFrom(t, merged).PortForwards(), want)
+}
+
+// A chosen pin equals the listener's pin to that target in all but PinChosen, by which the listener learns of the choice.
+func TestChoosingThePinnedTargetIsStored(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 1)
+	ok(t, s, forwardCmd(1, 25, 1))
+	ok(t, s, pinCmd(s, homeProxy))
+	before := s.PortForwards()[0]
+	ok(t, s, AddPinnedPortForward{forwardCmd(1, 25, 1), homeProxy})
+	if after := s.PortForwards()[0]; before.PinChosen || !after.PinChosen {
+		t.Errorf("the port was %+v, and is %+v", before, after)
+	}
+}

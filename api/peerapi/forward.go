@@ -160,7 +160,7 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 	// Servers'.
 	case ipam.JoinNode, ipam.JoinRouter, ipam.ReleaseSubnet, ipam.CreateToken, ipam.RevokeToken, ipam.EndReclaim,
 		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6,
-		ipam.AddPortForward, ipam.RemovePortForward, ipam.SetOverride:
+		ipam.AddPortForward, ipam.AddPinnedPortForward, ipam.RemovePortForward, ipam.SetOverride:
 		return admin, ""
 	}
 	// InitCluster, Tick and RaiseGeneration are the leader's own.

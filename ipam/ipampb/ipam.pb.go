@@ -386,6 +386,7 @@ type Command struct {
 	//	*Command_RemovePortForward
 	//	*Command_SetOverride
 	//	*Command_PinPortForward
+	//	*Command_AddPinnedPortForward
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -815,6 +816,15 @@ func (x *Command) GetPinPortForward() *PinPortForward {
 	return nil
 }
 
+func (x *Command) GetAddPinnedPortForward() *AddPinnedPortForward {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_AddPinnedPortForward); ok {
+			return x.AddPinnedPortForward
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -991,6 +1001,10 @@ type Command_PinPortForward struct {
 	PinPortForward *PinPortForward `protobuf:"bytes,45,opt,name=pin_port_forward,json=pinPortForward,proto3,oneof"`
 }
 
+type Command_AddPinnedPortForward struct {
+	AddPinnedPortForward *AddPinnedPortForward `protobuf:"bytes,50,opt,name=add_pinned_port_forward,json=addPinnedPortForward,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1076,6 +1090,8 @@ func (*Command_RemovePortForward) isCommand_Kind() {}
 func (*Command_SetOverride) isCommand_Kind() {}
 
 func (*Command_PinPortForward) isCommand_Kind() {}
+
+func (*Command_AddPinnedPortForward) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -3962,6 +3978,107 @@ func (x *PinPortForward) GetConnected() bool {
 	return false
 }
 
+// AddPinnedPortForward adds a forward with the pin that an operator has chosen, or moves its pin.
+type AddPinnedPortForward struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Add           *AddPortForward        `protobuf:"bytes,1,opt,name=add,proto3" json:"add,omitempty"`
+	TargetNode    string                 `protobuf:"bytes,2,opt,name=target_node,json=targetNode,proto3" json:"target_node,omitempty"` // a name
+	Project       string                 `protobuf:"bytes,3,opt,name=project,proto3" json:"project,omitempty"`
+	Service       string                 `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
+	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	External      bool                   `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
+	ByLabel       bool                   `protobuf:"varint,7,opt,name=by_label,json=byLabel,proto3" json:"by_label,omitempty"`
+	Connected     bool                   `protobuf:"varint,8,opt,name=connected,proto3" json:"connected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPinnedPortForward) Reset() {
+	*x = AddPinnedPortForward{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPinnedPortForward) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPinnedPortForward) ProtoMessage() {}
+
+func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPinnedPortForward.ProtoReflect.Descriptor instead.
+func (*AddPinnedPortForward) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *AddPinnedPortForward) GetAdd() *AddPortForward {
+	if x != nil {
+		return x.Add
+	}
+	return nil
+}
+
+func (x *AddPinnedPortForward) GetTargetNode() string {
+	if x != nil {
+		return x.TargetNode
+	}
+	return ""
+}
+
+func (x *AddPinnedPortForward) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *AddPinnedPortForward) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *AddPinnedPortForward) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AddPinnedPortForward) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
+}
+
+func (x *AddPinnedPortForward) GetByLabel() bool {
+	if x != nil {
+		return x.ByLabel
+	}
+	return false
+}
+
+func (x *AddPinnedPortForward) GetConnected() bool {
+	if x != nil {
+		return x.Connected
+	}
+	return false
+}
+
 type RemovePortForward struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Listen        *ListenPort            `protobuf:"bytes,1,opt,name=listen,proto3" json:"listen,omitempty"`
@@ -3971,7 +4088,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4100,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4113,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -4019,7 +4136,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4031,7 +4148,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4044,7 +4161,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Grant) GetFrom() string {
@@ -4084,7 +4201,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4213,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4226,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -4128,7 +4245,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4140,7 +4257,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4153,7 +4270,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -4173,7 +4290,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4185,7 +4302,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4198,7 +4315,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4224,7 +4341,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4353,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +4366,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4268,7 +4385,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4280,7 +4397,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4293,7 +4410,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4312,7 +4429,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4441,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4454,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4358,7 +4475,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4487,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4500,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4422,7 +4539,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4551,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4564,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4567,7 +4684,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4696,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4709,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4675,7 +4792,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xcb\x16\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xab\x17\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4733,7 +4850,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x10add_port_forward\x18* \x01(\v2\x1f.stellar.ipam.v1.AddPortForwardH\x00R\x0eaddPortForward\x12T\n" +
 	"\x13remove_port_forward\x18+ \x01(\v2\".stellar.ipam.v1.RemovePortForwardH\x00R\x11removePortForward\x12A\n" +
 	"\fset_override\x18, \x01(\v2\x1c.stellar.ipam.v1.SetOverrideH\x00R\vsetOverride\x12K\n" +
-	"\x10pin_port_forward\x18- \x01(\v2\x1f.stellar.ipam.v1.PinPortForwardH\x00R\x0epinPortForwardB\x06\n" +
+	"\x10pin_port_forward\x18- \x01(\v2\x1f.stellar.ipam.v1.PinPortForwardH\x00R\x0epinPortForward\x12^\n" +
+	"\x17add_pinned_port_forward\x182 \x01(\v2%.stellar.ipam.v1.AddPinnedPortForwardH\x00R\x14addPinnedPortForwardB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -4988,7 +5106,17 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bexternal\x18\b \x01(\bR\bexternal\x12\x19\n" +
 	"\bby_label\x18\t \x01(\bR\abyLabel\x12\x1c\n" +
 	"\tconnected\x18\n" +
-	" \x01(\bR\tconnected\"H\n" +
+	" \x01(\bR\tconnected\"\x87\x02\n" +
+	"\x14AddPinnedPortForward\x121\n" +
+	"\x03add\x18\x01 \x01(\v2\x1f.stellar.ipam.v1.AddPortForwardR\x03add\x12\x1f\n" +
+	"\vtarget_node\x18\x02 \x01(\tR\n" +
+	"targetNode\x12\x18\n" +
+	"\aproject\x18\x03 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x04 \x01(\tR\aservice\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\tR\x04name\x12\x1a\n" +
+	"\bexternal\x18\x06 \x01(\bR\bexternal\x12\x19\n" +
+	"\bby_label\x18\a \x01(\bR\abyLabel\x12\x1c\n" +
+	"\tconnected\x18\b \x01(\bR\tconnected\"H\n" +
 	"\x11RemovePortForward\x123\n" +
 	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\"[\n" +
 	"\x05Grant\x12\x12\n" +
@@ -5084,66 +5212,67 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
-	(Mode)(0),                 // 0: stellar.ipam.v1.Mode
-	(Role)(0),                 // 1: stellar.ipam.v1.Role
-	(OwnerKind)(0),            // 2: stellar.ipam.v1.OwnerKind
-	(LeaseState)(0),           // 3: stellar.ipam.v1.LeaseState
-	(*Envelope)(nil),          // 4: stellar.ipam.v1.Envelope
-	(*RequestID)(nil),         // 5: stellar.ipam.v1.RequestID
-	(*Command)(nil),           // 6: stellar.ipam.v1.Command
-	(*Prefix)(nil),            // 7: stellar.ipam.v1.Prefix
-	(*Epoch)(nil),             // 8: stellar.ipam.v1.Epoch
-	(*Owner)(nil),             // 9: stellar.ipam.v1.Owner
-	(*Fence)(nil),             // 10: stellar.ipam.v1.Fence
-	(*InitCluster)(nil),       // 11: stellar.ipam.v1.InitCluster
-	(*RegisterNode)(nil),      // 12: stellar.ipam.v1.RegisterNode
-	(*UpdateNode)(nil),        // 13: stellar.ipam.v1.UpdateNode
-	(*RemoveNode)(nil),        // 14: stellar.ipam.v1.RemoveNode
-	(*ClaimSubnet)(nil),       // 15: stellar.ipam.v1.ClaimSubnet
-	(*ReleaseSubnet)(nil),     // 16: stellar.ipam.v1.ReleaseSubnet
-	(*BindLease)(nil),         // 17: stellar.ipam.v1.BindLease
-	(*MarkLease)(nil),         // 18: stellar.ipam.v1.MarkLease
-	(*ReleaseLease)(nil),      // 19: stellar.ipam.v1.ReleaseLease
-	(*FreeLease)(nil),         // 20: stellar.ipam.v1.FreeLease
-	(*ReserveAddress)(nil),    // 21: stellar.ipam.v1.ReserveAddress
-	(*UnreserveAddress)(nil),  // 22: stellar.ipam.v1.UnreserveAddress
-	(*Tick)(nil),              // 23: stellar.ipam.v1.Tick
-	(*CreateToken)(nil),       // 24: stellar.ipam.v1.CreateToken
-	(*RevokeToken)(nil),       // 25: stellar.ipam.v1.RevokeToken
-	(*JoinNode)(nil),          // 26: stellar.ipam.v1.JoinNode
-	(*JoinRouter)(nil),        // 27: stellar.ipam.v1.JoinRouter
-	(*SetFacts)(nil),          // 28: stellar.ipam.v1.SetFacts
-	(*Set)(nil),               // 29: stellar.ipam.v1.Set
-	(*SetOverride)(nil),       // 30: stellar.ipam.v1.SetOverride
-	(*SetIPv6)(nil),           // 31: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),        // 32: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),     // 33: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),         // 34: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),      // 35: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),     // 36: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),        // 37: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),     // 38: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),       // 39: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),    // 40: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),         // 41: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),       // 42: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),      // 43: stellar.ipam.v1.SetPlacement
-	(*ListenPort)(nil),        // 44: stellar.ipam.v1.ListenPort
-	(*AddPortForward)(nil),    // 45: stellar.ipam.v1.AddPortForward
-	(*PinPortForward)(nil),    // 46: stellar.ipam.v1.PinPortForward
-	(*RemovePortForward)(nil), // 47: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),             // 48: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),      // 49: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),       // 50: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),         // 51: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),   // 52: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),        // 53: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),         // 54: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),          // 55: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),    // 56: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),     // 57: stellar.ipam.v1.ReportRevoked
+	(Mode)(0),                    // 0: stellar.ipam.v1.Mode
+	(Role)(0),                    // 1: stellar.ipam.v1.Role
+	(OwnerKind)(0),               // 2: stellar.ipam.v1.OwnerKind
+	(LeaseState)(0),              // 3: stellar.ipam.v1.LeaseState
+	(*Envelope)(nil),             // 4: stellar.ipam.v1.Envelope
+	(*RequestID)(nil),            // 5: stellar.ipam.v1.RequestID
+	(*Command)(nil),              // 6: stellar.ipam.v1.Command
+	(*Prefix)(nil),               // 7: stellar.ipam.v1.Prefix
+	(*Epoch)(nil),                // 8: stellar.ipam.v1.Epoch
+	(*Owner)(nil),                // 9: stellar.ipam.v1.Owner
+	(*Fence)(nil),                // 10: stellar.ipam.v1.Fence
+	(*InitCluster)(nil),          // 11: stellar.ipam.v1.InitCluster
+	(*RegisterNode)(nil),         // 12: stellar.ipam.v1.RegisterNode
+	(*UpdateNode)(nil),           // 13: stellar.ipam.v1.UpdateNode
+	(*RemoveNode)(nil),           // 14: stellar.ipam.v1.RemoveNode
+	(*ClaimSubnet)(nil),          // 15: stellar.ipam.v1.ClaimSubnet
+	(*ReleaseSubnet)(nil),        // 16: stellar.ipam.v1.ReleaseSubnet
+	(*BindLease)(nil),            // 17: stellar.ipam.v1.BindLease
+	(*MarkLease)(nil),            // 18: stellar.ipam.v1.MarkLease
+	(*ReleaseLease)(nil),         // 19: stellar.ipam.v1.ReleaseLease
+	(*FreeLease)(nil),            // 20: stellar.ipam.v1.FreeLease
+	(*ReserveAddress)(nil),       // 21: stellar.ipam.v1.ReserveAddress
+	(*UnreserveAddress)(nil),     // 22: stellar.ipam.v1.UnreserveAddress
+	(*Tick)(nil),                 // 23: stellar.ipam.v1.Tick
+	(*CreateToken)(nil),          // 24: stellar.ipam.v1.CreateToken
+	(*RevokeToken)(nil),          // 25: stellar.ipam.v1.RevokeToken
+	(*JoinNode)(nil),             // 26: stellar.ipam.v1.JoinNode
+	(*JoinRouter)(nil),           // 27: stellar.ipam.v1.JoinRouter
+	(*SetFacts)(nil),             // 28: stellar.ipam.v1.SetFacts
+	(*Set)(nil),                  // 29: stellar.ipam.v1.Set
+	(*SetOverride)(nil),          // 30: stellar.ipam.v1.SetOverride
+	(*SetIPv6)(nil),              // 31: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),           // 32: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),        // 33: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),            // 34: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),         // 35: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),        // 36: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),           // 37: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),        // 38: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),          // 39: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),       // 40: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),            // 41: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),          // 42: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),         // 43: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),           // 44: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),       // 45: stellar.ipam.v1.AddPortForward
+	(*PinPortForward)(nil),       // 46: stellar.ipam.v1.PinPortForward
+	(*AddPinnedPortForward)(nil), // 47: stellar.ipam.v1.AddPinnedPortForward
+	(*RemovePortForward)(nil),    // 48: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),                // 49: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),         // 50: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),          // 51: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),            // 52: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),      // 53: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),           // 54: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),            // 55: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),             // 56: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),       // 57: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),        // 58: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -5164,10 +5293,10 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	51, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	52, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	53, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	54, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	52, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	53, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	54, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	55, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	32, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
@@ -5176,11 +5305,11 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	36, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
 	37, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
 	38, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	49, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	50, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	50, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	51, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	33, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	56, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	57, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	57, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	58, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
 	39, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
 	41, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
 	42, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
@@ -5188,66 +5317,68 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	27, // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
 	43, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
 	45, // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	47, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	48, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
 	30, // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
 	46, // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
-	2,  // 45: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 46: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 47: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 48: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 49: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 50: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 51: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 52: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 53: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 54: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 55: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 56: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 57: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 58: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 59: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 60: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 61: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 62: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 63: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 64: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 65: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 66: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 67: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 68: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 69: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 70: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 71: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 72: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 73: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 74: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 75: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 76: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 77: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 78: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,  // 79: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,  // 80: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	40, // 81: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,  // 82: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	44, // 83: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	44, // 84: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	55, // 85: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
-	44, // 86: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	48, // 87: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	48, // 88: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 89: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 90: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	55, // 91: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 92: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,  // 93: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	55, // 94: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	48, // 95: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	44, // 96: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	97, // [97:97] is the sub-list for method output_type
-	97, // [97:97] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	47, // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
+	2,  // 46: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 47: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 48: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 49: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 50: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 51: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 52: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 53: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 54: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 55: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 56: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 57: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 58: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 59: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 60: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 61: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 62: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 63: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 64: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 65: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 66: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 67: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 68: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 69: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 70: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 71: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 72: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 73: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 74: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 75: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 76: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 77: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 78: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 79: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,  // 80: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,  // 81: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	40, // 82: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,  // 83: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	44, // 84: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	44, // 85: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	56, // 86: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
+	45, // 87: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
+	44, // 88: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	49, // 89: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	49, // 90: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 91: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 92: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	56, // 93: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 94: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,  // 95: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	56, // 96: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	49, // 97: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	44, // 98: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5299,6 +5430,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_RemovePortForward)(nil),
 		(*Command_SetOverride)(nil),
 		(*Command_PinPortForward)(nil),
+		(*Command_AddPinnedPortForward)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[27].OneofWrappers = []any{}
 	file_ipam_ipampb_ipam_proto_msgTypes[33].OneofWrappers = []any{}
@@ -5308,7 +5440,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,63 @@
+package ipam
+
+import (
+	"errors"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// AddPinnedPortForward is AddPortForward with a pin that an operator has chosen. If the forward exists, the command
+// replaces its pin, and may also change its Network. It fails as AddPortForward does, and requires Level 8.
+type AddPinnedPortForward struct {
+	Add AddPortForward
+	Pin PortTarget
+}
+
+// validate returns an error that wraps ErrInvalid.
+func (c AddPinnedPortForward) validate() error {
+	return errors.Join(c.Add.validate(), asInvalid(c.Pin.validate()))
+}
+
+func (c AddPinnedPortForward) apply(t *tx) Result {
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
+	}
+	f := c.Add.forward()
+	stored, exists := parsePortForward(f.key(), t.Setting(f.key()))
+	stored.Network = f.Network
+	_, isMember := t.byName[f.Node]
+	if exists && isMember && stored.SameTarget(f) { // AddPortForward cannot fail under these conditions.
+		t.putSetting(stored.key(), stored.value())
+	}
+	if result := c.Add.apply(t); result.Err != nil {
+		return result
+	}
+	f.Pin, f.PinChosen = c.Pin, true
+	t.putSetting(f.pinKey(), f.pinValue())
+	return Result{}
+}
+
+func (c AddPinnedPortForward) checkSizes() error {
+	return errors.Join(c.Add.checkSizes(), c.Pin.checkSizes())
+}
+
+func (c AddPinnedPortForward) growth(s *State) []growth { return c.Add.growth(s) }
+
+func (c AddPinnedPortForward) pb() (*ipampb.Command, error) {
+	add, err := c.Add.pb()
+	t := c.Pin
+	return &ipampb.Command{Kind: &ipampb.Command_AddPinnedPortForward{AddPinnedPortForward: &ipampb.AddPinnedPortForward{
+		Add:        add.GetAddPortForward(),
+		TargetNode: t.Node, Project: t.Project, Service: t.Service, Name: t.Name, External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
+	}}}, err
+}
+
+func addPinnedPortForwardFromPB(m *ipampb.AddPinnedPortForward) Command {
+	return AddPinnedPortForward{
+		Add: addPortForwardFromPB(m.GetAdd()),
+		Pin: PortTarget{
+			Node: m.GetTargetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
+			External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(),
+		},
+	}
+}
