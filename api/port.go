@@ -18,6 +18,11 @@ type PortForward struct {
 	// PinnedTo describes the only target to which the port may lead, besides that target's replicas, such as "service web
 	// of project shop on node home". It is empty while the port follows the name in Target.
 	PinnedTo string `json:"pinnedTo,omitempty"`
+	// Pin is the target that PinnedTo describes. Older agents leave it zero.
+	Pin ipam.PortTarget `json:"pin,omitzero"`
+	// FormerTarget is the target that the port last left for a namesake. If the port leads nowhere, it is the target to
+	// which the port last led. It is zero if there is none, and older agents leave it zero.
+	FormerTarget ipam.PortTarget `json:"formerTarget,omitzero"`
 	// TargetNode, Container and Address identify the container that currently receives the traffic. They are zero if
 	// there is no such container.
 	TargetNode string     `json:"targetNode"`
@@ -27,7 +32,8 @@ type PortForward struct {
 	// Problem explains why the port does not answer. It is nil if no problem is known.
 	Problem *CheckFinding `json:"problem,omitempty"`
 	// Warning is set when a port is added or removed, and the result may differ from what the user expects. For example,
-	// unrelated containers have the target's name, or the port stays open for the other protocol.
+	// unrelated containers have the target's name, or the port stays open for the other protocol. In a list, it is
+	// set if FormerTarget runs again beside the present target.
 	Warning *CheckFinding `json:"warning,omitempty"`
 }
 
@@ -61,6 +67,9 @@ type PortForwardSpec struct {
 	DryRun  bool   // validate the request without applying it
 	// AllowFrom replaces the port's allow-list. ipam.AllowAny removes the list, and "" keeps it.
 	AllowFrom ipam.AllowFrom
+	// Pin pins the port to a running target: NODE, NODE/PROJECT or NODE/NAME. The target of an existing port may be in
+	// another network. If Pin is "", the port keeps its pin.
+	Pin string
 }
 
 // PortForwardQuery selects the checks to run when listing forwarded ports.

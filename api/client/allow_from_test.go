@@ -43,7 +43,7 @@ func TestAllowFromOldAgent(t *testing.T) {
 	}
 }
 
-// recordingPorts counts the ports that it is asked to open. If isOld is true, it ignores allow-lists.
+// recordingPorts counts the ports that it is asked to open. If isOld is true, it ignores allow-lists and pins.
 type recordingPorts struct {
 	stellarv1connect.PortsClient
 	isOld  bool
@@ -56,7 +56,7 @@ func (p *recordingPorts) Add(_ context.Context, m *stellarv1.PortsAddRequest) (*
 	}
 	port := &stellarv1.PortForward{}
 	if !p.isOld {
-		port.AllowFrom = m.GetAllowFrom()
+		port.AllowFrom, port.Pin = m.GetAllowFrom(), &stellarv1.PortTarget{Node: m.GetPin()}
 	}
 	return &stellarv1.PortsAddResponse{Port: port}, nil
 }
@@ -79,6 +79,20 @@ func TestPortAllowFromOldAgent(t *testing.T) {
 		_, err := c.AddPortForward(t.Context(), api.PortForwardSpec{Port: "2222", Target: "git", AllowFrom: tt.list})
 		if refused := api.CodeOf(err) == api.CodeConflict; ports.opened != tt.opened || refused != (tt.opened == 0) {
 			t.Errorf("%+v: %d ports are opened: %v", tt, ports.opened, err)
+		}
+	}
+}
+
+// TestPortPinOldAgent checks that an agent which would ignore a pin is not asked to open the port.
+func TestPortPinOldAgent(t *testing.T) {
+	t.Parallel()
+	for _, isOld := range []bool{true, false} {
+		ports := &recordingPorts{isOld: isOld}
+		c := &Client{ports: ports}
+		_, err := c.AddPortForward(t.Context(), api.PortForwardSpec{Port: "2222", Target: "git", Pin: "home"})
+		refused, opened := api.CodeOf(err) == api.CodeConflict, ports.opened > 0
+		if refused != isOld || opened == isOld {
+			t.Errorf("old agent %t: %d ports are opened: %v", isOld, ports.opened, err)
 		}
 	}
 }

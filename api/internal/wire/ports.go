@@ -11,7 +11,7 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	m := &stellarv1.PortForward{
 		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
 		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path, AllowFrom: text(string(f.AllowFrom)),
-		PinnedTo: text(f.PinnedTo),
+		PinnedTo: text(f.PinnedTo), Pin: fromPortTarget(f.Pin), FormerTarget: fromPortTarget(f.FormerTarget),
 	}
 	if f.Problem != nil {
 		m.Problem = fromFinding(*f.Problem)
@@ -27,7 +27,7 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	f := api.PortForward{
 		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
 		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
-		PinnedTo: m.GetPinnedTo(),
+		PinnedTo: m.GetPinnedTo(), Pin: toPortTarget(m.GetPin()), FormerTarget: toPortTarget(m.GetFormerTarget()),
 	}
 	if m.GetProblem() != nil {
 		f.Problem = new(toFinding(m.GetProblem()))
@@ -38,10 +38,28 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	return f
 }
 
+func fromPortTarget(t ipam.PortTarget) *stellarv1.PortTarget {
+	if t == (ipam.PortTarget{}) {
+		return nil
+	}
+	return &stellarv1.PortTarget{
+		Node: text(t.Node), Project: text(t.Project), Service: text(t.Service), Name: text(t.Name),
+		External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
+	}
+}
+
+func toPortTarget(m *stellarv1.PortTarget) ipam.PortTarget {
+	return ipam.PortTarget{
+		Node: m.GetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
+		External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(),
+	}
+}
+
 // FromPortForwardSpec encodes the request of Ports.Add.
 func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
 	return &stellarv1.PortsAddRequest{
 		Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun, AllowFrom: text(string(s.AllowFrom)),
+		Pin: text(s.Pin),
 	}
 }
 
@@ -49,6 +67,7 @@ func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
 func ToPortForwardSpec(m *stellarv1.PortsAddRequest) api.PortForwardSpec {
 	return api.PortForwardSpec{
 		Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+		Pin: m.GetPin(),
 	}
 }
 

@@ -35,7 +35,10 @@ type PortsAddRequest struct {
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The clients outside the cluster that may connect; any: all; empty: the port keeps its list. An older agent
 	// ignores this field, so first check that the answer to a dry run has the list.
-	AllowFrom     string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// NODE, NODE/PROJECT or NODE/NAME: the running target to which the port is pinned; empty: the port keeps its pin. An
+	// older agent ignores this field, so first check that the answer to a dry run has a pin.
+	Pin           string `protobuf:"bytes,7,opt,name=pin,proto3" json:"pin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +111,13 @@ func (x *PortsAddRequest) GetDryRun() bool {
 func (x *PortsAddRequest) GetAllowFrom() string {
 	if x != nil {
 		return x.AllowFrom
+	}
+	return ""
+}
+
+func (x *PortsAddRequest) GetPin() string {
+	if x != nil {
+		return x.Pin
 	}
 	return ""
 }
@@ -377,12 +387,16 @@ type PortForward struct {
 	Path string `protobuf:"bytes,8,opt,name=path,proto3" json:"path,omitempty"`
 	// Why the port does not answer; missing: nothing is known against it.
 	Problem *CheckFinding `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
-	// Only in the answer to Add: unrelated containers have the name of the target.
+	// The port may not do what the user expects, for example because unrelated containers have the name of the target.
 	Warning *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
 	// The clients outside the cluster that may connect; empty: all.
 	AllowFrom string `protobuf:"bytes,11,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// The target to which the port is pinned, for people; empty: the port follows the name.
-	PinnedTo      string `protobuf:"bytes,12,opt,name=pinned_to,json=pinnedTo,proto3" json:"pinned_to,omitempty"`
+	PinnedTo string `protobuf:"bytes,12,opt,name=pinned_to,json=pinnedTo,proto3" json:"pinned_to,omitempty"`
+	// The target that pinned_to describes. Older agents leave it out.
+	Pin *PortTarget `protobuf:"bytes,13,opt,name=pin,proto3" json:"pin,omitempty"`
+	// The target that the port last left for a namesake, or its last target if it leads nowhere. Older agents leave it out.
+	FormerTarget  *PortTarget `protobuf:"bytes,14,opt,name=former_target,json=formerTarget,proto3" json:"former_target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -501,6 +515,117 @@ func (x *PortForward) GetPinnedTo() string {
 	return ""
 }
 
+func (x *PortForward) GetPin() *PortTarget {
+	if x != nil {
+		return x.Pin
+	}
+	return nil
+}
+
+func (x *PortForward) GetFormerTarget() *PortTarget {
+	if x != nil {
+		return x.FormerTarget
+	}
+	return nil
+}
+
+// PortTarget is a project's service, a container or an external service on one node.
+type PortTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node.
+	Node    string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
+	// Of the container or the external service; empty for a project's service.
+	Name     string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	External bool   `protobuf:"varint,5,opt,name=external,proto3" json:"external,omitempty"`
+	// The service is the value of the label stellar.io/service.
+	ByLabel bool `protobuf:"varint,6,opt,name=by_label,json=byLabel,proto3" json:"by_label,omitempty"`
+	// The target is in a connected Docker network.
+	Connected     bool `protobuf:"varint,7,opt,name=connected,proto3" json:"connected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortTarget) Reset() {
+	*x = PortTarget{}
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortTarget) ProtoMessage() {}
+
+func (x *PortTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortTarget.ProtoReflect.Descriptor instead.
+func (*PortTarget) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PortTarget) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *PortTarget) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PortTarget) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *PortTarget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PortTarget) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
+}
+
+func (x *PortTarget) GetByLabel() bool {
+	if x != nil {
+		return x.ByLabel
+	}
+	return false
+}
+
+func (x *PortTarget) GetConnected() bool {
+	if x != nil {
+		return x.Connected
+	}
+	return false
+}
+
 type PortsGainedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Containers    []*PlannedContainer    `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
@@ -510,7 +635,7 @@ type PortsGainedRequest struct {
 
 func (x *PortsGainedRequest) Reset() {
 	*x = PortsGainedRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +647,7 @@ func (x *PortsGainedRequest) String() string {
 func (*PortsGainedRequest) ProtoMessage() {}
 
 func (x *PortsGainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[7]
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +660,7 @@ func (x *PortsGainedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsGainedRequest.ProtoReflect.Descriptor instead.
 func (*PortsGainedRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PortsGainedRequest) GetContainers() []*PlannedContainer {
@@ -554,7 +679,7 @@ type PortsGainedResponse struct {
 
 func (x *PortsGainedResponse) Reset() {
 	*x = PortsGainedResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +691,7 @@ func (x *PortsGainedResponse) String() string {
 func (*PortsGainedResponse) ProtoMessage() {}
 
 func (x *PortsGainedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +704,7 @@ func (x *PortsGainedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsGainedResponse.ProtoReflect.Descriptor instead.
 func (*PortsGainedResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PortsGainedResponse) GetPorts() []*PortForward {
@@ -610,7 +735,7 @@ type PlannedContainer struct {
 
 func (x *PlannedContainer) Reset() {
 	*x = PlannedContainer{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +747,7 @@ func (x *PlannedContainer) String() string {
 func (*PlannedContainer) ProtoMessage() {}
 
 func (x *PlannedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +760,7 @@ func (x *PlannedContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedContainer.ProtoReflect.Descriptor instead.
 func (*PlannedContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PlannedContainer) GetNetwork() string {
@@ -695,7 +820,7 @@ type PortsPublicRequest struct {
 
 func (x *PortsPublicRequest) Reset() {
 	*x = PortsPublicRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +832,7 @@ func (x *PortsPublicRequest) String() string {
 func (*PortsPublicRequest) ProtoMessage() {}
 
 func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +845,7 @@ func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicRequest.ProtoReflect.Descriptor instead.
 func (*PortsPublicRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
 }
 
 type PortsPublicResponse struct {
@@ -732,7 +857,7 @@ type PortsPublicResponse struct {
 
 func (x *PortsPublicResponse) Reset() {
 	*x = PortsPublicResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +869,7 @@ func (x *PortsPublicResponse) String() string {
 func (*PortsPublicResponse) ProtoMessage() {}
 
 func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +882,7 @@ func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicResponse.ProtoReflect.Descriptor instead.
 func (*PortsPublicResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PortsPublicResponse) GetView() *PublicView {
@@ -777,7 +902,7 @@ type PortsPreviewRequest struct {
 
 func (x *PortsPreviewRequest) Reset() {
 	*x = PortsPreviewRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +914,7 @@ func (x *PortsPreviewRequest) String() string {
 func (*PortsPreviewRequest) ProtoMessage() {}
 
 func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +927,7 @@ func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewRequest.ProtoReflect.Descriptor instead.
 func (*PortsPreviewRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PortsPreviewRequest) GetPort() *PortForward {
@@ -822,7 +947,7 @@ type PortsPreviewResponse struct {
 
 func (x *PortsPreviewResponse) Reset() {
 	*x = PortsPreviewResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +959,7 @@ func (x *PortsPreviewResponse) String() string {
 func (*PortsPreviewResponse) ProtoMessage() {}
 
 func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +972,7 @@ func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewResponse.ProtoReflect.Descriptor instead.
 func (*PortsPreviewResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PortsPreviewResponse) GetView() *PublicView {
@@ -869,7 +994,7 @@ type PublicView struct {
 
 func (x *PublicView) Reset() {
 	*x = PublicView{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[14]
+	mi := &file_stellar_v1_ports_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +1006,7 @@ func (x *PublicView) String() string {
 func (*PublicView) ProtoMessage() {}
 
 func (x *PublicView) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[14]
+	mi := &file_stellar_v1_ports_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +1019,7 @@ func (x *PublicView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicView.ProtoReflect.Descriptor instead.
 func (*PublicView) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{14}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PublicView) GetPorts() []*PublicPort {
@@ -929,7 +1054,7 @@ type PublicNode struct {
 
 func (x *PublicNode) Reset() {
 	*x = PublicNode{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[15]
+	mi := &file_stellar_v1_ports_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1066,7 @@ func (x *PublicNode) String() string {
 func (*PublicNode) ProtoMessage() {}
 
 func (x *PublicNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[15]
+	mi := &file_stellar_v1_ports_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1079,7 @@ func (x *PublicNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicNode.ProtoReflect.Descriptor instead.
 func (*PublicNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{15}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PublicNode) GetName() string {
@@ -997,7 +1122,7 @@ type PublicPort struct {
 
 func (x *PublicPort) Reset() {
 	*x = PublicPort{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[16]
+	mi := &file_stellar_v1_ports_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1134,7 @@ func (x *PublicPort) String() string {
 func (*PublicPort) ProtoMessage() {}
 
 func (x *PublicPort) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[16]
+	mi := &file_stellar_v1_ports_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1147,7 @@ func (x *PublicPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicPort.ProtoReflect.Descriptor instead.
 func (*PublicPort) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{16}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PublicPort) GetNode() string {
@@ -1107,7 +1232,7 @@ var File_stellar_v1_ports_proto protoreflect.FileDescriptor
 const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/ports.proto\x12\n" +
-	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/proxy.proto\"\xa3\x01\n" +
+	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/proxy.proto\"\xb5\x01\n" +
 	"\x0fPortsAddRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\x12\x16\n" +
@@ -1115,7 +1240,8 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\x06 \x01(\tR\tallowFrom\"?\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x10\n" +
+	"\x03pin\x18\a \x01(\tR\x03pin\"?\n" +
 	"\x10PortsAddResponse\x12+\n" +
 	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"V\n" +
 	"\x10PortsListRequest\x12\x14\n" +
@@ -1128,7 +1254,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\"B\n" +
 	"\x13PortsRemoveResponse\x12+\n" +
-	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\x93\x03\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xfa\x03\n" +
 	"\vPortForward\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\x04port\x18\x02 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x18\n" +
@@ -1144,7 +1270,18 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	" \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\v \x01(\tR\tallowFrom\x12\x1b\n" +
-	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\"R\n" +
+	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\x12(\n" +
+	"\x03pin\x18\r \x01(\v2\x16.stellar.v1.PortTargetR\x03pin\x12;\n" +
+	"\rformer_target\x18\x0e \x01(\v2\x16.stellar.v1.PortTargetR\fformerTarget\"\xbd\x01\n" +
+	"\n" +
+	"PortTarget\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
+	"\bexternal\x18\x05 \x01(\bR\bexternal\x12\x19\n" +
+	"\bby_label\x18\x06 \x01(\bR\abyLabel\x12\x1c\n" +
+	"\tconnected\x18\a \x01(\bR\tconnected\"R\n" +
 	"\x12PortsGainedRequest\x12<\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x1c.stellar.v1.PlannedContainerR\n" +
@@ -1211,7 +1348,7 @@ func file_stellar_v1_ports_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_ports_proto_rawDescData
 }
 
-var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsAddRequest)(nil),      // 0: stellar.v1.PortsAddRequest
 	(*PortsAddResponse)(nil),     // 1: stellar.v1.PortsAddResponse
@@ -1220,54 +1357,57 @@ var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsRemoveRequest)(nil),   // 4: stellar.v1.PortsRemoveRequest
 	(*PortsRemoveResponse)(nil),  // 5: stellar.v1.PortsRemoveResponse
 	(*PortForward)(nil),          // 6: stellar.v1.PortForward
-	(*PortsGainedRequest)(nil),   // 7: stellar.v1.PortsGainedRequest
-	(*PortsGainedResponse)(nil),  // 8: stellar.v1.PortsGainedResponse
-	(*PlannedContainer)(nil),     // 9: stellar.v1.PlannedContainer
-	(*PortsPublicRequest)(nil),   // 10: stellar.v1.PortsPublicRequest
-	(*PortsPublicResponse)(nil),  // 11: stellar.v1.PortsPublicResponse
-	(*PortsPreviewRequest)(nil),  // 12: stellar.v1.PortsPreviewRequest
-	(*PortsPreviewResponse)(nil), // 13: stellar.v1.PortsPreviewResponse
-	(*PublicView)(nil),           // 14: stellar.v1.PublicView
-	(*PublicNode)(nil),           // 15: stellar.v1.PublicNode
-	(*PublicPort)(nil),           // 16: stellar.v1.PublicPort
-	(*PublishedPort)(nil),        // 17: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),         // 18: stellar.v1.CheckFinding
-	(*Proxy)(nil),                // 19: stellar.v1.Proxy
+	(*PortTarget)(nil),           // 7: stellar.v1.PortTarget
+	(*PortsGainedRequest)(nil),   // 8: stellar.v1.PortsGainedRequest
+	(*PortsGainedResponse)(nil),  // 9: stellar.v1.PortsGainedResponse
+	(*PlannedContainer)(nil),     // 10: stellar.v1.PlannedContainer
+	(*PortsPublicRequest)(nil),   // 11: stellar.v1.PortsPublicRequest
+	(*PortsPublicResponse)(nil),  // 12: stellar.v1.PortsPublicResponse
+	(*PortsPreviewRequest)(nil),  // 13: stellar.v1.PortsPreviewRequest
+	(*PortsPreviewResponse)(nil), // 14: stellar.v1.PortsPreviewResponse
+	(*PublicView)(nil),           // 15: stellar.v1.PublicView
+	(*PublicNode)(nil),           // 16: stellar.v1.PublicNode
+	(*PublicPort)(nil),           // 17: stellar.v1.PublicPort
+	(*PublishedPort)(nil),        // 18: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),         // 19: stellar.v1.CheckFinding
+	(*Proxy)(nil),                // 20: stellar.v1.Proxy
 }
 var file_stellar_v1_ports_proto_depIdxs = []int32{
 	6,  // 0: stellar.v1.PortsAddResponse.port:type_name -> stellar.v1.PortForward
 	6,  // 1: stellar.v1.PortsListResponse.ports:type_name -> stellar.v1.PortForward
 	6,  // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
-	17, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
-	18, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
-	18, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
-	9,  // 6: stellar.v1.PortsGainedRequest.containers:type_name -> stellar.v1.PlannedContainer
-	6,  // 7: stellar.v1.PortsGainedResponse.ports:type_name -> stellar.v1.PortForward
-	14, // 8: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
-	6,  // 9: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
-	14, // 10: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
-	16, // 11: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
-	15, // 12: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
-	18, // 13: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
-	17, // 14: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
-	19, // 15: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
-	0,  // 16: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
-	2,  // 17: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
-	4,  // 18: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
-	10, // 19: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
-	12, // 20: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
-	7,  // 21: stellar.v1.Ports.Gained:input_type -> stellar.v1.PortsGainedRequest
-	1,  // 22: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
-	3,  // 23: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
-	5,  // 24: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
-	11, // 25: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
-	13, // 26: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
-	8,  // 27: stellar.v1.Ports.Gained:output_type -> stellar.v1.PortsGainedResponse
-	22, // [22:28] is the sub-list for method output_type
-	16, // [16:22] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	18, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
+	19, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
+	19, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
+	7,  // 6: stellar.v1.PortForward.pin:type_name -> stellar.v1.PortTarget
+	7,  // 7: stellar.v1.PortForward.former_target:type_name -> stellar.v1.PortTarget
+	10, // 8: stellar.v1.PortsGainedRequest.containers:type_name -> stellar.v1.PlannedContainer
+	6,  // 9: stellar.v1.PortsGainedResponse.ports:type_name -> stellar.v1.PortForward
+	15, // 10: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
+	6,  // 11: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
+	15, // 12: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
+	17, // 13: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
+	16, // 14: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
+	19, // 15: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
+	18, // 16: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
+	20, // 17: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
+	0,  // 18: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
+	2,  // 19: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
+	4,  // 20: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
+	11, // 21: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
+	13, // 22: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
+	8,  // 23: stellar.v1.Ports.Gained:input_type -> stellar.v1.PortsGainedRequest
+	1,  // 24: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
+	3,  // 25: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
+	5,  // 26: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
+	12, // 27: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
+	14, // 28: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
+	9,  // 29: stellar.v1.Ports.Gained:output_type -> stellar.v1.PortsGainedResponse
+	24, // [24:30] is the sub-list for method output_type
+	18, // [18:24] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_ports_proto_init() }
@@ -1284,7 +1424,7 @@ func file_stellar_v1_ports_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_ports_proto_rawDesc), len(file_stellar_v1_ports_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

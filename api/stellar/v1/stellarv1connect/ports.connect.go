@@ -49,7 +49,7 @@ const (
 
 // PortsClient is a client for the stellar.v1.Ports service.
 type PortsClient interface {
-	// Add forwards a port. The same port and target again change only the allow-list.
+	// Add forwards a port. The same port and target again change only the allow-list and the pin.
 	Add(context.Context, *v1.PortsAddRequest) (*v1.PortsAddResponse, error)
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
@@ -179,7 +179,7 @@ func (c *portsClient) Gained(ctx context.Context, req *v1.PortsGainedRequest) (*
 
 // PortsHandler is an implementation of the stellar.v1.Ports service.
 type PortsHandler interface {
-	// Add forwards a port. The same port and target again change only the allow-list.
+	// Add forwards a port. The same port and target again change only the allow-list and the pin.
 	Add(context.Context, *v1.PortsAddRequest) (*v1.PortsAddResponse, error)
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
