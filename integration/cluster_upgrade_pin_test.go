@@ -21,7 +21,7 @@ import (
 // ports from then on.
 //
 // Call the returned function after the upgrade. It checks that each visitor has reached the port's target, and that the
-// ports are pinned.
+// ports are pinned. It then removes the targets, and moves each port to the namesake with --pin.
 func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b, c := nodes[0], nodes[1], nodes[2]
@@ -31,12 +31,12 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 		b.runContainer(testx.Run{ID: id, Image: testx.ProbeName, Labels: labels, Args: []string{"probe", "respond", id, "7000"}})
 		b.await(id, "attached")
 	}
-	site, files := unique("site"), unique("files")
+	site, files, green := unique("site"), unique("files"), unique("namesake")
 	start(site, "blue", "site")
 	start(files, "storage", "files")
 	a.forward("2203", "site:7000")
 	a.forward("2204", "files:7000")
-	start(unique("namesake"), "green", "site")
+	start(green, "green", "site")
 	c.background(c.host, probe, "respond", "namesake", "7000")
 	c.cli("service", "add", "files", "host", "--network", "default", "--port", "7000", "--yes")
 	targets := map[string]string{"192.0.2.1:2203": site, "192.0.2.1:2204": files}
@@ -51,10 +51,31 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 			if err := b.containerd.Remove("default", id); err != nil {
 				t.Fatal(err)
 			}
-			a.wantListed("to move the port to", "port", "ls", "-o", "wide")
+			a.wantListed("to pin the port to", "port", "ls", "-o", "wide")
 			if out, _ := a.outside.Output("timeout", "1", probe, "call", address); strings.Contains(out, " 7000 ") {
 				t.Errorf("without its target, %s answers %.40q", address, out)
 			}
+		}
+		a.forward("2203", "site:7000", "--pin", b.name+"/green")
+		a.forward("2204", "files:7000", "--pin", c.name)
+		for address, want := range map[string]string{"192.0.2.1:2203": green, "192.0.2.1:2204": "namesake"} {
+			if out, err := a.outside.Output("timeout", "30", probe, "call", address); !strings.HasPrefix(out, want+" ") {
+				t.Errorf("after --pin, a visitor of %s gets %.40q (%v), want %s", address, out, err, want)
+			}
+		}
+	}
+}
+
+// wantPinRefused checks that neither an upgraded nor an old agent moves a port of forwardToNamesakes, or adds a port, with
+// a pin that an old node cannot read. target is the node of the namesake.
+func wantPinRefused(from release, upgraded, old, listener, target *node) {
+	upgraded.t.Helper()
+	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "agent is too old for --pin"} {
+		for _, port := range []string{"2203", "2205"} {
+			n.refuses(7, want, "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
+		}
+		if out := n.cli("port", "ls", "-o", "name"); strings.Contains(out, "2205") {
+			n.t.Errorf("%s has added the refused port:\n%s", n.name, out)
 		}
 	}
 }

@@ -362,6 +362,9 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		if forwardsWithoutAllowLists && i+1 < len(nodes) {
 			wantAllowListRefused(from, n, nodes[i+1], eps[i].Container)
 		}
+		if from.level >= 6 && i+1 < len(nodes) {
+			wantPinRefused(from, n, nodes[i+1], nodes[0], nodes[1])
+		}
 		checkLevel5()
 		checkLevel6()
 	}

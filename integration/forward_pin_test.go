@@ -48,7 +48,7 @@ func TestCommandsNameGainedPorts(t *testing.T) {
 	server.eventually("the port is pinned", func() error { return server.hasReplicatedPin(blue.name) })
 	const pin = "service web of project blue on node "
 	server.types("stellar port add 8080 web:80 --network proxy; stellar port ls", 0, "PINNED-TO", pin+blue.name)
-	server.types("stellar port add 8081 web:80 --network proxy --dry-run", 0, "the port leads only to service web of project edge", "green-web-1")
+	server.types("stellar port add 8081 web:80 --network proxy --dry-run", 0, "the port leads only to service web of project edge", "--pin "+green.name+"/green")
 
 	if err := server.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -56,11 +56,33 @@ func TestCommandsNameGainedPorts(t *testing.T) {
 	blue.types("docker compose down", 0)
 	server.startAgent()
 	server.types("docker compose down", 0)
-	report := server.reports("to move the port to green-web-1")
+	report := server.reports("to pin the port to service web of project green")
 	server.types("busybox timeout 2 wget -qO- http://192.0.2.1:8080/ | grep green", 1)
-	server.followsHint(report, "stellar port rm")
+	server.followsHint(report, "stellar port add")
 	shows("green")
 	server.types("stellar port ls", 0, "203.0.113.7")
+}
+
+// TestPortNamesItsNewTarget renames a project's folder, which renames its network too. Both machines name the new network,
+// and the printed command opens the port again.
+func TestPortNamesItsNewTarget(t *testing.T) {
+	t.Parallel()
+	const file = composeServer + "services: {git: {<<: *server, environment: {WHO: git}}}"
+	p := newDockerPair(t, "")
+	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	server := dockerConsole{p.server, p.server.project("unused", file)}
+	code, forge := dockerConsole{p.home, p.home.project("code", file)}, dockerConsole{p.home, p.home.project("forge", file)}
+	code.types("stellar compose up -d", 0)
+	server.forward("8080", "git:80", "--allow-from", "203.0.113.7")
+	code.types("stellar compose down", 0)
+	forge.types("stellar compose up -d", 0)
+
+	const cause = "running under that name: service git of project forge on node "
+	server.reports(cause + forge.name + " in network forge-default")
+	server.followsHint(forge.reports(cause), "stellar port add")
+	server.serves(server.host, "192.0.2.1:8080", "git")
+	server.types("stellar port ls", 0, "203.0.113.7", "forge-default")
+	server.types(declined("stellar node rm "+forge.name+" --force"), 1, "port 8080/tcp of node "+server.name+", which stays pinned to service git")
 }
 
 // TestComposeNamesPortsOfOtherContainers starts one service with `stellar compose up`, in a network whose other container

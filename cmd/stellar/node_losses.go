@@ -88,7 +88,7 @@ func (d departure) losses(in inventory) []string {
 	if d.isTombstone() {
 		return slices.Concat(d.lostSubnets(in), d.lostNetworks(in))
 	}
-	return slices.Concat(d.lostPorts(in), d.lostExits(in), d.lostServices(in), d.lostSubnets(in), d.lostNetworks(in), d.lostSettings(in), d.lostTokens(in))
+	return slices.Concat(d.lostPorts(in), d.lostTargets(in), d.lostExits(in), d.lostServices(in), d.lostSubnets(in), d.lostNetworks(in), d.lostSettings(in), d.lostTokens(in))
 }
 
 func (d departure) isTombstone() bool { return d.node.Status == api.NodeRemoved }
@@ -99,6 +99,17 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("the forwarded port %s to %s in network %s; %s", f.Listen(), f.Destination(), f.Network, successorText(in.ports, f)))
+	}
+	return lines
+}
+
+// lostTargets describes the ports of other nodes that are pinned to the node. Their pins stay, so that no namesake gets them.
+func (d departure) lostTargets(in inventory) (lines []string) {
+	for _, f := range in.ports {
+		if f.Pin.Node == d.node.Name && f.Node != d.node.Name {
+			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, which stays pinned to %s; to give the port another target, type on a server: `%s`",
+				f.Listen(), f.Node, f.Pin, portadmin.PinCommand(f, "NODE")))
+		}
 	}
 	return lines
 }

@@ -52,6 +52,20 @@ func TestLosses(t *testing.T) {
 	}
 }
 
+func TestLossesNamePinnedPorts(t *testing.T) {
+	t.Parallel()
+	port := func(node, pinnedTo string) api.PortForward {
+		listen := api.PublishedPort{Protocol: "tcp", HostPort: 80, ContainerPort: 80, Count: 1}
+		return api.PortForward{Node: node, Network: "proxy", Target: "web", PublishedPort: listen, Pin: ipam.PortTarget{Node: pinnedTo, Name: "web"}}
+	}
+	got := departure{node: api.Node{Name: "old"}}.losses(inventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
+	want := []string{"the target of port 80/tcp of node server, which stays pinned to container web on node old; " +
+		"to give the port another target, type on a server: `stellar port add 80/tcp web:80 --network proxy --node server --pin NODE`"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 func TestSuccessorHasTheSameAllowList(t *testing.T) {
 	t.Parallel()
 	port := func(node string, list ipam.AllowFrom) api.PortForward {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,10 @@ func (a *app) portAddCommand() *cobra.Command {
 		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
 			"a container or a service, and by default the same port. The port follows the name from\n" +
 			"container to container, and the program sees its clients' addresses. Once an unrelated\n" +
-			"container has the name too, the port is pinned to its present target until `stellar port rm`.\n\n" +
+			"container has the name too, the port is pinned to its present target, and only --pin moves it.\n\n" +
+			"--pin takes the node on which the target runs. If that node has several targets of the name, it\n" +
+			"takes NODE/PROJECT, or NODE/NAME for a container or an external service. It can also move a\n" +
+			"port to another network, and keeps the port's allow-list.\n\n" +
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
 			"It first says what becomes public. If TARGET is a proxy that routes by labels, it lists the\n" +
@@ -38,14 +42,19 @@ func (a *app) portAddCommand() *cobra.Command {
 		Example: "  stellar port add 2222 git:22 --network code-default\n" +
 			"  stellar port add 27015-27020/udp game\n" +
 			"  stellar port add 2222 git:22 --allow-from 203.0.113.7,198.51.100.0/24\n" +
+			"  stellar port add 443 traefik --pin home\n" +
 			"  stellar port add 127.0.0.1:5432 db",
 	}
 	cmd.Flags().StringVar(&spec.Network, "network", "", "network of TARGET (default: the only one that has the name)")
 	cmd.Flags().StringVar(&spec.Node, "node", "", "node that listens (default: this one)")
+	cmd.Flags().StringVar(&spec.Pin, "pin", "", "pin the port to the running target on NODE, NODE/PROJECT or NODE/NAME")
 	addAllowFromFlag(cmd, &spec.AllowFrom, "clients outside the cluster that may connect: none, private, any or PREFIX,...; replaces the current list")
 	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check the port, and say what it would make public")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-		spec.Port, spec.Target = args[0], args[1]
+		spec.Port, spec.Target, spec.Pin = args[0], args[1], strings.TrimSpace(spec.Pin)
+		if cmd.Flags().Changed("pin") && spec.Pin == "" {
+			return api.Errorf(api.CodeInvalid, "--pin is empty").WithHint("name the node on which the target runs; `stellar node ls` lists the nodes")
+		}
 		if err := a.announcePort(ctx, cl, spec, stderr); err != nil {
 			return err
 		}
@@ -122,13 +131,16 @@ func (a *app) portLsCommand() *cobra.Command {
 		if err := portList.print(a, stdout, items); err != nil || a.output != formatTable {
 			return err
 		}
-		var closed []api.CheckFinding
+		var problems []api.CheckFinding
 		for _, f := range items {
 			if f.Problem != nil && (f.Problem.Code == cause.PortDropped || f.Problem.Code == cause.HostFilter) {
-				closed = append(closed, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend})
+				problems = append(problems, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend})
+			}
+			if f.Warning != nil {
+				problems = append(problems, api.CheckFinding{Message: "port " + f.Listen() + " of node " + f.Node + ": " + f.Warning.Message, Mend: f.Warning.Mend})
 			}
 		}
-		a.printProblems(stderr, closed)
+		a.printProblems(stderr, problems)
 		return nil
 	})
 }

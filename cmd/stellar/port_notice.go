@@ -35,7 +35,11 @@ func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.Port
 	if isDryRun || !needsConsent {
 		return nil
 	}
-	return a.confirmOnTerminal(printable("forward port " + planned.Listen() + " to " + planned.Target))
+	target := planned.Target
+	if spec.Pin != "" {
+		target = planned.PinnedTo
+	}
+	return a.confirmOnTerminal(printable("forward port " + planned.Listen() + " to " + target))
 }
 
 func printPortNotice(w io.Writer, p api.PublicPort) {

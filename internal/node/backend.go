@@ -220,6 +220,7 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 		if p := n.current(); p != nil { // a join that is repeated has no answer of a server
 			out.Network, out.Subnet, out.Follows = p.Network.Prefix, p.Subnet.Prefix, p.Follows()
 			out.Warnings = append(out.Warnings, p.Ways.JoinWarnings()...)
+			out.Warnings = append(out.Warnings, n.ReplacementWarnings(ctx, s.Replace)...)
 		}
 		return out, err
 	}

@@ -25,8 +25,8 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		Exit:      func() portforward.Exit { return p.Exits.State().Role() },
 		Endpoints: func() []forwards.Endpoint { return attachedEndpoints(p.Agent.Endpoints()) },
 		Propose:   p.Propose,
-		ContainerOn: func(ctx context.Context, node ipam.NodeID, port ipam.ListenPort) (string, error) {
-			return portadmin.ContainerOn(ctx, &p.Parts, node, port)
+		Reports: func(ctx context.Context, node ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
+			return portadmin.FetchReports(ctx, &p.Parts, node)
 		},
 	})
 }

@@ -9,12 +9,15 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// portForwards reports the problems of the forwarded ports that begin or end on this node. It must run after the checks
-// of the network path, because it reports a failed probe only if no earlier finding explains the failure.
+// portForwards reports the problems of the forwarded ports that begin or end on this node, or whose target last ran here.
+// It must run after the checks of the network path, because it reports a failed probe only if no earlier finding explains
+// the failure.
 func (j *judgement) portForwards() {
 	for _, f := range j.f.PortForwards {
+		j.returnedTarget(f)
 		p := f.Problem
-		involvesNode := f.Node == j.f.Node || f.TargetNode == j.f.Node
+		lastRanHere := f.TargetNode == "" && (f.FormerTarget.Node == j.f.Node || f.Pin.Node == j.f.Node)
+		involvesNode := f.Node == j.f.Node || f.TargetNode == j.f.Node || lastRanHere
 		if p == nil || !involvesNode || p.Code == cause.AgentDown {
 			continue
 		}
@@ -36,5 +39,15 @@ func (j *judgement) portForwards() {
 			message = fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, message)
 		}
 		j.add(p.Severity, p.Code, p.Subject, message, p.Mend)
+	}
+}
+
+// returnedTarget reports a port whose former target runs again, on its listener and on the nodes of both targets. It is an
+// error, because the port may lead to a container that was never meant to be public.
+func (j *judgement) returnedTarget(f api.PortForward) {
+	w := f.Warning
+	involvesNode := slices.Contains([]string{f.Node, f.TargetNode, f.FormerTarget.Node}, j.f.Node)
+	if w != nil && w.Code == cause.PortPin && involvesNode {
+		j.error(w.Code, w.Subject, fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, w.Message), w.Mend)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/ipam"
 )
 
 func TestForwardFindingNamesPortOnce(t *testing.T) {
@@ -20,6 +21,38 @@ func TestForwardFindingNamesPortOnce(t *testing.T) {
 		}}
 		if found := Judge(f); len(found) != 1 || found[0].Message != tt.want {
 			t.Errorf("findings %v, want the message %q", found, tt.want)
+		}
+	}
+}
+
+// The user changes a target on its own machine, so that machine's check must fail too.
+func TestPortFindingsReachTheTargetsMachine(t *testing.T) {
+	here, elsewhere := ipam.PortTarget{Node: healthy().Node, Name: "web"}, ipam.PortTarget{Node: "elsewhere", Name: "web"}
+	closed := &api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Message: "closed"}
+	returned := &api.CheckFinding{Severity: api.SeverityWarning, Code: cause.PortPin, Message: "returned"}
+	for _, tt := range []struct {
+		name string
+		port api.PortForward
+		want string
+	}{
+		{"the target last ran here", api.PortForward{FormerTarget: here, Problem: closed}, cause.PortForward},
+		{"the port is pinned to this node", api.PortForward{Pin: here, Problem: closed}, cause.PortForward},
+		{"the target last ran elsewhere", api.PortForward{FormerTarget: elsewhere, Problem: closed}, ""},
+		{"the port has moved away, and fails there", api.PortForward{TargetNode: "elsewhere", FormerTarget: here, Problem: closed}, ""},
+		{"the former target runs here", api.PortForward{TargetNode: "elsewhere", FormerTarget: here, Warning: returned}, cause.PortPin},
+		{"both targets run elsewhere", api.PortForward{TargetNode: "elsewhere", FormerTarget: elsewhere, Warning: returned}, ""},
+	} {
+		f := healthy()
+		tt.port.Node = "listener"
+		f.PortForwards = []api.PortForward{tt.port}
+		var got string
+		for _, found := range Judge(f) {
+			if found.Severity == api.SeverityError {
+				got += found.Code
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: errors %q, want %q", tt.name, got, tt.want)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (d Directory) gains(f ipam.PortForward, t ipam.PortTarget) bool {
 	if t.External { // The same name can stand for another device each time.
 		return true
 	}
-	runsAlready := slices.ContainsFunc(running, func(c Container) bool { return IsSameTarget(c.Target, t) })
-	returns := IsSameTarget(pin, t) || len(running) == 0 && IsSameTarget(d.historyOf(f.ListenPort).Present, t)
+	runsAlready := slices.ContainsFunc(running, func(c Container) bool { return t.IsSame(c.Target) })
+	returns := t.IsSame(pin) || len(running) == 0 && t.IsSame(d.HistoryOf(f.ListenPort).Present)
 	return !runsAlready && !returns
 }

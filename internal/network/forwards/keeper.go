@@ -54,9 +54,8 @@ type Sources struct {
 	Exit func() portforward.Exit
 	// Propose commits a command to the replicated state.
 	Propose func(context.Context, ipam.Command, ...ipam.Command) error
-	// ContainerOn asks another node for the container to which it delivers a port. The result has the form of
-	// zone.Host.Owner.
-	ContainerOn func(context.Context, ipam.NodeID, ipam.ListenPort) (string, error)
+	// Reports asks another node for its choices among its containers.
+	Reports func(context.Context, ipam.NodeID) (map[ipam.ListenPort]Report, error)
 	// Tunnel connects the Keeper to WireGuard's list of allowed source addresses; see func Outside.
 	//   - Changed signals that the list may need an update.
 	//   - AdmitsOutside reports whether the list currently includes addresses outside the cluster.
@@ -66,17 +65,6 @@ type Sources struct {
 	}
 }
 
-// saved is the content of the Keeper's state file. The file is needed after a restart, when the local replica of the
-// cluster state may be outdated, or empty until a leader answers.
-type saved struct {
-	Position  replica.Position `json:"position"`
-	Directory Directory        `json:"directory"`
-	// Spec is the most recent forwarding configuration for the kernel, and Boot is the host's boot ID at that time.
-	// Spec is discarded after a reboot, because Docker then assigns new container addresses.
-	Spec portforward.Spec `json:"spec"`
-	Boot string           `json:"boot"`
-}
-
 // Keeper keeps the kernel's configuration in sync with the cluster's forwarded ports. Create it with New, apply the
 // Spec that Resumed returns, and then call Run.
 type Keeper struct {
@@ -84,7 +72,7 @@ type Keeper struct {
 	file, boot string
 	log        *slog.Logger
 	wake       chan struct{}
-	pinsDue    chan struct{} // wakes replicatePins
+	pinsDue    chan struct{} // wakes syncPins
 	active     atomic.Bool   // the cluster has forwarded ports
 	stored     saved         // the current content of the state file; used only by Run
 	failure    string        // the last error that Run logged
@@ -94,9 +82,9 @@ type Keeper struct {
 	routes []Route
 	done   chan struct{} // closed when the next round ends
 
-	monitor  func() monitor.Snapshot          // Sources.Monitor; nil until Run starts
-	expected map[ipam.ListenPort]time.Time    // see Expect
-	reported map[ipam.ListenPort]containerKey // the answers of Sources.ContainerOn that no round has read yet
+	monitor  func() monitor.Snapshot       // Sources.Monitor; nil until Run starts
+	expected map[ipam.ListenPort]time.Time // see Expect
+	reports  map[question]Report           // the answers of Sources.Reports that no round has read yet
 }
 
 // New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
@@ -104,15 +92,13 @@ func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	k := &Keeper{
 		self: self, file: file, boot: boot, log: log,
 		wake: make(chan struct{}, 1), pinsDue: make(chan struct{}, 1), done: make(chan struct{}),
-		expected: map[ipam.ListenPort]time.Time{}, reported: map[ipam.ListenPort]containerKey{},
+		expected: map[ipam.ListenPort]time.Time{},
 	}
-	if err := atomicfile.ReadJSON(file, &k.stored); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	stored, err := load(file, self)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved forwarded ports; they return when a leader answers", "err", err)
-		k.stored = saved{}
 	}
-	if k.state = k.stored; len(k.state.Directory.Histories) != len(k.state.Directory.Ports) {
-		k.state.Directory.Histories = k.state.Directory.historiesFrom(k.state.Spec, self)
-	}
+	k.stored, k.state = stored, stored
 	if k.state.Boot != boot {
 		k.state.Spec = portforward.Spec{}
 	}
@@ -172,7 +158,7 @@ func (k *Keeper) Run(ctx context.Context, src Sources) error {
 	k.mu.Unlock()
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { k.replicatePins(ctx, src) })
+	tasks.Go(func() { k.syncPins(ctx, src) })
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if !k.round(ctx, src) {
@@ -199,7 +185,7 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	deliveries := newDeliveries(src, last.Spec)
 	if src.Own.Observed() {
 		next, complete = k.observe(src, last)
-		next.Directory.Histories = next.Directory.withReported(k.takeReported())
+		next.Directory.Histories = next.Directory.withReports(k.takeReports())
 		planner := Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}
 		next.Spec, all, next.Directory.Histories = planner.pinAndPlan(k.isExpected)
 		k.logPins(last.Directory, next.Directory)
@@ -221,7 +207,7 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.state, k.routes = next, all
-	if len(next.Directory.unreplicatedPins(k.self)) > 0 {
+	if len(next.Directory.questions(k.self, all))+len(next.Directory.unreplicatedPins(k.self)) > 0 {
 		chans.Notify(k.pinsDue)
 	}
 	close(k.done)
@@ -292,12 +278,19 @@ func (k *Keeper) save(next saved) error {
 	return err
 }
 
-// logPins logs each port that this listener has newly pinned.
+// logPins logs each port that this listener has newly pinned, or whose former target has newly returned.
 func (k *Keeper) logPins(last, next Directory) {
 	for _, f := range next.Ports {
-		pin := next.PinOf(f)
-		if f.Node == next.ByID(k.self).Name && pin.Node != "" && !IsSameTarget(pin, last.historyOf(f.ListenPort).Pin) {
+		if f.Node != next.ByID(k.self).Name || f.PinChosen {
+			continue
+		}
+		if pin := next.PinOf(f); pin.Node != "" && !pin.IsSame(last.HistoryOf(f.ListenPort).Pin) {
 			k.log.Info("a forwarded port is pinned, because its target has a namesake", "port", f.Port, "target", pin.String())
+		}
+		_, _, wasKnown := last.Returned(f)
+		if present, former, found := next.Returned(f); found && !wasKnown {
+			k.log.Warn("the former target of a forwarded port runs again; `stellar check` prints the commands that choose a target",
+				"port", f.Port, "target", present.String(), "former", former.String())
 		}
 	}
 }

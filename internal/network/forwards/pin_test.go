@@ -2,159 +2,15 @@ package forwards
 
 import (
 	"fmt"
-	"log/slog"
-	"net/netip"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/routes"
 )
-
-// pinBed runs the planners of three nodes, with port 80 of the node server forwarded to the name web. Each node passes its
-// state through its file between two rounds, so every test also covers restarts.
-type pinBed struct {
-	t       *testing.T
-	dir     string
-	cluster Directory // the replicated state
-	hosts   []zone.Host
-	started int
-	added   ipam.Revision
-	isNew   bool
-	off     ipam.NodeID // a machine that does not answer
-	routes  map[ipam.NodeID]Route
-}
-
-func newPinBed(t *testing.T) *pinBed {
-	b := &pinBed{t: t, dir: t.TempDir(), added: ipam.Revision{Index: 1}}
-	for i, name := range []string{"server", "home", "attic"} {
-		transit := netip.AddrFrom4([4]byte{10, 0, byte(i), 255})
-		b.cluster.Machines = append(b.cluster.Machines, Machine{ID: ipam.NodeID(name), Name: name, Transit: transit, Level: ipam.Level})
-	}
-	port := ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 80, Count: 1}
-	b.cluster.Ports = []ipam.PortForward{{ListenPort: port, Network: "proxy", Target: "web", TargetPort: 80, TransitPort: 80}}
-	return b
-}
-
-// host returns a new container, which is described as "NODE/PROJECT" and optional words. By default it is the service web
-// in a connected network.
-func (b *pinBed) host(description string) zone.Host {
-	words := strings.Fields(description)
-	node, projectName, _ := strings.Cut(words[0], "/")
-	b.started++
-	h := zone.Host{
-		Addr: netip.AddrFrom4([4]byte{10, 1, 0, byte(250 - b.started)}), Network: "proxy", Node: ipam.NodeID(node),
-		Name: projectName + "-web-1", Owner: fmt.Sprint("moby/", words[0], "#", b.started), Project: projectName, Services: []string{"web"},
-		Marks: zone.Marks{Connected: !slices.Contains(words, "managed"), ServiceByLabel: slices.Contains(words, "labelled")},
-	}
-	switch {
-	case slices.Contains(words, "external"):
-		h.Owner = strings.Replace(h.Owner, "moby", external.Namespace, 1)
-		h.Name, h.Project, h.Services, h.Marks = "web", "", nil, zone.Marks{}
-	case slices.Contains(words, "alias"):
-		h.Project, h.Services, h.Aliases = "", nil, []string{"web"}
-	case slices.Contains(words, "incomplete"):
-		h.Name, h.Project, h.Services, h.Marks = "web", "", nil, zone.Marks{}
-	}
-	return h
-}
-
-func nameOf(h zone.Host) string {
-	_, name, _ := strings.Cut(h.Owner, "/")
-	name, _, _ = strings.Cut(name, "#")
-	return name
-}
-
-// do applies steps such as "+home/blue" and "-home/blue", which start and stop a container, with a round after each.
-// "=home/blue" completes the names of a running container.
-func (b *pinBed) do(steps ...string) {
-	for _, step := range steps {
-		h := b.host(step[1:])
-		i := slices.IndexFunc(b.hosts, func(other zone.Host) bool { return nameOf(other) == nameOf(h) })
-		switch step[0] {
-		case '+':
-			b.hosts = append(b.hosts, h)
-		case '-':
-			b.hosts = slices.Delete(b.hosts, i, i+1)
-		case '=':
-			h.Addr, h.Owner = b.hosts[i].Addr, b.hosts[i].Owner
-			b.hosts[i] = h
-		}
-		b.round()
-	}
-}
-
-func (b *pinBed) keeper(node ipam.NodeID) *Keeper {
-	return New(node, filepath.Join(b.dir, string(node)), "boot", slog.New(slog.DiscardHandler))
-}
-
-func (b *pinBed) round() {
-	b.routes = map[ipam.NodeID]Route{}
-	for _, m := range b.cluster.Machines {
-		k, d := b.keeper(m.ID), b.cluster
-		for _, f := range d.Ports {
-			d.Histories = append(d.Histories, History{Port: f.ListenPort, Added: b.added})
-		}
-		d.inherit(k.state.Directory)
-		d.SetHosts(b.hosts)
-		p := Planner{Directory: d, Self: m.ID, Last: k.state.Spec, Monitor: func() monitor.Snapshot { return monitor.Snapshot{b.off: {State: monitor.Dead}} }}
-		for _, peer := range d.Machines {
-			p.Peers = append(p.Peers, routes.Peer{Subnet: netip.PrefixFrom(peer.Transit, 24).Masked(), Path: routes.Direct})
-		}
-		next := saved{Directory: d, Boot: "boot"}
-		var all []Route
-		next.Spec, all, next.Directory.Histories = p.pinAndPlan(func(ipam.ListenPort) bool { return b.isNew })
-		if len(all) > 0 {
-			b.routes[m.ID] = all[len(all)-1]
-		}
-		b.save(k, next)
-	}
-}
-
-func (b *pinBed) save(k *Keeper, next saved) {
-	if err := k.save(next); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
-// replicate commits the listener's pins, and returns how many there were.
-func (b *pinBed) replicate() int {
-	due := b.keeper("server").state.Directory.unreplicatedPins("server")
-	for _, c := range due {
-		i := slices.IndexFunc(b.cluster.Ports, func(f ipam.PortForward) bool { return f.ListenPort == c.Port })
-		b.cluster.Ports[i].Pin = c.Target
-	}
-	b.round()
-	return len(due)
-}
-
-// restore gives the nodes the replicated state without their files.
-func (b *pinBed) restore() {
-	b.dir, b.isNew = b.t.TempDir(), false
-	b.round()
-}
-
-// want checks which container a visitor of the newest port reaches; "" stands for none.
-func (b *pinBed) want(want string) {
-	b.t.Helper()
-	var got string
-	if r := b.routes["server"]; r.Problem.Code == "" {
-		got = nameOf(b.routes[r.Machine.ID].Container.Host)
-	}
-	if got != want {
-		b.t.Fatalf("a visitor reaches %q, want %q; the listener says: %s", got, want, b.routes["server"].Problem.Message)
-	}
-}
 
 func TestPortKeepsItsTarget(t *testing.T) {
 	t.Parallel()
-	// A step that begins with ">" names the container that a visitor must reach.
 	for _, tt := range []struct {
 		name, steps string
 		pinned      bool
@@ -163,9 +19,23 @@ func TestPortKeepsItsTarget(t *testing.T) {
 		{"the namesake leaves again", "+home/p, +attic/p, -attic/p, -home/p, +attic/p, >", true},
 		{"a namesake on the listener", "+home/p, +server/p, >home/p, -home/p, >", true},
 		{"a move", "+home/p, -home/p, +attic/p, >attic/p, -attic/p, +server/q, >server/q", false},
-		{"a move that was none", "+home/p, -home/p, +attic/p, +home/p, >home/p, -home/p, >", true},
-		{"a move that was none, with an update", "+home/p, -home/p, +attic/p, -attic/p, +attic/p, +home/p, >home/p", true},
-		{"the former target has the port back", "+home/p, -home/p, +attic/p, -attic/p, +home/p, +attic/p, >home/p", true},
+		{"a move that was none", "+home/p, -home/p, +attic/p, ?, +home/p, >attic/p, ?attic home, -home/p, >attic/p, ?", true},
+		{"a move that was none, with an update", "+home/p, -home/p, +attic/p, -attic/p, +attic/p, +home/p, >attic/p, ?attic home", true},
+		{"an update whose names arrive late", "+home/p, -home/p, +attic/p, -attic/p, +attic/p incomplete, =attic/p, +home/p, ?attic home", true},
+		{"a move and back", "+home/p, -home/p, +attic/p, -attic/p, +home/p, +attic/p, >home/p, ?home attic", true},
+		{"only the last target counts", "+home/p, -home/p, +server/p, -server/p, +attic/p, +home/p, >attic/p, ?", true},
+		{"a new proxy on the former machine", "+home/p, -home/p, +attic/p, +home/lan plain, >attic/p, ?", true},
+		{"the operator keeps the present target", "+home/p, -home/p, +attic/p, +home/p, !attic, >attic/p, ?", true},
+		{"the operator chooses the former target", "+home/p, -home/p, +attic/p, +home/p, !home, >home/p, ?, -home/p, >", true},
+		{"a former project on one machine", "+home/blue, -home/blue, +home/green, +home/blue, >home/green, ?home/green home/blue, !home/blue, >home/blue, ?", true},
+		{"a former project on the listener", "+server/blue, -server/blue, +server/green, +server/blue, >server/green, ?server/green server/blue", true},
+		{"the operator chooses a replica", "+home/shop, +attic/shop, !attic, >attic/shop, -attic/shop, >home/shop", true},
+		{"the operator chooses between two with one alias", "+home/one alias, +home/two alias, !home/two-web-1, >home/two, -home/two, >", true},
+		{"a service beside a container of that name", "+home/edge named, +home/trial, -home/edge, >, +home/edge named, >home/edge", true},
+		{"a plain container beside a service", "+home/p, +home/lan plain, -home/p, >", true},
+		{"two projects overlap unseen", "+home/blue, cut, +home/green, -home/blue, heal, >, +home/blue, >home/blue, ?", true},
+		{"two projects swap unseen", "+home/blue, cut, -home/blue, +home/green, +home/blue, heal, >home/green, ?home/green home/blue", true},
+		{"a rename and a namesake unseen", "+home/blue, cut, -home/blue, +home/green, +attic/p, heal, >home/green", true},
 		{"replicas", "+home/shop, +attic/shop, -home/shop, >attic/shop", false},
 		{"a replica of a pinned target", "+home/shop, +server/p, +attic/shop, -home/shop, >attic/shop, -attic/shop, >", true},
 		{"managed networks", "+home/p managed, +attic/q managed, -home/p, >attic/q", false},
@@ -183,18 +53,64 @@ func TestPortKeepsItsTarget(t *testing.T) {
 			t.Run(fmt.Sprint(tt.name, ", leader ", hasLeader), func(t *testing.T) {
 				b := newPinBed(t)
 				b.cluster.Splits = project.Splits{"shop": {"attic", "home"}}
-				for step := range strings.SplitSeq(tt.steps, ", ") {
-					if target, isCheck := strings.CutPrefix(step, ">"); isCheck {
-						b.want(target)
-					} else if b.do(step); hasLeader {
-						b.replicate()
-					}
-				}
+				b.play(tt.steps, hasLeader)
 				b.replicate()
 				if pin := b.cluster.Ports[0].Pin; (pin.Node != "") != tt.pinned {
 					t.Errorf("the replicated pin is %+v", pin)
 				}
 			})
+		}
+	}
+}
+
+// The listener has missed the moment in which two projects ran at home, and the machine at home has pinned the port.
+func TestListenerLearnsThePinOfTheTargetsMachine(t *testing.T) {
+	t.Parallel()
+	b := newPinBed(t)
+	b.play("+home/blue, cut, +home/green, -home/blue, heal", true)
+	const want = "the port is pinned to service web of project blue on node home, which does not run in network proxy"
+	for _, node := range []ipam.NodeID{"server", "home"} {
+		if got := b.routes[node].Problem.Message; got != want {
+			t.Errorf("node %s says %q, want %q", node, got, want)
+		}
+	}
+	b.play("!home, >home/green", true)
+}
+
+func TestReportOpensNoPinnedPort(t *testing.T) {
+	t.Parallel()
+	newPinBed(t).play("+home/blue, +attic/p, -home/blue, +home/green, +home/red, >", false)
+}
+
+// Without a leader, the attic does not learn of the pin, and would give the port to its first container.
+func TestUnreplicatedPinAvoidsNodeWithNamesake(t *testing.T) {
+	t.Parallel()
+	b := newPinBed(t)
+	b.cluster.Splits = project.Splits{"shop": {"attic", "home"}}
+	b.play("+home/shop, +attic/lan, +attic/shop, -home/shop, >", false)
+	b.replicate()
+	b.want("attic/shop")
+}
+
+func TestSelectors(t *testing.T) {
+	t.Parallel()
+	b := newPinBed(t)
+	b.do("+home/web", "+home/lan plain", "+home/blue", "+attic/nas external", "+attic/lan plain", "+server/p", "+server/p")
+	d, f := b.states["server"].Directory, b.cluster.Ports[0]
+	var got []string
+	for _, c := range d.Choices(f) {
+		got = append(got, c.Selector)
+		if selected := d.Select(f, strings.ToUpper(c.Selector)); len(selected) != 1 || selected[0] != c.PortTarget {
+			t.Errorf("--pin %s selects %v, want %s", c.Selector, selected, c)
+		}
+	}
+	const want = "server attic/moby/attic/lan#5 attic/stellar-external/attic/nas#4 home/blue home/web home/web-web-1"
+	if strings.Join(got, " ") != want {
+		t.Errorf("the selectors are %q, want %q", got, want)
+	}
+	for selector, count := range map[string]int{"home": 3, "home/": 0, "home/p": 0, "shed": 0, "/": 0} {
+		if selected := d.Select(f, selector); len(selected) != count {
+			t.Errorf("--pin %s selects %v, want %d targets", selector, selected, count)
 		}
 	}
 }
@@ -280,82 +196,6 @@ func TestNewPortChoosesAmongNamesakes(t *testing.T) {
 	}
 }
 
-// downgrade makes the cluster look as the previous release left it: without marks, levels and histories.
-func (b *pinBed) downgrade() {
-	for i := range b.hosts {
-		b.hosts[i].Marks = zone.Marks{}
-	}
-	for i, m := range b.cluster.Machines {
-		b.cluster.Machines[i].Level = ipam.PortPinLevel - 1
-		k := b.keeper(m.ID)
-		old := k.state
-		old.Directory.Histories, old.Directory.Machines = nil, b.cluster.Machines
-		old.Directory.SetHosts(b.hosts)
-		b.save(k, old)
-	}
-}
-
-func (b *pinBed) upgrade() {
-	for i := range b.cluster.Machines {
-		b.cluster.Machines[i].Level = ipam.Level
-	}
-}
-
-func TestUpgradeKeepsTheTarget(t *testing.T) {
-	t.Parallel()
-	b := newPinBed(t)
-	b.do("+home/p", "+attic/p")
-	b.downgrade()
-	b.round()
-	b.want("home/p")
-	if b.replicate() != 0 {
-		t.Error("the listener proposes a pin although the cluster has older members")
-	}
-	b.do("-home/p")
-	b.want("")
-	b.do("+home/p", "=attic/p")
-	b.upgrade()
-	b.round()
-	if b.replicate(); b.cluster.Ports[0].Pin.Node != "home" {
-		t.Errorf("the replicated pin is %+v", b.cluster.Ports[0].Pin)
-	}
-}
-
-func TestUpgradePinsNoReplicas(t *testing.T) {
-	t.Parallel()
-	b := newPinBed(t)
-	b.do("+home/p labelled", "+attic/q labelled")
-	b.downgrade()
-	b.do("=home/p labelled", "=attic/q labelled")
-	b.upgrade()
-	b.round()
-	if b.replicate() != 0 {
-		t.Errorf("the port is pinned to %s", b.cluster.Ports[0].Pin)
-	}
-}
-
-func TestUpgradeAsksForTheContainer(t *testing.T) {
-	t.Parallel()
-	b := newPinBed(t)
-	b.do("+home/blue", "+home/green")
-	b.downgrade()
-	b.round()
-	b.want("home/blue")
-	k := b.keeper("server")
-	due := k.state.Directory.unreplicatedPins("server")
-	if len(due) != 1 || !isWholeNode(due[0].Target) {
-		t.Fatalf("the listener has guessed the container: %+v", due)
-	}
-	next := k.state
-	next.Directory.Histories = next.Directory.withReported(map[ipam.ListenPort]containerKey{due[0].Port: keyOf(b.routes["home"].Container.Host)})
-	b.save(k, next)
-	b.upgrade()
-	b.round()
-	if b.replicate(); b.cluster.Ports[0].Pin.Project != "blue" {
-		t.Errorf("the replicated pin is %+v", b.cluster.Ports[0].Pin)
-	}
-}
-
 func TestGainedPorts(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -377,7 +217,7 @@ func TestGainedPorts(t *testing.T) {
 		b.cluster.Splits = project.Splits{"shop": {"attic", "home"}}
 		b.do(strings.Split(tt.steps, ", ")...)
 		b.replicate()
-		d := b.keeper("home").state.Directory
+		d := b.states["home"].Directory
 		if got := d.gains(d.Ports[0], d.TargetOf(b.host(tt.added))); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}

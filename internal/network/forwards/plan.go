@@ -85,22 +85,43 @@ type candidate struct {
 // rankUnusable is the rank of a container that cannot receive the forwarded traffic.
 const rankUnusable = zone.RankDead + 1
 
-// candidates ranks the target containers of f, best first. It skips a container if keep returns false. In a tie, the
-// port's current destination address wins.
-func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
+// candidates ranks the target containers of f, best first. It skips a container if keep returns false.
+//
+// The port's target and its replicas come first, unless they cannot be reached. So a container that merely shares an alias
+// never takes the port from them. In a tie the target itself wins, and then the port's current destination address.
+func (p Planner) candidates(f ipam.PortForward, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
 			all = append(all, p.candidate(f, c))
 		}
 	}
-	moved := func(c candidate) int {
-		if c.to.Addr() == current {
-			return 0
-		}
-		return 1
+	target, current := p.HistoryOf(f.ListenPort).Present, p.lastDestination(f).Addr
+	if f.PinChosen {
+		target = p.PinOf(f)
 	}
-	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.rank, b.rank), moved(a)-moved(b)) })
+	keepsPort := func(c candidate) bool {
+		return target.Node != "" && c.rank < zone.RankUnreachable && p.areInterchangeable(f, target, c.Container.Target)
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int {
+		return cmp.Or(
+			trueFirst(keepsPort(a), keepsPort(b)),
+			cmp.Compare(a.rank, b.rank),
+			trueFirst(target.IsSame(a.Container.Target), target.IsSame(b.Container.Target)),
+			trueFirst(a.to.Addr() == current, b.to.Addr() == current),
+		)
+	})
 	return all
+}
+
+// trueFirst is a comparison that sorts true before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }
 
 func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
@@ -203,15 +224,14 @@ func transitRange(f ipam.PortForward) publish.Range {
 	return publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
 }
 
-// appliedDestination returns the destination of f in a node's Spec, or the zero value. listens says whether that node is
-// the listener.
-func appliedDestination(spec portforward.Spec, f ipam.PortForward, listens bool) portforward.Destination {
-	if listens {
-		if i := slices.IndexFunc(spec.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(Range(f).Port) }); i >= 0 {
-			return spec.Listeners[i].Destination
+// lastDestination returns the destination of f in p.Last, or the zero value.
+func (p Planner) lastDestination(f ipam.PortForward) portforward.Destination {
+	if f.Node == p.ByID(p.Self).Name {
+		if i := slices.IndexFunc(p.Last.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(Range(f).Port) }); i >= 0 {
+			return p.Last.Listeners[i].Destination
 		}
-	} else if i := slices.IndexFunc(spec.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(transitRange(f).Port) }); i >= 0 {
-		return spec.Targets[i].Destination
+	} else if i := slices.IndexFunc(p.Last.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(transitRange(f).Port) }); i >= 0 {
+		return p.Last.Targets[i].Destination
 	}
 	return portforward.Destination{}
 }
@@ -220,11 +240,13 @@ func appliedDestination(spec portforward.Spec, f ipam.PortForward, listens bool)
 func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
 	found := cause.Finding{Code: cause.PortForward}
 	pin := p.PinOf(f)
-	switch last := cmp.Or(pin, p.historyOf(f.ListenPort).Present); {
-	case last.External:
+	switch last := cmp.Or(pin, p.HistoryOf(f.ListenPort).Present); {
+	case last.External && p.ByName(last.Node).ID != "":
 		found.Message = fmt.Sprintf("the port's target, the %s, is missing from network %s", last, f.Network)
 		add := project.AddExternalAgain(last.Name, f.Network, p.targetPorts(f))
 		found.Mend = "if `stellar service ls` does not list it, add it again " + add.On("node "+last.Node).Quoted()
+	case pin.Node != "" && p.ByName(pin.Node).ID == "":
+		found.Message = fmt.Sprintf("the port is pinned to %s, but that node is no longer a member", pin)
 	case pin.Node != "":
 		found.Message = fmt.Sprintf("the port is pinned to %s, which does not run in network %s", pin, f.Network)
 		found.Mend = "start " + pin.String()
@@ -258,7 +280,7 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 	if f.AllowFrom != "" {
 		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
 	}
-	all := p.candidates(f, appliedDestination(p.Last, f, true).Addr, func(Container) bool { return true })
+	all := p.candidates(f, func(c Container) bool { return !p.mayMissPin(f, c.Node) })
 	if l.Destination = destination(Range(f), all); len(all) == 0 {
 		return l, Route{PortForward: f, Problem: p.explainInactive(f)}
 	}
@@ -273,10 +295,24 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 	return l, r
 }
 
-// planTarget plans the local delivery for a port on which another node listens. ok is false if this node runs no target
-// container, or if the listening node is unknown.
+// mayMissPin reports whether the node of a replica might give f to a namesake, because it does not know the listener's
+// pin yet. A node that has the port already keeps its target.
+func (p Planner) mayMissPin(f ipam.PortForward, node ipam.NodeID) bool {
+	m, pin := p.ByID(node), p.PinOf(f)
+	choosesAlone := node != p.Self && m.Name != pin.Node && !pin.IsSame(f.Pin)
+	isExcluded := func(c Container) bool { return c.Node == node && !p.admits(f, c.Target) }
+	return choosesAlone && p.lastDestination(f).Addr != m.Transit && slices.ContainsFunc(p.named(f), isExcluded)
+}
+
+// planTarget plans the local delivery for a port on which another node listens. ok is false if the listening node is
+// unknown, or if this node runs no target container. A port that is pinned to this node, and finds only namesakes there,
+// gets a Route with a Problem.
 func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok bool) {
-	all := p.candidates(f, appliedDestination(p.Last, f, false).Addr, func(c Container) bool { return c.Node == p.Self })
+	all := p.candidates(f, func(c Container) bool { return c.Node == p.Self })
+	runsOnlyNamesakes := len(all) == 0 && slices.ContainsFunc(p.named(f), func(c Container) bool { return c.Node == p.Self })
+	if runsOnlyNamesakes && p.PinOf(f).Node == p.ByID(p.Self).Name { // The listener may not know this node's pin yet.
+		return Route{PortForward: f, Problem: p.explainInactive(f)}, true
+	}
 	if len(all) == 0 || listener.ID == "" {
 		return r, false
 	}

@@ -30,12 +30,16 @@ func (k *Keeper) isExpected(l ipam.ListenPort) bool {
 }
 
 // Preview returns the Directory as it is once f is stored, and f as that Directory has it. f may be stored already. If
-// isNew is true, an operator is adding f, and the Directory has the pin that the listener is expected to choose.
+// isNew is true, an operator is adding f, and the Directory has the pin that the listener is expected to choose. If
+// f.PinChosen is true, it has the pin of f instead.
 func (k *Keeper) Preview(v replica.View, f ipam.PortForward, isNew bool) (Directory, ipam.PortForward) {
 	d := k.directoryAt(v)
-	i := slices.IndexFunc(d.Ports, f.SameTarget)
+	i := slices.IndexFunc(d.Ports, func(stored ipam.PortForward) bool { return stored.ListenPort == f.ListenPort })
 	if i < 0 {
 		i, d.Ports, d.Histories = len(d.Ports), append(d.Ports, f), append(d.Histories, History{Port: f.ListenPort})
+	}
+	if f.PinChosen || !f.SameTarget(d.Ports[i]) {
+		d.Ports[i], d.Histories[i] = f, History{Port: f.ListenPort}
 	}
 	d.SetHosts(feeder.HostsOf(v.State))
 	if listener := d.ByName(f.Node); isNew && listener.Level >= ipam.PortPinLevel {

@@ -30,17 +30,6 @@ func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
 	return t
 }
 
-// IsSameTarget reports whether a and b describe one target, whose labels or networks may have changed.
-func IsSameTarget(a, b ipam.PortTarget) bool {
-	sameName := a.Name == b.Name && (a.Name != "" || a.Service == b.Service)
-	return a.Node == b.Node && a.External == b.External && a.Project == b.Project && sameName
-}
-
-// isWholeNode reports whether a pin names only a node; see Directory.historiesFrom.
-func isWholeNode(pin ipam.PortTarget) bool {
-	return pin.Node != "" && pin == ipam.PortTarget{Node: pin.Node}
-}
-
 // identify converts a target for the rules of package project.
 func (d Directory) identify(t ipam.PortTarget) project.Target {
 	m := d.ByName(t.Node)
@@ -50,7 +39,7 @@ func (d Directory) identify(t ipam.PortTarget) project.Target {
 	} else {
 		id.MayHaveLabel = m.ID != "" && m.Level < zone.MarksLevel
 	}
-	return project.Target{Identity: id, Connected: t.Connected, External: t.External}
+	return project.Target{Identity: id, Connected: t.Connected, External: t.External, Name: t.Name}
 }
 
 // AreNamesakes reports whether two targets that have the name which f follows are unrelated.
@@ -58,35 +47,29 @@ func (d Directory) AreNamesakes(f ipam.PortForward, a, b ipam.PortTarget) bool {
 	return d.Splits.AreNamesakes(f.Target, d.identify(a), d.identify(b))
 }
 
+// areInterchangeable reports whether two targets that have the name which f follows are one target, or its replicas.
+func (d Directory) areInterchangeable(f ipam.PortForward, a, b ipam.PortTarget) bool {
+	return a.IsSame(b) || d.Splits.AreInterchangeable(f.Target, d.identify(a), d.identify(b))
+}
+
 // PinOf returns the target to which f is pinned, or the zero value. It includes a pin that only this node knows.
 func (d Directory) PinOf(f ipam.PortForward) ipam.PortTarget {
-	return cmp.Or(d.historyOf(f.ListenPort).Pin, f.Pin)
+	return cmp.Or(d.HistoryOf(f.ListenPort).Pin, f.Pin)
 }
 
 // IsUndecided reports whether this node listens at f, and has found namesakes before it knew the port's target.
-func (d Directory) IsUndecided(f ipam.PortForward) bool { return d.historyOf(f.ListenPort).Undecided }
+func (d Directory) IsUndecided(f ipam.PortForward) bool { return d.HistoryOf(f.ListenPort).Undecided }
 
 // admits reports whether f may lead to a target that has the name which f follows.
 func (d Directory) admits(f ipam.PortForward, t ipam.PortTarget) bool {
 	switch pin := d.PinOf(f); {
 	case pin.Node == "":
 		return !d.IsUndecided(f)
-	case isWholeNode(pin):
-		return pin.Node == t.Node
+	case f.PinChosen:
+		return d.areInterchangeable(f, pin, t)
 	default:
 		return d.Splits.MayReplace(f.Target, d.identify(pin), d.identify(t))
 	}
-}
-
-// Excluded returns one container of each running target that has the name which f follows, but to which f may not lead.
-func (d Directory) Excluded(f ipam.PortForward) (excluded []Container) {
-	for _, c := range d.named(f) {
-		isListed := slices.ContainsFunc(excluded, func(other Container) bool { return IsSameTarget(other.Target, c.Target) })
-		if !isListed && !d.admits(f, c.Target) {
-			excluded = append(excluded, c)
-		}
-	}
-	return excluded
 }
 
 // PortsTo returns the ports that may lead to a container or an external service, whether it runs or not. It reads the
@@ -117,4 +100,18 @@ func (d Directory) findNamesakes(f ipam.PortForward, all []Container) (pair [2]c
 		seen[c.Target], keys, targets = true, append(keys, keyOf(c.Host)), append(targets, target)
 	}
 	return pair, false
+}
+
+func findContainer(all []Container, key containerKey) (Container, bool) {
+	if i := slices.IndexFunc(all, func(c Container) bool { return keyOf(c.Host) == key }); i >= 0 {
+		return all[i], true
+	}
+	return Container{}, false
+}
+
+func findTarget(all []Container, t ipam.PortTarget) (Container, bool) {
+	if i := slices.IndexFunc(all, func(c Container) bool { return t.IsSame(c.Target) }); i >= 0 {
+		return all[i], true
+	}
+	return Container{}, false
 }

@@ -27,20 +27,20 @@ func parseAllowFrom(typed ipam.AllowFrom) (ipam.AllowFrom, error) {
 	return list, nil
 }
 
-// refuseOlderMembers returns an error if a member does not know allow-lists. Unlike Raft's own check, it also covers a
-// dry run, and a member that has been silent for long, whose kernel may still forward the port.
-func refuseOlderMembers(s *ipam.State) error {
+// refuseOlderMembers returns an error if a member lacks the level that a flag needs. Unlike Raft's own check, it also
+// covers a dry run, and a member that has been silent for long, whose kernel may still forward the port.
+func refuseOlderMembers(s *ipam.State, level int, flag string) error {
 	var older []string
 	for n := range s.Nodes() {
 		forwardsPorts := !n.Removed && n.Role != ipam.RoleRouter
-		if forwardsPorts && n.Version.Level() < ipam.PortAllowFromLevel {
+		if forwardsPorts && n.Version.Level() < level {
 			older = append(older, fmt.Sprintf("%s (version %s)", n.Name, n.Version))
 		}
 	}
 	if len(older) == 0 {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "a member is too old for --allow-from of a port: %s", strings.Join(older, ", ")).
+	return api.Errorf(api.CodeConflict, "a member is too old for %s of a port: %s", flag, strings.Join(older, ", ")).
 		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
 }
 
@@ -140,7 +140,11 @@ func reopenCommand(f ipam.PortForward, client netip.Addr) string {
 		open.AllowFrom = cmp.Or(f.AllowFrom, ipam.AllowPrivate)
 	}
 	open.AllowFrom = withClient(open.AllowFrom, client)
-	return forwards.RemovalCommand(f) + " && " + AddCommand(Describe(open))
+	command := forwards.RemovalCommand(f) + " && " + AddCommand(Describe(open))
+	if f.Pin.Node != "" { // The new port would otherwise choose among the namesakes again.
+		command += pinFlag(forwards.QualifiedSelector(f.Pin))
+	}
+	return command
 }
 
 // withClient returns the value of --allow-from that adds a client to a list.

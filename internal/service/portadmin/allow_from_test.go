@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -68,9 +67,9 @@ func TestTakenHint(t *testing.T) {
 // The commands that give a port another target must not drop its allow-list.
 func TestNamesakeFixKeepsAllowList(t *testing.T) {
 	t.Parallel()
-	got := namesakeFinding(restrictedPort("203.0.113.0/24"), []namesake{{Namesake: zone.Namesake{UniqueName: "git-home"}}}, true)
-	if !strings.HasSuffix(got.Mend, "git-home:22 --network code --node server --allow-from 203.0.113.0/24`") {
-		t.Errorf("the fix is %s", got.Mend)
+	const want = "stellar port add 2222/tcp git:22 --network code --node server --pin home" // Without the flag, the list stays.
+	if got := PinCommand(restrictedPort("203.0.113.0/24"), "home"); got != want {
+		t.Errorf("the fix is %s", got)
 	}
 }
 

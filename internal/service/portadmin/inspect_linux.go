@@ -26,6 +26,7 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externalcheck"
+	"stellar.io/stellar/ipam"
 )
 
 // probeTimeout lets a probe repeat its SYN once.
@@ -49,20 +50,28 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 		rules, _ := b.Firewall(ctx) // `stellar check` names the rules that cannot be read
 		return rules
 	})
+	var server string
+	p.View(func(s *ipam.State) { server = serverFor(s, b.Name) })
 	var tasks sync.WaitGroup
 	for i, r := range all {
 		tasks.Go(func() {
 			listens, hasContainer := r.Node == b.Name, r.Machine.ID == b.ID
 			r.Pin = d.PinOf(r.PortForward)
-			keepsTarget := r.Pin.Node != "" || d.IsUndecided(r.PortForward)
-			if listens && keepsTarget && r.Problem.Code != "" && !r.Standby {
-				r.Problem = explainPin(p, d, r)
+			if listens && r.Problem.Code != "" && !r.Standby {
+				r.Problem = withOtherTargets(d, r, surroundingsOf(p, r.PortForward))
 			}
 			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
 			found, severity := in.run(ctx, listens, hasContainer)
 			out[i] = describe(r)
 			if out[i].Problem = problem(out[i], b.Name, found); found.Code != "" {
 				out[i].Problem.Severity = severity
+			}
+			out[i].FormerTarget = d.HistoryOf(r.ListenPort).Former
+			if r.Machine.ID == "" {
+				out[i].FormerTarget = d.HistoryOf(r.ListenPort).Present
+			}
+			if listens {
+				out[i] = withWarning(out[i], returnFinding(d, r.PortForward, server))
 			}
 		})
 	}

@@ -67,6 +67,7 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 	for i, f := range ports {
 		tasks.Go(func() {
 			out[i] = reportOf(f.Node, Describe(f))
+			out[i].Pin = cmp.Or(out[i].Pin, f.Pin) // An older listener sets only PinnedTo.
 			l := out[i]
 			targetIsRemote := l.TargetNode != "" && l.TargetNode != l.Node
 			noCauseFound := l.Problem == nil || l.Problem.Code == cause.PortSilent
@@ -116,22 +117,21 @@ func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.
 // describe converts a route to its API type, leaving Problem unset.
 func describe(r forwards.Route) api.PortForward {
 	ports := forwards.Range(r.PortForward)
-	return api.PortForward{
-		PinnedTo: describePin(r.Pin),
-		Node:     r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
+	return withPin(api.PortForward{
+		Node: r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
 		AllowFrom: r.AllowFrom,
 		PublishedPort: api.PublishedPort{
 			Protocol: ports.ProtocolName(), HostAddress: ports.Host, HostPort: int(ports.HostPort), ContainerPort: int(ports.Container), Count: ports.Count, Reach: ports.Reach(),
 		},
-	}
+	}, r.Pin)
 }
 
-// describePin returns the value of api.PortForward.PinnedTo.
-func describePin(pin ipam.PortTarget) string {
-	if pin.Node == "" {
-		return ""
+// withPin sets the fields of f that describe its pin. It ignores the zero pin.
+func withPin(f api.PortForward, pin ipam.PortTarget) api.PortForward {
+	if pin.Node != "" {
+		f.Pin, f.PinnedTo = pin, pin.String()
 	}
-	return pin.String()
+	return f
 }
 
 // Describe converts a stored forwarded port to its API type, without looking up the target container.
@@ -140,15 +140,18 @@ func Describe(stored ipam.PortForward) api.PortForward {
 }
 
 // Planned is the inverse of Describe for a port that is being added. If the port is stored already, Planned returns the
-// stored port, and exists is true.
+// stored port, and exists is true. The pin of f replaces the stored pin, because the command may move it.
 func Planned(s *ipam.State, f api.PortForward) (planned ipam.PortForward, exists bool) {
 	planned, _ = parseForward(f.Node, f.Listen(), f.Destination()) // A malformed port matches no stored port.
 	planned.Network, planned.Target = f.Network, f.Target
 	stored := s.PortForwards()
 	if i := slices.IndexFunc(stored, planned.SameTarget); i >= 0 {
-		return stored[i], true
+		planned, exists = stored[i], true
 	}
-	return planned, false
+	if f.Pin.Node != "" && f.Pin != planned.Pin {
+		planned.Pin, planned.PinChosen = f.Pin, true
+	}
+	return planned, exists
 }
 
 // Is reports whether f and stored describe the same forwarded port.

@@ -1,6 +1,7 @@
 package portadmin
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -11,62 +12,131 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-func TestNamesakeFinding(t *testing.T) {
-	t.Parallel()
-	stored, err := parseForward("server", "private:2222", "git:22")
-	if err != nil {
-		t.Fatal(err)
-	}
-	stored.Network = "apps"
-	f := Describe(stored)
-	if found := namesakeFinding(f, nil, true); found.Code != "" {
-		t.Errorf("a unique target gets the warning %+v", found)
-	}
-	all := []namesake{
-		{Namesake: zone.Namesake{Container: "code-git-1", Node: "server", UniqueName: "code-git-1"}},
-		{Namesake: zone.Namesake{Container: "git", Node: "home"}},
-	}
-	const remove = "stellar port rm private:2222/tcp --node server && "
-	const want = "for code-git-1 on node server, type `" + remove + "stellar port add private:2222/tcp code-git-1:22 --network apps --node server`; or " +
-		"for git on node home, recreate it with the label stellar.io/aliases=git-home, and type `" +
-		remove + "stellar port add private:2222/tcp git-home:22 --network apps --node server`"
-	if got := hint.Checked(namesakeFinding(f, all, true).Mend); got != want {
-		t.Errorf("the fix is %q, want %q", got, want)
-	}
-	if got := namesakeFinding(f, all, false).Mend; got != strings.ReplaceAll(want, remove, "") {
-		t.Errorf("the fix of a dry run is %q", got)
-	}
-}
-
-func TestAdviceForPinnedPort(t *testing.T) {
-	t.Parallel()
+// proxyPort returns a Directory in which port 443 of the node server is forwarded to the name traefik in network proxy.
+func proxyPort(t *testing.T) forwards.Directory {
+	t.Helper()
 	port, err := parseForward("server", "443", "traefik")
 	if err != nil {
 		t.Fatal(err)
 	}
 	port.Network, port.AllowFrom = "proxy", "203.0.113.7/32"
-	port.Pin = ipam.PortTarget{Node: "home", Project: "edge", Service: "traefik", Connected: true}
-	d := forwards.Directory{Ports: []ipam.PortForward{port}}
-	for _, name := range []string{"server", "home", "attic", "shed"} {
+	d := forwards.Directory{Ports: []ipam.PortForward{port}, Histories: []forwards.History{{Port: port.ListenPort}}}
+	for _, name := range []string{"server", "home", "attic"} {
 		d.Machines = append(d.Machines, forwards.Machine{ID: ipam.NodeID(name), Name: name, Level: ipam.Level})
 	}
-	attic := zone.Host{Node: "attic", Network: "proxy", Owner: "moby/1", Name: "lan-traefik-1", Project: "lan", Services: []string{"traefik"}}
-	shed := zone.Host{Node: "shed", Network: "proxy", Owner: "stellar-external/traefik", Name: "traefik"}
-	move := func(name string) string {
-		return "`stellar port rm 443/tcp --node server && stellar port add 443/tcp " + name + ":443 --network proxy --node server --allow-from 203.0.113.7/32`"
+	return d
+}
+
+// traefiks returns a service traefik for each description of the form "NODE PROJECT NETWORK".
+func traefiks(descriptions ...string) (hosts []zone.Host) {
+	for i, description := range descriptions {
+		words := strings.Fields(description)
+		hosts = append(hosts, zone.Host{
+			Addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Node: ipam.NodeID(words[0]), Project: words[1], Network: words[2],
+			Owner: "moby/" + words[1], Name: words[1] + "-traefik-1", Services: []string{"traefik"}, Marks: zone.Marks{Connected: true},
+		})
 	}
-	const start = "start service traefik of project edge on node home; or "
-	for want, hosts := range map[string][]zone.Host{
-		start + "to let the port follow the name again, type " + move("traefik"):           nil,
-		start + "to move the port to lan-traefik-1 on node attic, type " + move("traefik"): {attic},
-		start + "for lan-traefik-1 on node attic, type " + move("lan-traefik-1") + "; or for traefik on node shed, " +
-			"add that external service again with the name traefik-shed, and type " + move("traefik-shed"): {attic, shed},
+	return hosts
+}
+
+func traefikOf(node, project string) ipam.PortTarget {
+	return ipam.PortTarget{Node: node, Project: project, Service: "traefik", Connected: true}
+}
+
+// pinFix returns the fix that pins the port of proxyPort to a project's service.
+func pinFix(node, project, network, selector string) string {
+	return "to pin the port to service traefik of project " + project + " on node " + node +
+		", type on node server: `stellar port add 443/tcp traefik:443 --network " + network + " --node server --pin " + selector + "`"
+}
+
+func TestNamesakeFinding(t *testing.T) {
+	t.Parallel()
+	d := proxyPort(t)
+	d.SetHosts(traefiks("home edge proxy", "home a;b proxy", "attic lan proxy"))
+	f, choices := Describe(d.Ports[0]), d.Choices(d.Ports[0])
+	if found := namesakeFinding(f, choices[:1]); found.Code != "" {
+		t.Errorf("a unique target gets the warning %+v", found)
+	}
+	fixes := []string{pinFix("home", "edge", "proxy", "home/edge"), pinFix("home", "a;b", "proxy", "'home/a;b'"), pinFix("attic", "lan", "proxy", "attic")}
+	want := strings.ReplaceAll(strings.Join(fixes, "; or "), "on node server: ", "")
+	if got := hint.Checked(namesakeFinding(f, choices).Mend); got != want {
+		t.Errorf("the fix is %q, want %q", got, want)
+	}
+}
+
+func TestClosedPortNamesItsCause(t *testing.T) {
+	t.Parallel()
+	const (
+		pinned   = "the port is pinned to service traefik of project edge on node home, which does not run in network proxy"
+		unpinned = "no running container is called traefik in network proxy"
+		running  = "; running under that name: service traefik of project "
+		start    = "start service traefik of project edge on node home"
+		keep     = "to keep the port's target, " + start
+		removed  = "the port is pinned to service traefik of project edge on node shed, but that node is no longer a member"
+	)
+	edge := traefikOf("home", "edge")
+	for _, tt := range []struct {
+		name           string
+		pin            ipam.PortTarget
+		hosts          []zone.Host
+		networkRemoved bool
+		message, fix   string
+	}{
+		{name: "a stopped target", pin: edge, message: pinned, fix: start},
+		{
+			name: "a namesake on another machine", pin: edge, hosts: traefiks("attic lan proxy"),
+			message: pinned + running + "lan on node attic", fix: keep + "; or " + pinFix("attic", "lan", "proxy", "attic"),
+		},
+		{
+			name: "a renamed folder", pin: edge, hosts: traefiks("home stacks proxy"),
+			message: pinned + running + "stacks on node home", fix: pinFix("home", "stacks", "proxy", "home") + "; or " + keep,
+		},
+		{
+			name: "a renamed folder with its network", hosts: traefiks("home forge forge-default"), networkRemoved: true,
+			message: unpinned + running + "forge on node home in network forge-default", fix: pinFix("home", "forge", "forge-default", "home"),
+		},
+		{
+			name: "the target in another network", hosts: traefiks("home edge front"),
+			message: unpinned + running + "edge on node home in network front", fix: pinFix("home", "edge", "front", "home"),
+		},
+		{name: "another network of another machine", pin: edge, hosts: traefiks("attic lan lan-default"), message: pinned, fix: start},
+		{
+			name: "a replaced machine", pin: traefikOf("shed", "edge"), hosts: traefiks("home edge proxy"),
+			message: removed + running + "edge on node home", fix: pinFix("home", "edge", "proxy", "home"),
+		},
+		{
+			name: "a removed machine", pin: traefikOf("shed", "edge"), message: removed,
+			fix: "start the port's target, and then type on node server: `stellar port add 443/tcp traefik:443 --network proxy --node server --pin NODE`",
+		},
 	} {
-		d.Hosts = hosts
+		d := proxyPort(t)
+		d.Ports[0].Pin, d.Histories[0].Present = tt.pin, edge
+		d.SetHosts(tt.hosts)
 		_, routes := forwards.Planner{Directory: d, Self: "server"}.Plan()
-		found := withMoveAdvice(routes[0].Problem, Describe(port), excludedFrom(d, port, hosts))
-		if got := hint.Checked(found.Mend); got != want || found.Code != cause.PortForward {
-			t.Errorf("the fix of %q is\n%s\nwant\n%s", found.Message, got, want)
+		found := withOtherTargets(d, routes[0], surroundings{hosts: tt.hosts, networkRemoved: tt.networkRemoved, server: "server"})
+		if fix := hint.Checked(found.Mend); found.Message != tt.message || fix != tt.fix || found.Code != cause.PortForward {
+			t.Errorf("%s: got\n%s\n%s\nwant\n%s\n%s", tt.name, found.Message, fix, tt.message, tt.fix)
 		}
+	}
+}
+
+func TestReturnFindingOffersBothTargets(t *testing.T) {
+	t.Parallel()
+	d := proxyPort(t)
+	d.Histories[0].Present, d.Histories[0].Former = traefikOf("attic", "lan"), traefikOf("home", "edge")
+	d.SetHosts(traefiks("home edge proxy", "attic lan proxy"))
+	found := returnFinding(d, d.Ports[0], "server")
+	want := pinFix("attic", "lan", "proxy", "attic") + "; or " + pinFix("home", "edge", "proxy", "home")
+	if found.Code != cause.PortPin || hint.Checked(found.Mend) != want {
+		t.Errorf("got %+v, want the fix %q", found, want)
+	}
+}
+
+func TestReopenedPortKeepsItsPin(t *testing.T) {
+	t.Parallel()
+	f := proxyPort(t).Ports[0]
+	f.Private, f.Pin = true, traefikOf("home", "edge")
+	if got := reopenCommand(f, netip.MustParseAddr("198.51.100.1")); !strings.HasSuffix(got, " --pin home/edge") {
+		t.Errorf("the command is %q", got)
 	}
 }

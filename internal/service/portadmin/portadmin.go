@@ -63,10 +63,16 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return api.PortForward{}, err
 	}
 	f.AllowFrom = s.AllowFrom
+	s.Network, s.Pin = strings.ToLower(strings.TrimSpace(s.Network)), strings.TrimSpace(s.Pin)
+	if s.Pin != "" {
+		if err := preparePin(ctx, p); err != nil {
+			return api.PortForward{}, err
+		}
+	}
 	var exists bool
-	p.Read(func(v replica.View) { f, exists, err = accept(v, f, strings.ToLower(strings.TrimSpace(s.Network))) })
+	p.Read(func(v replica.View) { f, exists, err = accept(v, f, s.Network, s.Pin) })
 	if restricts := s.AllowFrom != "" && s.AllowFrom != ipam.AllowAny; err == nil && restricts {
-		p.View(func(state *ipam.State) { err = refuseOlderMembers(state) })
+		p.View(func(state *ipam.State) { err = refuseOlderMembers(state, ipam.PortAllowFromLevel, "--allow-from") })
 	}
 	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
 	// A forwarded request is another node's dry run for a port that is to listen here; see checkListener.
@@ -80,17 +86,22 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 		return Describe(f), err
 	}
 	if s.DryRun {
-		return b.withWarnings(p, f, Describe(f), addStage{existed: exists, stored: exists}), nil
+		return b.withWarnings(p, f, Describe(f), exists), nil
 	}
 	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
-	if err := proposeAdd(ctx, p, add); err != nil {
+	if s.Pin != "" {
+		err = p.Propose(ctx, ipam.AddPinnedPortForward{Add: add, Pin: f.Pin})
+	} else {
+		err = proposeAdd(ctx, p, add)
+	}
+	if err != nil {
 		return api.PortForward{}, err
 	}
 	out := b.awaitAnswer(ctx, p, f)
 	if exists && s.AllowFrom != "" {
 		noteUnconfirmedList(out)
 	}
-	return b.withWarnings(p, f, out, addStage{existed: exists, stored: true}), nil
+	return b.withWarnings(p, f, out, exists), nil
 }
 
 // refuseRole returns an error if the named node may not add or remove ports. The leader would refuse too, but only
@@ -125,37 +136,57 @@ func indexOf(p *service.Parts) (index uint64) {
 }
 
 // accept fills in a forwarded port's network, and validates the port against the replicated state. If the port is already
-// stored with the same target, accept returns the stored port, and exists is true.
-func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForward, exists bool, err error) {
+// stored with the same target, accept returns the stored port, and exists is true. A selector, which is the value of
+// --pin, replaces the stored port's pin and network.
+func accept(v replica.View, f ipam.PortForward, network, selector string) (_ ipam.PortForward, exists bool, err error) {
 	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
-	listener := d.ByName(f.Node)
-	if listener.ID == "" {
+	if d.ByName(f.Node).ID == "" {
 		return f, false, refuseUnknownNode(v.State, f.Node)
 	}
-	if f.Target, f.Network, err = findNetwork(v.State, hosts, f.Target, network); err != nil {
+	if selector != "" {
+		f, err = withChosenPin(v.State, d, hosts, f, network, selector)
+	} else {
+		f.Target, f.Network, err = findNetwork(v.State, hosts, f.Target, network)
+	}
+	if err != nil {
 		return f, false, err
 	}
-	if i := slices.IndexFunc(d.Ports, func(o ipam.PortForward) bool { return o.Overlaps(f.ListenPort) }); i >= 0 {
-		if f.SameTarget(d.Ports[i]) {
-			return d.Ports[i], true, nil
-		}
-		other := describe(forwards.Route{PortForward: d.Ports[i]})
-		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
-			WithHint(takenHint(other, f.AllowFrom))
+	i := slices.IndexFunc(d.Ports, func(o ipam.PortForward) bool { return o.Overlaps(f.ListenPort) })
+	if i < 0 {
+		d.Ports = append(d.Ports, f)
+		return f, false, refuseUnreachable(d, hosts, f)
 	}
-	d.Ports = append(d.Ports, f)
+	stored, moved := d.Ports[i], d.Ports[i]
+	moved.Network, moved.Pin, moved.PinChosen = f.Network, f.Pin, f.PinChosen
+	switch {
+	case f.SameTarget(moved) && f.PinChosen:
+		d.Ports[i] = moved
+		return moved, true, refuseUnreachable(d, hosts, moved)
+	case f.SameTarget(stored):
+		return stored, true, nil
+	case f.SameTarget(moved):
+		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s in network %s already", Describe(f).Listen(), f.Node, f.Target, stored.Network).
+			WithHint("to move it to network " + f.Network + ", add --pin with the node on which " + f.Target + " runs")
+	}
+	other := Describe(stored)
+	return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
+		WithHint(takenHint(other, f.AllowFrom))
+}
+
+// refuseUnreachable returns an error if f, which is one of the ports of d, cannot reach its target.
+func refuseUnreachable(d forwards.Directory, hosts []zone.Host, f ipam.PortForward) error {
 	d.SetHosts(hosts)
 	if len(d.Containers(f)) == 0 && slices.Contains(d.Internal, f.Network) {
-		return f, false, api.Errorf(api.CodeConflict, "network %s is internal, and no running container called %s is in another one", f.Network, f.Target).
+		return api.Errorf(api.CodeConflict, "network %s is internal, and no running container called %s is in another one", f.Network, f.Target).
 			WithHint("add the container to a network that is not internal, and start it")
 	}
-	_, all := forwards.Planner{Directory: d, Self: listener.ID}.Plan()
+	_, all := forwards.Planner{Directory: d, Self: d.ByName(f.Node).ID}.Plan()
 	r := all[slices.IndexFunc(all, func(r forwards.Route) bool { return r.PortForward == f })]
 	waits := r.Machine.ID == "" || r.Standby // The port waits for its container to start, or for another listener to go away.
 	if r.Problem.Code != "" && !waits {
-		return f, false, api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)
+		return api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)
 	}
-	return f, false, nil
+	return nil
 }
 
 // findNetwork resolves a target to a name and a network. If no network is given, the name must be unambiguous or have

@@ -65,24 +65,19 @@ func externalName(owner string) (name string, isExternal bool) {
 	return strings.CutPrefix(owner, external.Namespace+"/")
 }
 
-// addStage says how far `port add` has got.
-type addStage struct {
-	existed bool // the port was stored before the command
-	stored  bool // the port is stored now
-}
-
-// withWarnings sets the Warning of status, which describes the port f that is being added.
-func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, stage addStage) api.PortForward {
+// withWarnings sets the Warning of status, which describes the port f that is being added. existed says whether the port
+// was stored before the command.
+func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, existed bool) api.PortForward {
 	var hosts []zone.Host
 	var all []ipam.PortForward
 	p.Read(func(v replica.View) {
-		d, port := p.Forwards.Preview(v, f, !stage.existed)
+		d, port := p.Forwards.Preview(v, f, !existed)
 		for _, c := range d.Containers(port) {
 			hosts = append(hosts, c.Host)
 		}
 		all = v.PortForwards()
 	})
-	status = withExternalWarning(b.withNamesakes(p, status, f, stage), hosts)
+	status = withExternalWarning(b.withNamesakes(p, status, f, existed), hosts)
 	return withWarning(status, widerFinding(all, f))
 }
 

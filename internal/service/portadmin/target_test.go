@@ -43,7 +43,7 @@ func TestTargetOutsideTheNetworks(t *testing.T) {
 	} {
 		f, err := parseForward("home", "8123", target)
 		if err == nil {
-			_, _, err = accept(replica.View{State: s}, f, "")
+			_, _, err = accept(replica.View{State: s}, f, "", "")
 		}
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(err.Error(), want) || refusal.Hint != hintExternal {
 			t.Errorf("%s: got %#v, want %q and the hint of an external service", target, err, want)
