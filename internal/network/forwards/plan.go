@@ -87,8 +87,9 @@ const rankUnusable = zone.RankDead + 1
 
 // candidates ranks the target containers of f, best first. It skips a container if keep returns false.
 //
-// The port's target and its replicas come first, unless they cannot be reached. So a container that merely shares an alias
-// never takes the port from them. In a tie the target itself wins, and then the port's current destination address.
+// The port's target and its replicas come first, so a container that merely shares an alias does not take the port from
+// them. That ends if they cannot be reached, or fail the probe of the label stellar.io/ready, as in DNS. In a tie the target
+// itself wins, and then the port's current destination address.
 func (p Planner) candidates(f ipam.PortForward, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
@@ -100,7 +101,7 @@ func (p Planner) candidates(f ipam.PortForward, keep func(Container) bool) (all 
 		target = p.PinOf(f)
 	}
 	keepsPort := func(c candidate) bool {
-		return target.Node != "" && c.rank < zone.RankUnreachable && p.areInterchangeable(f, target, c.Container.Target)
+		return target.Node != "" && c.rank < zone.RankNotReady && p.areInterchangeable(f, target, c.Container.Target)
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		return cmp.Or(

@@ -37,6 +37,31 @@ func TestPortChoosesReplica(t *testing.T) {
 	}
 }
 
+// A container of ctr with the labels stellar.io/service and stellar.io/ready publishes no marks. Its port must still pass to
+// a better replica, also if the containers are named like their service.
+func TestPortLeavesReplicaThatIsNotReady(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		first, second string
+		isPinned      bool
+	}{{"one", "two", false}, {"one", "two", true}, {"web", "web", false}} {
+		b := newPinBed(t)
+		b.do("+home/first managed", "+attic/second managed")
+		for i, name := range []string{tt.first, tt.second} {
+			h := &b.hosts[i]
+			h.Name, h.Project, h.Port = name, "", 80
+		}
+		b.round()
+		if tt.isPinned {
+			b.do("!home")
+		}
+		b.want("home/first")
+		b.hosts[0].Unready = true
+		b.round()
+		b.want("attic/second")
+	}
+}
+
 // TestPortRanksMachineThatHasNotAnswered simulates a peer that has been silent since this node rebooted. The peer's
 // replica must rank as unreachable, which is worse than unhealthy. DNS uses the same order.
 func TestPortRanksMachineThatHasNotAnswered(t *testing.T) {

@@ -17,8 +17,9 @@ func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
 	t := ipam.PortTarget{Node: m.Name, Project: h.Project, Connected: h.Connected}
 	if len(h.Services) > 0 {
 		t.Service = h.Services[0]
-		// Without a project, a service comes from the label, or stands for the readiness probe of a single container.
-		t.ByLabel = h.ServiceByLabel || h.Project == "" && h.Port == 0
+		// Without a project, a service comes from the label, or is the own name of a container with a readiness probe.
+		mayBeOnlyProbe := h.Port != 0 && t.Service == h.Name
+		t.ByLabel = h.ServiceByLabel || h.Project == "" && !mayBeOnlyProbe
 	}
 	if t.Project == "" || t.Service == "" {
 		t.Name = h.Name
