@@ -27,7 +27,9 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	var allowFrom ipam.AllowFrom
 	cmd := &cobra.Command{
 		Use: "init", Short: "Create a cluster with this node as its first server", Args: cobra.NoArgs,
-		Long: "Run it once, on the first machine. --network and --subnet-prefix cannot be changed later.\n" +
+		Long: "Run it once, on a machine that all others can reach: with a rented server and machines at\n" +
+			"home, that is the server. The host's name becomes the node's name for good, unless the\n" +
+			"configuration sets node-name. --network and --subnet-prefix cannot be changed later either.\n" +
 			"To change --allow-from later, run `stellar network set default --allow-from SOURCES`.",
 		Example: "  stellar cluster init --network auto\n" +
 			"  stellar cluster init --network 10.80.0.0/12 --subnet-prefix 24",
