@@ -161,7 +161,7 @@ func (in inspection) targetAdmits(context.Context) cause.Finding {
 
 // socket checks that a program in the container listens on the target port. It skips port ranges, because a program may
 // open those ports on demand.
-func (in inspection) socket(context.Context) cause.Finding {
+func (in inspection) socket(ctx context.Context) cause.Finding {
 	r := in.route
 	all := in.Agent.Endpoints()
 	i := slices.IndexFunc(all, func(e agent.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
@@ -179,6 +179,9 @@ func (in inspection) socket(context.Context) cause.Finding {
 		return cause.Finding{}
 	case len(bound) > 0:
 		return finding(cause.PortForward, "let the program listen at 0.0.0.0", "%s listens at port %d only on %s", r.PortForward.Target, r.TargetPort, bound[0])
+	}
+	if found := in.wrongTargetPort(ctx, all[i], ns.FD()); found.Code != "" {
+		return found
 	}
 	return finding(cause.PortForward, "look at the container's log, and compare the port with the program's configuration",
 		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())

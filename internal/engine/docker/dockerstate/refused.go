@@ -25,3 +25,14 @@ func (a *API) RefusedPorts(ctx context.Context) map[string][]publish.Port {
 	}
 	return refused
 }
+
+// PublishedPorts returns the ports that a container publishes. The result is empty after an error.
+func (a *API) PublishedPorts(ctx context.Context, id string) []publish.Port {
+	var c struct {
+		HostConfig struct{ PortBindings portBindings }
+	}
+	if a.Get(ctx, "/containers/"+id+"/json", "", &c) != nil {
+		return nil
+	}
+	return c.HostConfig.PortBindings.ports()
+}
