@@ -21,6 +21,22 @@ type CheckFinding struct {
 	Subject  string `json:"subject"` // an interface, a range, a node, a container
 	Message  string `json:"message"` // what was seen
 	Mend     string `json:"mend"`    // what to type
+	// Caveat belongs to Mend. An older agent leaves this field and the following ones empty.
+	Caveat Caveat `json:"caveat,omitzero"`
+	// Origin identifies the fault from which the subject suffers, such as a firewall's chain or an external service. It is
+	// set only where several subjects can share a fault.
+	Origin string `json:"origin,omitempty"`
+	// Affected has the names of the containers, ports or routes that the finding covers, separated by commas. It is empty
+	// for a finding that covers only its subject.
+	Affected string `json:"affected,omitempty"`
+}
+
+// Caveat says how long a fix lasts, and what it does beyond its cause. The zero value means that the fix lasts and does
+// nothing else.
+type Caveat struct {
+	Until  string `json:"until,omitempty"`  // the event that undoes the fix, such as "a reboot"
+	Keep   string `json:"keep,omitempty"`   // the edit that makes the fix outlast that event
+	Effect string `json:"effect,omitempty"` // what else the fix opens, stops or leaves behind
 }
 
 // CheckedNode is a node that was to check itself.

@@ -43,6 +43,9 @@ type Check struct {
 	// agents set neither field: see Parts.
 	Problem string `json:"problem,omitempty"`
 	Fix     string `json:"fix,omitempty"`
+	// Serving means that the component works, and that the warning is about something on which it depends. Only the check
+	// "dns" sets it, and not on an older agent.
+	Serving bool `json:"serving,omitempty"`
 }
 
 // StatusReport judges a node as a whole.

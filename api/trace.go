@@ -57,8 +57,9 @@ type TraceHop struct {
 	Subject   string     `json:"subject"` // the interface, address or container it is about
 	State     TraceState `json:"state"`
 	Detail    string     `json:"detail"`
-	Code      string     `json:"code,omitempty"` // the cause, of what is not OK
-	Mend      string     `json:"mend,omitempty"` // a command that ends it
+	Code      string     `json:"code,omitempty"`  // the cause, of what is not OK
+	Mend      string     `json:"mend,omitempty"`  // a command that ends it
+	Caveat    Caveat     `json:"caveat,omitzero"` // of Mend; an older agent sends none
 }
 
 // TraceCause is why packets do not arrive.
@@ -69,6 +70,7 @@ type TraceCause struct {
 	Message string `json:"message"`
 	Mend    string `json:"mend"`
 	Hop     int    `json:"hop"`
+	Caveat  Caveat `json:"caveat,omitzero"` // of Mend; an older agent sends none
 }
 
 // Trace is the way of a packet from one end to the other, and back.

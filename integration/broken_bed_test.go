@@ -36,7 +36,10 @@ type brokenBed struct {
 	closed []broken.Probe
 	// deadContainerd has the nodes whose containerd a set-up has killed.
 	deadContainerd map[string]bool
-	stopFirewalld  func() // nil unless a set-up has started firewalld
+	stopFirewalld  func()                // nil unless a set-up has started firewalld
+	firewalls      map[string]*firewalls // by node; only those that the present set-up has installed
+	// changes has what the fixes of the present set-up have changed on the hosts, in their order.
+	changes []hostChange
 
 	// Only the Docker bed has these.
 	docker   map[string]*dockerBed // by node
@@ -47,7 +50,7 @@ type brokenBed struct {
 func emptyBrokenBed(t *testing.T, lan *testx.LAN) *brokenBed {
 	return &brokenBed{
 		t: t, lan: lan, nodes: map[string]*node{}, eps: map[string]endpoint{}, builds: map[string]string{}, hostMACs: map[string]string{},
-		pids: map[string]int{}, deadContainerd: map[string]bool{}, workDirs: map[string]string{},
+		pids: map[string]int{}, deadContainerd: map[string]bool{}, workDirs: map[string]string{}, firewalls: map[string]*firewalls{},
 	}
 }
 
@@ -113,7 +116,7 @@ func (b *brokenBed) start(id string, labels ...string) {
 func (b *brokenBed) addBystanders() {
 	b.t.Helper()
 	for name := range b.nodes {
-		b.listen(name, hostServicePort)
+		b.listen(name, hostPorts...)
 	}
 	b.listen(stranger, 80)
 	via := map[string]string{}
@@ -205,10 +208,7 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 	}
 	b.awaitLeaderWithout(t, slices.Concat(s.Stop, s.Restart, s.Pause))
 	if s.Firewall != "" {
-		f := b.installFirewalls(b.nodes[s.On])
-		if s.Firewall == "firewalld" {
-			b.stopFirewalld = f.startFirewalld()
-		}
+		b.installFirewalls(b.nodes[s.On], s.Firewall)
 	}
 	if err := b.sh(s.On, s.Break); err != nil {
 		t.Fatal(err)
@@ -256,6 +256,8 @@ func (b *brokenBed) mend(t *testing.T, s broken.Setup, undo string) {
 	if s.Bed == broken.DockerBed { // The bed is not used again.
 		return
 	}
+	clear(b.firewalls)
+	b.changes = nil
 	if b.stopFirewalld != nil {
 		b.stopFirewalld()
 		b.stopFirewalld = nil

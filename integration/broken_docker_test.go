@@ -56,6 +56,11 @@ func traefikScript(t *testing.T, m *dockerBed) string {
 		" --providers.providersthrottleduration=10ms --providers.docker.endpoint=unix:///docker.sock"
 }
 
+// ufwDockerScript returns the command `ufw-docker`. It appends the rules of that tool to ufw's after.rules.
+func ufwDockerScript(f *firewalls) string {
+	return "cat >>" + f.path("/etc/ufw/after.rules") + " <<END\n*filter\n:ufw-user-forward - [0:0]\n" + ufwDockerReturns + ufwDockerDrops + "COMMIT\nEND"
+}
+
 // newBrokenDockerBed starts the Docker bed of testdata/broken/README.md, and runs the set-up's first scripts.
 func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 	t.Helper()
@@ -78,15 +83,19 @@ func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 		b.install(m.node, "place", b.script(placeScript))
 		b.install(m.node, "start-traefik", b.script(traefikScript(t, m)))
 	}
-	b.installFirewalls(pair.server.node)
+	b.installFirewalls(pair.server.node, "ufw")
+	b.install(pair.server.node, "ufw-docker", b.script(ufwDockerScript(b.firewalls["a"])))
 	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")
 	b.addStranger(strangerIPv4, map[string]string{"172.16.0.0/12": "192.0.2.1"})
 	b.listen(stranger, 80)
-	b.listen("a", hostServicePort)
+	b.listen("a", hostPorts...)
 
 	edge := []broken.Script{
 		{On: "a", Run: "docker network create edge; docker network create office; serve proxy edge; serve blog office; stellar docker connect edge office --yes"},
 		{On: "b", Run: "docker network create edge; serve wiki edge; stellar docker connect edge --join --yes"},
+	}
+	if s.PlainProject {
+		edge = append(edge, broken.Script{On: "a", Run: "docker network create plain; serve plain-web plain; serve plain-db plain"})
 	}
 	for _, script := range append(edge, s.Before...) {
 		if err := b.sh(script.On, script.Run); err != nil {

@@ -17,19 +17,22 @@ import (
 
 // advice is a fix as a command has printed it.
 type advice struct {
-	node string // the node of the finding, or of the trace's cause
-	text string
+	node   string // the node of the finding, or of the trace's cause
+	text   string
+	caveat api.Caveat
 }
+
+func adviceOf(node string, f api.CheckFinding) advice { return advice{node, f.Mend, f.Caveat} }
 
 // resolve returns the commands of a printed fix. If the fix refers to another node's `stellar check`, resolve returns the fix
 // of that node's first finding. The second result is false for prose, and for a second referral.
 func (b *brokenBed) resolve(t *testing.T, a advice) (broken.Fix, bool) {
 	t.Helper()
-	t.Logf("%s advises: %s", a.node, a.text)
+	t.Logf("%s advises: %s\n%s", a.node, a.text, cause.Caveat(a.caveat).Line())
 	fix, isCommand := broken.ParseFix(a.text)
 	if fix.Refers() {
-		a = advice{fix.Node, b.awaitFinding(t, fix.Node, "").Mend}
-		t.Logf("%s advises: %s", a.node, a.text)
+		a = adviceOf(fix.Node, b.awaitFinding(t, fix.Node, ""))
+		t.Logf("%s advises: %s\n%s", a.node, a.text, cause.Caveat(a.caveat).Line())
 		fix, isCommand = broken.ParseFix(a.text)
 	}
 	if !isCommand || fix.Refers() {
@@ -38,6 +41,7 @@ func (b *brokenBed) resolve(t *testing.T, a advice) (broken.Fix, bool) {
 	if fix.Node == "" {
 		fix.Node = a.node
 	}
+	fix.Keep = a.caveat.Keep
 	return fix, true
 }
 
@@ -57,7 +61,7 @@ func (b *brokenBed) awaitFinding(t *testing.T, node, code string) (finding api.C
 }
 
 // proves runs the fix that the commands have printed, and those of the set-up's further causes. Then the user's traffic must pass,
-// the commands must be content, and nothing else may have opened.
+// the commands must be content, and nothing else may have opened. All that must still hold later; see lasts.
 func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
 	t.Helper()
 	if !s.Passes {
@@ -68,28 +72,36 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 			t.Fatal(err)
 		}
 	}
+	others := b.probeBystanders(s, fix)
 	b.apply(t, fix)
 	when := "after the fix of " + strings.Join(commands, " and ")
 	for _, code := range s.Then {
 		if code == cause.AgentDown { // An agent that starts may repair the fault by itself.
 			b.awaitOpen(t, when, s.Traffic)
 		}
-		next, isCommand := b.resolve(t, advice{fix.Node, b.awaitFinding(t, fix.Node, code).Mend})
+		next, isCommand := b.resolve(t, adviceOf(fix.Node, b.awaitFinding(t, fix.Node, code)))
 		if !isCommand {
 			t.Fatalf("the fix of %s is no command", code)
 		}
 		b.apply(t, next)
 	}
-	b.awaitOpen(t, when, s.Traffic)
 	if s.Instead != "" {
 		s.Trace = []string{s.Trace[0], s.Instead}
 	}
+	b.awaitRepaired(t, when, s, commands, others)
+	b.lasts(t, s, commands, others)
+}
+
+// awaitRepaired waits until the user's traffic passes, the commands are content, and nothing else has changed.
+func (b *brokenBed) awaitRepaired(t *testing.T, when string, s broken.Setup, commands []string, others bystanders) {
+	t.Helper()
+	b.awaitOpen(t, when, slices.Concat(s.Traffic, others.open))
 	for _, command := range commands {
 		if err := wait.Poll(func() error { return b.content(s, command) }); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	b.awaitClosed(t, when, s.Closed)
+	b.awaitClosed(t, when, slices.Concat(s.Closed, others.closed))
 }
 
 // content returns an error while trace names a cause, or while check finds an error or the set-up's cause. Other warnings may
@@ -128,9 +140,13 @@ func (b *brokenBed) apply(t *testing.T, fix broken.Fix) {
 				command += " --yes"
 			}
 			command = strings.ReplaceAll(command, " via ROUTER", " via $ROUTER")
+			b.noteChange(t, node, command)
 			if err := b.sh(node, "set +e; "+command); err != nil {
 				t.Fatalf("the fix fails: %v", err)
 			}
+		}
+		if fix.Keep != "" {
+			b.changes = append(b.changes, hostChange{node: node, edits: broken.ParseKeep(fix.Keep)})
 		}
 	}
 	if fix.Next != nil {

@@ -39,13 +39,21 @@ func (b *brokenBed) script(text string) string {
 }
 
 // installFirewalls gives a node's shell the real ufw, firewall-cmd and netfilter-persistent, with their default configuration.
-func (b *brokenBed) installFirewalls(n *node) *firewalls {
+// kind is a set-up's field firewall. If it names firewalld, that daemon is started.
+func (b *brokenBed) installFirewalls(n *node, kind string) {
 	b.t.Helper()
-	f := (&machine{node: n}).installFirewalls()
+	var newer []string
+	if kind == firewalld2 {
+		newer = []string{firewalld2}
+	}
+	f := (&machine{node: n}).installFirewalls(newer...)
 	for _, program := range []string{"/usr/sbin/ufw", "/usr/bin/firewall-cmd", "/usr/sbin/netfilter-persistent"} {
 		b.install(n, filepath.Base(program), b.script("exec nsenter "+strings.Join(f.enter(program), " ")+` "$@"`))
 	}
-	return f
+	b.firewalls[n.name] = f
+	if strings.HasPrefix(kind, "firewalld") {
+		b.stopFirewalld = f.startFirewalld()
+	}
 }
 
 // env are the variables of the set-ups' commands on a node.

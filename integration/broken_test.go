@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx/broken"
 	"stellar.io/stellar/internal/testx/wait"
@@ -23,7 +24,7 @@ const (
 )
 
 // TestBrokenSample applies a few set-ups of testdata/broken to real nodes; each cause must be
-// named, and each fix must work. TestBroken, in the release tier, applies all.
+// named, and each fix must work and last. It has one set-up for each firewall. TestBroken, in the release tier, applies all.
 func TestBrokenSample(t *testing.T) {
 	t.Parallel()
 	list, err := broken.Load(brokenDir)
@@ -42,7 +43,7 @@ func TestBrokenSample(t *testing.T) {
 	b.allNodes(t)
 	healthy := named(list.Healthy, "three-nodes")
 	t.Run("healthy/"+healthy.Name, func(t *testing.T) { b.findsNothing(t, healthy) })
-	for _, name := range []string{"nft-forward-rule", "route-foreign-first", "rule-blackhole", "container-route", "route-deleted"} {
+	for _, name := range []string{"nft-forward-rule", "ufw", "firewalld2", "iptables-persistent", "route-foreign-first", "rule-blackhole", "container-route", "route-deleted"} {
 		s := named(list.Broken, name)
 		t.Run(name, func(t *testing.T) {
 			if o := b.judges(t, s); o.verdict() == "silent" {
@@ -216,16 +217,16 @@ func (b *brokenBed) ask(t *testing.T, s broken.Setup, commands []string) (o outc
 			if f.Message == "" || f.Mend == "" || f.Mend == hint.Unknown || f.Node == "" {
 				t.Errorf("a finding without a message or a mend: %+v", f)
 			}
-			o.record("check", code, f.Message, advice{s.At, f.Mend})
+			o.record("check", code, f.Message, adviceOf(s.At, f))
 		}
 		said += "check finds:" + findingsText(found) + "\n"
 	}
 	if slices.Contains(commands, "trace") {
-		cause, text, err := b.traced(s)
+		named, text, err := b.traced(s)
 		if err != nil {
 			text = err.Error()
 		}
-		o.record("trace", cause.Code, text, advice{cause.Node, cause.Mend})
+		o.record("trace", named.Code, text, advice{named.Node, named.Mend, named.Caveat})
 		said += "trace says: " + text
 		wantSameFix(t, found, text)
 	}
@@ -235,7 +236,7 @@ func (b *brokenBed) ask(t *testing.T, s broken.Setup, commands []string) (o outc
 // record notes the cause that a command has named. The cause is not the right one if the output lacks one of the set-up's texts.
 func (o outcome) record(command, code, output string, a advice) {
 	for _, text := range o.setup.Says {
-		if code == o.setup.Code && !strings.Contains(output+"\n"+a.text, text) {
+		if code == o.setup.Code && !strings.Contains(output+"\n"+a.text+"\n"+cause.Caveat(a.caveat).Text(), text) {
 			code += fmt.Sprintf(" without %q", text)
 		}
 	}

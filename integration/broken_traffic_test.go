@@ -40,6 +40,9 @@ const (
 	openWithin = 3 * time.Second
 )
 
+// hostPorts are the ports of each host's own services.
+var hostPorts = append([]int{hostServicePort}, bystanderPorts...)
+
 // lanClosed is what the bed of three nodes never lets pass: another network, a port beside the granted one, and the stranger.
 var lanClosed = []broken.Probe{
 	{From: "a1", To: "b2", Port: 80}, {From: "b1", To: "b2", Port: 80},

@@ -13,12 +13,12 @@ import (
 )
 
 // installFirewalls does what installing the packages in $1 would, in a private mount namespace. $0 takes
-// the changes.
+// the changes. The packages in $2, if it is given, replace those of the same names.
 const installFirewalls = `set -e
 mkdir "$0"/etc "$0"/work
 mount --make-rprivate /
-mount -t overlay overlay -o lowerdir="$1"/usr:/usr /usr
-mount -t overlay overlay -o lowerdir="$1"/etc:/etc,upperdir="$0"/etc,workdir="$0"/work /etc
+mount -t overlay overlay -o lowerdir="${2:+$2/usr:}$1"/usr:/usr /usr
+mount -t overlay overlay -o lowerdir="${2:+$2/etc:}$1"/etc:/etc,upperdir="$0"/etc,workdir="$0"/work /etc
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /var/log
 cp -L /usr/share/ufw/*.rules /usr/share/ufw/ufw.conf /etc/ufw
@@ -31,11 +31,18 @@ type firewalls struct {
 	pid string // holds the mounts
 }
 
-func (m *machine) installFirewalls() *firewalls {
+// firewalld2 names the packages of Debian 13's firewalld, for installFirewalls.
+const firewalld2 = "firewalld2"
+
+// installFirewalls installs Debian 12's firewalls, and over them the named packages, if any.
+func (m *machine) installFirewalls(newer ...string) *firewalls {
 	t := m.t
 	t.Helper()
 	need.Programs(t, "unshare", "nsenter", "python3", "dbus-daemon")
 	holder := exec.Command("unshare", "-m", "sh", "-c", installFirewalls, t.TempDir(), testx.Unpacked(t, "firewalls"))
+	for _, name := range newer {
+		holder.Args = append(holder.Args, testx.Unpacked(t, name))
+	}
 	holder.Stderr = os.Stderr
 	if err := holder.Start(); err != nil {
 		t.Fatal(err)
@@ -46,7 +53,7 @@ func (m *machine) installFirewalls() *firewalls {
 	})
 	f := &firewalls{m: m, pid: strconv.Itoa(holder.Process.Pid)}
 	wait.Until(t, "the firewalls are installed", func() error {
-		_, err := os.Stat("/proc/" + f.pid + "/root" + ownFoldersMarker)
+		_, err := os.Stat(f.path(ownFoldersMarker))
 		return err
 	})
 	return f
@@ -55,6 +62,9 @@ func (m *machine) installFirewalls() *firewalls {
 func (f *firewalls) enter(command ...string) []string {
 	return append([]string{"--target", f.pid, "--mount", "--"}, command...)
 }
+
+// path returns the name under which the test reaches a file of the machine.
+func (f *firewalls) path(file string) string { return "/proc/" + f.pid + "/root" + file }
 
 func (f *firewalls) sh(script string) string {
 	f.m.t.Helper()
@@ -80,8 +90,7 @@ func (f *firewalls) startFirewalld() (stop func()) {
 	return func() { stopDaemon(); stopBus() }
 }
 
-// recipe returns the first code block of a section of docs/firewalls.md, for a node that others call from
-// changing addresses.
+// recipe returns the first code block of a section of docs/firewalls.md, with the addresses of the tests.
 func (m *machine) recipe(section, prefixIPv6 string) string {
 	m.t.Helper()
 	page, err := os.ReadFile("../docs/firewalls.md")
@@ -92,9 +101,7 @@ func (m *machine) recipe(section, prefixIPv6 string) string {
 	return strings.NewReplacer(
 		"sudo ", "",
 		"10.64.0.0/12", "172.16.0.0/12",
-		"ip saddr 192.0.2.0/24 ", "",
 		"192.0.2.0/24 }", "192.168.1.0/24, 198.51.100.0/24, 203.0.113.0/24, 198.18.0.0/24 }",
-		"192.0.2.0/24", "0.0.0.0/0",
 		"stellar-wg", m.wgName,
 		"fd12:3456:789a::/96", prefixIPv6,
 	).Replace(string(match[1]))

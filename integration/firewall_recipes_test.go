@@ -5,16 +5,19 @@ package integration
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/broken"
 )
 
 // TestFirewallRecipes: a server in bridge mode behind each firewall of docs/firewalls.md, with the real
 // program, and a machine at home. In `default` and in a named network, containers resolve names, get out,
 // and reach each other through the tunnel. Without the recipes, the fixes that check prints are enough.
+// Each firewall is loaded from its files first, and must admit an address that it has never seen to the agent's port.
 func TestFirewallRecipes(t *testing.T) {
 	t.Parallel()
 	in := newInternet(t)
@@ -32,7 +35,7 @@ func TestFirewallRecipes(t *testing.T) {
 		}
 		addresses["far-"+network] = home.serve("far-"+network, "network", network).Address
 	}
-	f := server.installFirewalls()
+	f := server.installFirewalls(firewalld2)
 
 	var other net.Listener // a service of the host
 	if err := server.host.Do(func() (err error) { other, err = net.Listen("tcp4", ":2222"); return err }); err != nil {
@@ -63,12 +66,19 @@ func TestFirewallRecipes(t *testing.T) {
 		if _, err := server.exec("near-default", "timeout", "1", "nc", "172.16.0.1", "2222"); err == nil {
 			t.Errorf("%s lets containers reach other ports of the host", firewall)
 		}
+		server.eventually(firewall+": a new address reaches the agent", func() error {
+			return in.lan.Outside.Do(func() error {
+				return fetchByAddress(broken.Probe{Port: nodeToNodePort}, netip.MustParseAddr("192.0.2.10"), openWithin)
+			})
+		})
 		server.eventually(firewall+": check finds nothing", func() error { return clean(server.checkReport("--all-nodes")) })
 	}
-	typeFixes := func(firewall string) {
+	// typeFixes types the fixes of check. Then reload loads the firewall from its files, with the lines of the fixes' caveats.
+	typeFixes := func(firewall string, reload func([]broken.Edit)) {
 		t.Helper()
 		f.sh("conntrack -F 2>/dev/null || true")
 		r := server.checkReport()
+		var edits []broken.Edit
 		for _, code := range []string{"forward-drop", "dns-unreachable"} {
 			i := slices.IndexFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == code })
 			if i < 0 {
@@ -76,7 +86,9 @@ func TestFirewallRecipes(t *testing.T) {
 			}
 			t.Logf("%s: %s\n%s", firewall, r.Items[i].Message, r.Items[i].Mend)
 			f.sh(r.Items[i].Mend)
+			edits = append(edits, broken.ParseKeep(r.Items[i].Caveat.Keep)...)
 		}
+		reload(edits)
 		verify(firewall + " with the fixes of check")
 	}
 	reset := func() { f.sh("nft flush ruleset") }
@@ -84,7 +96,7 @@ func TestFirewallRecipes(t *testing.T) {
 
 	f.sh("ufw allow 9640; ufw --force enable")
 	verify("ufw with one port")
-	f.sh("ufw delete allow 9640; ufw default reject incoming; ufw default reject routed\n" + server.recipe("ufw", prefix))
+	f.sh("ufw delete allow 9640; ufw default reject incoming; ufw default reject routed\n" + server.recipe("ufw", prefix) + "ufw reload")
 	verify("ufw that rejects")
 	reset()
 
@@ -93,10 +105,16 @@ func TestFirewallRecipes(t *testing.T) {
 	reset()
 
 	nftables := server.recipe("nftables", prefix)
-	f.sh("nft -f " + writeConfig(t, nftables))
+	f.sh("nft -f " + writeConfig(t, nftables) + "; nft -f " + writeConfig(t, nftables))
 	verify("nftables")
-	f.sh("nft delete table inet filter; nft -f " + writeConfig(t, regexp.MustCompile(`.*(group 147|`+server.wgName+`).*`).ReplaceAllString(nftables, "")))
-	typeFixes("nftables")
+	withoutStellar := regexp.MustCompile(`.*(group 147|`+server.wgName+`).*`).ReplaceAllString(nftables, "")
+	f.sh("nft -f " + writeConfig(t, withoutStellar))
+	typeFixes("nftables", func(edits []broken.Edit) {
+		for _, edit := range edits {
+			withoutStellar = editRules(t, edit, withoutStellar)
+		}
+		f.sh("nft -f " + writeConfig(t, withoutStellar))
+	})
 	reset()
 
 	stop := f.startFirewalld()
@@ -106,5 +124,5 @@ func TestFirewallRecipes(t *testing.T) {
 	stop = f.startFirewalld()
 	defer stop()
 	f.sh("firewall-cmd --permanent --add-port=9640/tcp --add-port=9640/udp; firewall-cmd --reload")
-	typeFixes("firewalld")
+	typeFixes("firewalld", func([]broken.Edit) { f.sh("firewall-cmd --reload") })
 }

@@ -34,7 +34,7 @@ func TestFixesForRenumberedNetworks(t *testing.T) {
 		"ufw limit from 172.16.0.0/12 to any port 80",
 		"ufw allow in on br-old",
 		"ufw reject from 172.16.0.0/12 to any port 80; ufw allow 80",
-		"ufw allow from 172.16.0.0/12 to any port 80; ufw deny from 172.16.0.0/12; ufw deny 80; ufw allow from 10.64.0.0/12 to any port 80",
+		"ufw allow from 172.16.0.0/12 to any port 80; ufw deny from 172.16.0.0/12; ufw deny 80; ufw allow from 10.79.240.0/20 to any port 80",
 	} {
 		b.sh("ufw --force reset; rm -f /etc/ufw/*.rules.*; " + rules + "; ufw --force enable")
 		b.fix(rules)
@@ -82,9 +82,9 @@ func TestFixesForRenumberedNetworks(t *testing.T) {
 func newRenumberedBed(t *testing.T) *renumberedBed {
 	m := newInternet(t).newMachine(nodeOptions{}).atPublic(1)
 	b := &renumberedBed{firewalls: m.installFirewalls(), change: firewall.Renumbering{
-		Network: "shop", Cluster: netip.MustParsePrefix("10.64.0.0/12"),
-		Old: firewall.Segment{Subnet: netip.MustParsePrefix("172.18.0.0/16"), Gateway: netip.MustParseAddr("172.18.0.1"), Bridge: "br-old"},
-		New: firewall.Segment{Subnet: netip.MustParsePrefix("10.79.240.0/20"), Gateway: netip.MustParseAddr("10.79.240.128"), Bridge: "br-new"},
+		Network: "shop",
+		Old:     firewall.Segment{Subnet: netip.MustParsePrefix("172.18.0.0/16"), Gateway: netip.MustParseAddr("172.18.0.1"), Bridge: "br-old"},
+		New:     firewall.Segment{Subnet: netip.MustParsePrefix("10.79.240.0/20"), Gateway: netip.MustParseAddr("10.79.240.128"), Bridge: "br-new"},
 	}}
 	addClient := func(s firewall.Segment) *testx.NetNS {
 		client := testx.NewNetNS(t)

@@ -32,8 +32,7 @@ func TestExitNode(t *testing.T) {
 	if _, err := home.run("trace", "app", "web"); err == nil || !strings.Contains(err.Error(), r.Items[0].Mend) {
 		t.Errorf("trace does not print %q: %v", r.Items[0].Mend, err)
 	}
-	fix, _, _ := strings.Cut(r.Items[0].Mend, ";")
-	home.host.Run(t, "sh", "-ec", fix+"; ip rule | grep 5270")
+	home.host.Run(t, "sh", "-ec", r.Items[0].Mend+"; ip rule | grep 5270")
 	home.awaitPacket("app", web.Address)
 	home.eventually("check finds nothing", func() error { return clean(home.checkReport()) })
 }

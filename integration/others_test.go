@@ -97,11 +97,15 @@ func TestJoinAmongOthers(t *testing.T) {
 		if !strings.Contains(err.Error(), cause) || hint == "" {
 			t.Fatalf("want %s and %s: %v", cause, mend, err)
 		}
+		hint, caveat, _ := strings.Cut(hint, "\n")
+		if !strings.HasPrefix(caveat, "  caveat: ") {
+			t.Errorf("the hint has no caveat on a line of its own: %v", err)
+		}
 		return mend + strings.TrimSuffix(hint, ")")
 	}
 	for _, n := range []*node{a, b} { // as a firewall of the host closes it
 		n.host.Run(t, "nft", "table inet corp { chain input { type filter hook input priority 0; ct state established accept; tcp dport 9640 drop; }; }")
-		refused("9640", map[*node]string{a: "ufw prepend allow from ", b: "nft 'insert rule inet corp input"}[n])
+		refused("9640", map[*node]string{a: "ufw allow 9640", b: "nft 'insert rule inet corp input"}[n])
 		n.host.Run(t, "nft", "delete table inet corp")
 	}
 	b.loggedIn()

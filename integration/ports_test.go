@@ -92,23 +92,7 @@ func TestPublishedBehindFirewalls(t *testing.T) {
 	n.host.Run(t, "nft", "add rule inet fw forward ct status dnat accept")
 	n.answers(n.outside, at)
 
-	page, err := os.ReadFile("../docs/ports.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(page), "```\ntable inet published")
-	rules, _, found := strings.Cut(rest, "```")
-	if !found {
-		t.Fatal("docs/ports.md has no rules for nft")
-	}
-	file := filepath.Join(t.TempDir(), "ports.nft")
-	if err := os.WriteFile(file, []byte("table inet published"+rules), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n.host.Run(t, "nft", "-f", file)
-	n.answers(n.outside, "192.0.2.1:5432") // 192.0.2.254 may
-	n.host.Run(t, "sed", "-i", "s/192.0.2.0/198.51.100.0/; 1i delete table inet published", file)
-	n.host.Run(t, "nft", "-f", file)
+	n.host.Run(t, "nft", "insert rule inet fw forward ct status dnat ct direction original meta l4proto tcp ct original proto-dst 5432 ip saddr != 198.51.100.0/24 drop")
 	silent("a rule for others", "192.0.2.1:5432")
 	n.answers(n.outside, at)
 }

@@ -105,6 +105,7 @@ if [[ $what != bench && $what != kernels ]]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   # Installed, these would filter this machine's packets.
   ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables netfilter-persistent iptables-persistent
+  ./internal/testx/unpack-debian.sh .cache/firewalld2 trixie firewalld python3-firewall
 fi
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose

@@ -211,7 +211,7 @@ func (a *app) debugLog() *slog.Logger {
 
 // warn prints a warning, whose text may come from a file or another program.
 func (a *app) warn(format string, args ...any) {
-	a.progress().Println("warning: " + printable(a.renderHint(fmt.Sprintf(format, args...))))
+	a.progress().Println("warning: " + printableFix(a.renderHint(fmt.Sprintf(format, args...))))
 }
 
 // confirm asks before something is destroyed; action completes "Really …?". --yes

@@ -39,6 +39,7 @@ var findingList = listing[api.CheckFinding]{
 		{head: "SUBJECT", cell: func(f api.CheckFinding) string { return f.Subject }},
 		{head: "MESSAGE", wide: true, cell: func(f api.CheckFinding) string { return f.Message }},
 		{head: "FIX", wide: true, cell: func(f api.CheckFinding) string { return f.Mend }},
+		{head: "CAVEAT", wide: true, optional: true, cell: func(f api.CheckFinding) string { return cause.Caveat(f.Caveat).Text() }},
 	},
 }
 
@@ -85,7 +86,7 @@ func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdou
 		fmt.Fprintln(stderr, printable("not checked: "+note))
 	}
 	for _, advice := range r.Advice {
-		fmt.Fprintln(stderr, printable("note: "+advice))
+		fmt.Fprintln(stderr, printableFix("note: "+advice))
 	}
 	var silent []string
 	for _, n := range r.Nodes {
@@ -168,8 +169,11 @@ func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
 		return findingList.print(c.app, w, r.Items)
 	case len(r.Items) == 0:
 		verdict := "no findings"
-		if len(r.Unprobed()) > 0 {
+		switch {
+		case len(r.Unprobed()) > 0:
 			verdict += ", but not all probes were sent"
+		case len(c.shownNotes(r)) > 0:
+			verdict += ", but the check is incomplete"
 		}
 		_, err := fmt.Fprintln(w, verdict)
 		return err
@@ -179,7 +183,7 @@ func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
 			fmt.Fprintln(w)
 		}
 		text := fmt.Sprintf("%s %s on %s: %s", f.Severity, f.Code, f.Node, f.Message)
-		if _, err := fmt.Fprintf(w, "%s\n  fix: %s\n", printable(text), printable(c.app.renderHint(f.Mend))); err != nil {
+		if _, err := fmt.Fprintf(w, "%s\n%s\n", printable(text), c.app.fixLines(f)); err != nil {
 			return err
 		}
 	}
@@ -192,7 +196,7 @@ func closedPortWarning(ctx context.Context, cl *client.Client) string {
 	defer cancel()
 	found, _ := cl.CheckPorts(ctx) // a missing warning must not fail the command
 	if i := slices.IndexFunc(found, func(f api.CheckFinding) bool { return f.Code == cause.PortFiltered }); i >= 0 {
-		return fmt.Sprintf("%s; on node %s: %s", found[i].Message, found[i].Node, found[i].Mend)
+		return withCaveat(fmt.Sprintf("%s; on node %s: %s", found[i].Message, found[i].Node, found[i].Mend), found[i].Caveat)
 	}
 	return ""
 }

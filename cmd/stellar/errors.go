@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine"
 )
 
@@ -77,11 +78,14 @@ func (a *app) fail(err error) int {
 	}
 	line := "stellar: " + printable(strings.ReplaceAll(message, "\n", "; "))
 	if hint != "" {
-		hint = a.renderHint(hint)
+		hint, caveat := cause.CutCaveat(a.renderHint(hint))
 		if e.Code == api.CodeDenied && errors.Is(err, fs.ErrPermission) {
 			hint += a.repeatAsRoot()
 		}
 		line += " (hint: " + printable(hint) + ")"
+		if caveat != "" {
+			line += "\n" + printable(caveat)
+		}
 	}
 	fmt.Fprintln(a.stderr, line)
 	return code

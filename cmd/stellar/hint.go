@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 )
 
@@ -61,23 +62,42 @@ func commandLine(args []string) string {
 	return strings.Join(words, " ")
 }
 
+// withCaveat returns a line that ends with a fix, and below it the fix's caveat if there is one.
+func withCaveat(line string, caveat api.Caveat) string {
+	return cause.Fix{Text: line, Caveat: cause.Caveat(caveat)}.String()
+}
+
+// printableFix is like printable, for a text that may end with a fix and its caveat. The caveat keeps its own line.
+func printableFix(text string) string {
+	first, caveat := cause.CutCaveat(text)
+	if caveat == "" {
+		return printable(first)
+	}
+	return printable(first) + "\n" + printable(caveat)
+}
+
+// fixLines returns the lines that show a finding's fix.
+func (a *app) fixLines(f api.CheckFinding) string {
+	return printableFix(withCaveat("  fix: "+a.renderHint(f.Mend), f.Caveat))
+}
+
 // printProblems prints a warning for each problem. It groups the problems by their fix, and prints the fix once after
 // each group.
 func (a *app) printProblems(stderr io.Writer, problems []api.CheckFinding) {
-	var fixes []string
+	var fixes []api.CheckFinding      // the first problem with each fix
 	messages := map[string][]string{} // by fix
 	for _, p := range problems {
 		if len(messages[p.Mend]) == 0 {
-			fixes = append(fixes, p.Mend)
+			fixes = append(fixes, p)
 		}
 		if !slices.Contains(messages[p.Mend], p.Message) {
 			messages[p.Mend] = append(messages[p.Mend], p.Message)
 		}
 	}
 	for _, fix := range fixes {
-		for _, message := range messages[fix] {
+		for _, message := range messages[fix.Mend] {
 			fmt.Fprintf(stderr, "warning: %s\n", printable(message))
 		}
-		fmt.Fprintf(stderr, "  fix: %s\n", printable(a.renderHint(fix)))
+		fmt.Fprintln(stderr, a.fixLines(fix))
 	}
 }

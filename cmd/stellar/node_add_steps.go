@@ -7,7 +7,7 @@ import "stellar.io/stellar/internal/base/progress"
 type steps struct{ line *progress.Line }
 
 // say prints a permanent line.
-func (s *steps) say(text string) { s.line.Println(printable(text)) }
+func (s *steps) say(text string) { s.line.Println(printableFix(text)) }
 
 // detail describes what the running step is doing.
 func (s *steps) detail(text string) { s.line.Set("  " + text) }

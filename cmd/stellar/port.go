@@ -85,7 +85,7 @@ func portLimits(f api.PortForward) string {
 
 func (a *app) warnOfPort(stderr io.Writer, prefix string, f *api.CheckFinding) {
 	if f != nil {
-		fmt.Fprintf(stderr, "warning: %s%s\n  fix: %s\n", prefix, printable(f.Message), printable(a.renderHint(f.Mend)))
+		fmt.Fprintf(stderr, "warning: %s%s\n%s\n", prefix, printable(f.Message), a.fixLines(*f))
 	}
 }
 
@@ -134,7 +134,7 @@ func (a *app) portLsCommand() *cobra.Command {
 		var problems []api.CheckFinding
 		for _, f := range items {
 			if f.Problem != nil && (f.Problem.Code == cause.PortDropped || f.Problem.Code == cause.HostFilter) {
-				problems = append(problems, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend})
+				problems = append(problems, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend, Caveat: f.Problem.Caveat})
 			}
 			if f.Warning != nil {
 				problems = append(problems, api.CheckFinding{Message: "port " + f.Listen() + " of node " + f.Node + ": " + f.Warning.Message, Mend: f.Warning.Mend})

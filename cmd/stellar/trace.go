@@ -142,6 +142,9 @@ func causeText(head string, c api.TraceCause) []string {
 	if c.Mend != "" {
 		out = append(out, "  Type: "+c.Mend)
 	}
+	if caveat := cause.Caveat(c.Caveat).Line(); caveat != "" {
+		out = append(out, caveat)
+	}
 	return out
 }
 
@@ -154,7 +157,7 @@ func traceOutcome(t api.Trace) error {
 	case t.Cause != nil:
 		e := api.Errorf(api.CodeUnhealthy, "broken at hop %d: %s: %s", t.Cause.Hop, t.Cause.Code, t.Cause.Message)
 		if t.Cause.Mend != "" {
-			e = e.WithHint(fixWithNode(*t.Cause))
+			e = e.WithHint(withCaveat(fixWithNode(*t.Cause), t.Cause.Caveat))
 		}
 		return e
 	case t.Unjudged != "":

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 )
 
@@ -105,6 +106,9 @@ func problemLines(t api.Trace) (lines []string) {
 			fmt.Sprintf("  %s: %s", cmp.Or(h.Code, "reason"), h.Detail))
 		if h.Mend != "" {
 			lines = append(lines, "  fix: "+h.Mend)
+		}
+		if caveat := cause.Caveat(h.Caveat).Line(); caveat != "" {
+			lines = append(lines, caveat)
 		}
 	}
 	return lines

@@ -132,9 +132,14 @@ func ExitProblem(components *service.Parts, dockerSocket, network string) string
 	inspect := inspectorAt(context.Background(), dockerSocket)
 	var problems []string
 	for _, f := range slices.Concat(bypasses(state, members, inspect), []cause.Finding{state.Networks[i].Problem}, state.Problems) {
-		if f.Code != "" {
-			problems = append(problems, f.Message+cause.FixSeparator+f.Mend)
+		if f.Code == "" {
+			continue
 		}
+		problem := f.Message + cause.FixSeparator + f.Mend
+		if caveat := f.Caveat.Text(); caveat != "" {
+			problem += "; " + caveat
+		}
+		problems = append(problems, problem)
 	}
 	if err != nil {
 		problems = append(problems, "the agent cannot "+err.Error())

@@ -97,16 +97,16 @@ func (b *Backend) externalFindings(ctx context.Context, p *parts, s api.External
 		end = endOn(st, m)
 	})
 	end.TraceEnd = api.TraceEnd{Kind: api.TraceContainer, Node: s.Node, Namespace: external.Namespace, Container: s.Name}
-	report := func(code, message, fix string) {
-		findings = append(findings, api.CheckFinding{Severity: api.SeverityError, Code: code, Node: s.Node, Subject: s.Name, Message: message, Mend: fix})
+	report := func(code, message, fix string, caveat api.Caveat) {
+		findings = append(findings, api.CheckFinding{Severity: api.SeverityError, Code: code, Node: s.Node, Subject: s.Name, Message: message, Mend: fix, Caveat: caveat})
 	}
 	side, err := (&tracing{b: b, p: p}).askExternal(ctx, end, 0)
 	if err != nil {
-		report(cause.NotProbed, "external service "+s.Name+" was not inspected: "+err.Error(), "on node "+s.Node+": stellar check")
+		report(cause.NotProbed, "external service "+s.Name+" was not inspected: "+err.Error(), "on node "+s.Node+": stellar check", api.Caveat{})
 	}
 	for _, h := range side.Enter {
 		if h.State == api.TraceBroken {
-			report(h.Code, h.Detail, h.Mend)
+			report(h.Code, h.Detail, h.Mend, h.Caveat)
 		}
 	}
 	return findings

@@ -20,7 +20,11 @@ func addDockerBridges(ctx context.Context, cfg config.Config, g *check.Given) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	bridges, err := dockerstate.NewAPI(cfg.Docker.Address).FilteredBridges(ctx)
+	dockerd := dockerstate.NewAPI(cfg.Docker.Address)
+	bridges, err := dockerd.FilteredBridges(ctx)
+	if len(bridges) > 0 {
+		g.Docker.Major = dockerd.MajorVersion(ctx)
+	}
 	if err != nil {
 		g.Doubts = append(g.Doubts, "Docker's firewall rules: "+err.Error())
 	}

@@ -24,6 +24,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
+	hoststate "stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
@@ -51,6 +52,9 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 	})
 	r, err := b.checkHosts(ctx, allNodes)
 	collecting.Wait()
+	if p, notYet := b.parts(); notYet == nil {
+		r.Advice = append(r.Advice, check.StoppedServiceNotes(services.Items, p.Networks.Placements())...)
+	}
 	return check.WithExternal(check.WithServices(r, services.Items), external), err
 }
 
@@ -132,6 +136,7 @@ func (b *Backend) checkSettled(ctx context.Context) (api.CheckReport, error) {
 func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	b.checking.Lock()
 	defer b.checking.Unlock()
+	ctx = hoststate.WithOneListing(ctx)
 	p, notYet := b.parts()
 	status, err := b.node.Status(ctx)
 	if err != nil {
@@ -171,7 +176,8 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	r := report(f)
 	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))
 	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port
-		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+closed.Mend)
+		fix := cause.Fix{Text: closed.Mend, Caveat: cause.Caveat(closed.Caveat)}
+		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+fix.String())
 	}
 	return r, err
 }

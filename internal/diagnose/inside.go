@@ -116,7 +116,7 @@ func sidecarFacts(list []agent.DetachedSidecar) (out []check.Sidecar) {
 			client += " --namespace " + s.Key.Namespace
 		}
 		name := labels.Printable(s.Name)
-		out = append(out, check.Sidecar{Who: s.Key.String(), Name: name, Owner: labels.Printable(s.Owner), Restart: client + " restart " + name, RestartErr: s.RestartErr})
+		out = append(out, check.Sidecar{Who: s.Key.String(), Name: name, Owner: labels.Printable(s.Owner), Restart: client + " restart", RestartErr: s.RestartErr})
 	}
 	return out
 }

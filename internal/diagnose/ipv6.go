@@ -63,9 +63,10 @@ func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	switch {
 	case s.Disabled:
 		f.Message = s.Reason + ": its containers have IPv4 only"
-		f.Mend = hint.AsRoot("sysctl -w net.ipv6.conf.all.disable_ipv6=0").String() + "; to keep it, remove that setting from /etc/sysctl.d"
+		f.Mend = hint.AsRoot("sysctl -w net.ipv6.conf.all.disable_ipv6=0").String()
+		f.Caveat = cause.Caveat{Until: cause.Reboot, Keep: "remove that setting from /etc/sysctl.d"}
 		if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
-			f.Mend = enableKernelIPv6
+			f = f.WithFix(cause.Fix{Text: enableKernelIPv6})
 		}
 	case s.Reason != "":
 		f.Message = "the agent cannot set up IPv6 (IPv4 is not affected): " + s.Reason

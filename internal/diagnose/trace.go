@@ -44,10 +44,14 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		}
 		s.To = host
 	}
+	resolved := s // what the source's resolver is asked for
 	s.To = d.withoutNodeDomain(s.To)
+	if s.To != resolved.To {
+		resolved.To = nodeDomainName(s.To)
+	}
 	t, err := b.traceTo(ctx, p, d, s, port)
 	t, err = d.withUnroutedApp(b.node.UnroutedApps(), s, t, err)
-	t, err = b.followResolver(ctx, p, d, s, port, t, err)
+	t, err = b.followResolver(ctx, p, d, resolved, port, t, err)
 	return t, p.explainOutsider(d, err, s.From, s.To)
 }
 

@@ -57,6 +57,10 @@ func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s a
 	case len(answer.Addresses) == 0, err == nil && d.leadsTo(answer, meant.To):
 		return meant, err
 	}
+	name.IsNode = d.withoutNodeDomain(s.To) != s.To && !name.Answer.FromHostsFile && !name.Answer.OwnServer.IsValid()
+	if name.IsNode {
+		name.Meant = nil
+	}
 	s.To = name.Answer.Addresses[0].String()
 	if len(name.Answer.Containers) > 0 { // Docker's address of a container may be unknown to the directory.
 		s.To = name.Answer.Containers[0]
@@ -116,6 +120,11 @@ func (d directory) withoutNodeDomain(typed string) string {
 		}
 	}
 	return typed
+}
+
+// nodeDomainName returns the full DNS name of a node.
+func nodeDomainName(node string) string {
+	return strings.TrimSuffix(strings.ToLower(node)+".node."+zone.Domain, ".")
 }
 
 // askResolver has the source's node resolve the destination. It returns false if the source is no running container, or if

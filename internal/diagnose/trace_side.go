@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -83,6 +84,10 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	} else if err := leaveByDocker(f, &place); err != nil {
 		return api.TraceSide{}, err
 	}
+	if f.ConnectedAddress.IsValid() && s.Remote.Kind != api.TraceContainer {
+		f.DockerMajor = p.Docker.MajorVersion(ctx)
+	}
+	p.placeBehindNAT(f, b.id.ID)
 	if s.Connect {
 		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
 	}
@@ -104,6 +109,22 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	side := trace.Side(f)
 	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
 	return *side, nil
+}
+
+// placeBehindNAT corrects the source of a connection from another node's host to this host's public address. If that node is
+// behind a NAT, the connection bypasses the tunnel, and arrives from the NAT's address.
+func (p *parts) placeBehindNAT(f *trace.Facts, self ipam.NodeID) {
+	isBetweenHosts := f.Local.Kind == api.TraceHost && f.Remote.Kind == api.TraceHost
+	toPublicAddress := f.Answering && f.Local.Address.Is4() && !p.isClusterAddress(f.Local.Address)
+	if !isBetweenHosts || !toPublicAddress {
+		return
+	}
+	seenAs := p.Ways.Endpoints()[f.Remote.Node].Addr()
+	if !seenAs.Is4() || seenAs == f.Remote.Address || seenAs.IsPrivate() {
+		return
+	}
+	f.Remote, f.NextHop = api.TraceEnd{Kind: api.TraceOutside, Address: seenAs}, netip.Addr{}
+	p.View(func(s *ipam.State) { f.InsideAddress = reach.SubnetAddress(s, self) })
 }
 
 // takesFastPath reports whether this node's fast path carries the traffic between the two ends of a trace.

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/observe/bugreport"
@@ -229,7 +230,7 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 		return out, err
 	}
 	return out, api.Errorf(api.CodeUnreachable, "no reply from %s: %w", s.Address, err).
-		WithHint("if that host is up, its firewall closes the port or bans this machine's address; there, " + check.OpenPort(server.Port()))
+		WithHint("if that host is up, its firewall closes the port or bans this machine's address; there, lift the ban or open the port, " + firewall.OpenPort(server.Port()).String())
 }
 
 // awaitParts returns when the node holds its subnet, or when the kernel refuses the host's network.

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
@@ -152,6 +151,9 @@ func (n *Node) serveHosts(caller ipam.NodeID, leaderless bool) ([]byte, error) {
 // dnsServerSilent begins the reason of the check "dns" while the DNS server is starting or down.
 const dnsServerSilent = "the DNS server does not answer: "
 
+// dnsAnswers begins the reason of the check "dns" while the DNS server works.
+const dnsAnswers = "answering at "
+
 // checkNames says whether this node's containers get answers.
 func (n *Node) checkNames(ctx context.Context) api.Check {
 	c := n.opts.Config
@@ -189,14 +191,16 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	case s.Protocol < control.ProtocolOverride:
 		return outdated("overrides no public names")
 	case len(s.Silent) > 0:
-		out.Reason = check.DNSPrefersReplicas + " to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
+		out.Serving = true
+		out.Reason = "DNS prefers other replicas to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":
-		out.Reason = check.DNSAnswers + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
+		out.Serving = true
+		out.Reason = dnsAnswers + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
 	case len(unfetched) > 0: // the check "leader" warns
 		out.State = api.OK
-		out.Reason = check.DNSAnswers + s.Listen.String() + "; without a leader, names may be out of date for the containers of " + strings.Join(unfetched, ", ")
+		out.Reason = dnsAnswers + s.Listen.String() + "; without a leader, names may be out of date for the containers of " + strings.Join(unfetched, ", ")
 	default:
-		out.State, out.Reason = api.OK, check.DNSAnswers+s.Listen.String()
+		out.State, out.Reason = api.OK, dnsAnswers+s.Listen.String()
 	}
 	return out
 }

@@ -18,14 +18,14 @@ const AutoNetwork = "auto"
 // FromStatus makes the message of a report.
 func FromStatus(r api.StatusReport) *stellarv1.StatusResponse {
 	return &stellarv1.StatusResponse{Node: r.Node, Cluster: r.Cluster, Ipv6Prefix: prefixText(r.IPv6Prefix), Checks: Each(r.Checks, func(c api.Check) *stellarv1.Check {
-		return &stellarv1.Check{Name: c.Name, State: checkStates[c.State], Reason: text(c.Reason), Problem: text(c.Problem), Fix: text(c.Fix)}
+		return &stellarv1.Check{Name: c.Name, State: checkStates[c.State], Reason: text(c.Reason), Problem: text(c.Problem), Fix: text(c.Fix), Serving: c.Serving}
 	}), DnsAddress: addrText(r.DNSAddress), IgnoredNamespaces: r.IgnoredNamespaces}
 }
 
 // ToStatus reads a report. A state that this side does not know counts as an error.
 func ToStatus(m *stellarv1.StatusResponse) api.StatusReport {
 	return api.StatusReport{Node: m.GetNode(), Cluster: m.GetCluster(), IPv6Prefix: prefix(m.GetIpv6Prefix()), Checks: Each(m.GetChecks(), func(c *stellarv1.Check) api.Check {
-		return api.Check{Name: c.GetName(), State: toCheckState(c.GetState()), Reason: c.GetReason(), Problem: c.GetProblem(), Fix: c.GetFix()}
+		return api.Check{Name: c.GetName(), State: toCheckState(c.GetState()), Reason: c.GetReason(), Problem: c.GetProblem(), Fix: c.GetFix(), Serving: c.GetServing()}
 	}), DNSAddress: addr(m.GetDnsAddress()), IgnoredNamespaces: m.GetIgnoredNamespaces()}
 }
 

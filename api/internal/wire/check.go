@@ -30,9 +30,26 @@ func ToCheck(m *stellarv1.CheckResponse) api.CheckReport {
 }
 
 func fromFinding(f api.CheckFinding) *stellarv1.CheckFinding {
-	return &stellarv1.CheckFinding{Node: f.Node, Code: f.Code, Severity: f.Severity, Subject: text(f.Subject), Message: text(f.Message), Mend: text(f.Mend)}
+	return &stellarv1.CheckFinding{
+		Node: f.Node, Code: f.Code, Severity: f.Severity, Subject: text(f.Subject), Message: text(f.Message), Mend: text(f.Mend),
+		Caveat: fromCaveat(f.Caveat), Origin: text(f.Origin), Affected: text(f.Affected),
+	}
 }
 
 func toFinding(m *stellarv1.CheckFinding) api.CheckFinding {
-	return api.CheckFinding{Node: m.GetNode(), Code: m.GetCode(), Severity: m.GetSeverity(), Subject: m.GetSubject(), Message: m.GetMessage(), Mend: m.GetMend()}
+	return api.CheckFinding{
+		Node: m.GetNode(), Code: m.GetCode(), Severity: m.GetSeverity(), Subject: m.GetSubject(), Message: m.GetMessage(), Mend: m.GetMend(),
+		Caveat: toCaveat(m.GetCaveat()), Origin: m.GetOrigin(), Affected: m.GetAffected(),
+	}
+}
+
+func fromCaveat(c api.Caveat) *stellarv1.Caveat {
+	if c == (api.Caveat{}) {
+		return nil
+	}
+	return &stellarv1.Caveat{Until: text(c.Until), Keep: text(c.Keep), Effect: text(c.Effect)}
+}
+
+func toCaveat(m *stellarv1.Caveat) api.Caveat {
+	return api.Caveat{Until: m.GetUntil(), Keep: m.GetKeep(), Effect: m.GetEffect()}
 }

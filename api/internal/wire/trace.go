@@ -18,14 +18,14 @@ func ToTraceEnd(m *stellarv1.TraceEnd) api.TraceEnd {
 func fromHop(h api.TraceHop) *stellarv1.TraceHop {
 	return &stellarv1.TraceHop{
 		Hop: int32(h.Hop), Direction: h.Direction, Node: text(h.Node), What: text(h.What), Subject: text(h.Subject), State: string(h.State),
-		Detail: text(h.Detail), Code: h.Code, Mend: text(h.Mend),
+		Detail: text(h.Detail), Code: h.Code, Mend: text(h.Mend), Caveat: fromCaveat(h.Caveat),
 	}
 }
 
 func toHop(m *stellarv1.TraceHop) api.TraceHop {
 	return api.TraceHop{
 		Hop: int(m.GetHop()), Direction: m.GetDirection(), Node: m.GetNode(), What: m.GetWhat(), Subject: m.GetSubject(), State: api.TraceState(m.GetState()),
-		Detail: m.GetDetail(), Code: m.GetCode(), Mend: m.GetMend(),
+		Detail: m.GetDetail(), Code: m.GetCode(), Mend: m.GetMend(), Caveat: toCaveat(m.GetCaveat()),
 	}
 }
 
@@ -44,11 +44,17 @@ func toOptionalHop(m *stellarv1.TraceHop) *api.TraceHop {
 }
 
 func fromCause(c api.TraceCause) *stellarv1.TraceCause {
-	return &stellarv1.TraceCause{Code: c.Code, Node: text(c.Node), Subject: text(c.Subject), Message: text(c.Message), Mend: text(c.Mend), Hop: int32(c.Hop)}
+	return &stellarv1.TraceCause{
+		Code: c.Code, Node: text(c.Node), Subject: text(c.Subject), Message: text(c.Message), Mend: text(c.Mend), Hop: int32(c.Hop),
+		Caveat: fromCaveat(c.Caveat),
+	}
 }
 
 func toCause(m *stellarv1.TraceCause) api.TraceCause {
-	return api.TraceCause{Code: m.GetCode(), Node: m.GetNode(), Subject: m.GetSubject(), Message: m.GetMessage(), Mend: m.GetMend(), Hop: int(m.GetHop())}
+	return api.TraceCause{
+		Code: m.GetCode(), Node: m.GetNode(), Subject: m.GetSubject(), Message: m.GetMessage(), Mend: m.GetMend(), Hop: int(m.GetHop()),
+		Caveat: toCaveat(m.GetCaveat()),
+	}
 }
 
 func fromProbe(p *api.TraceProbe) *stellarv1.TraceProbe {

@@ -209,7 +209,9 @@ type Check struct {
 	// The reason without its fix. It is set if the state is not OK or there is a fix, except by older agents.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	// What to do about the problem, if the agent knows.
-	Fix           string `protobuf:"bytes,5,opt,name=fix,proto3" json:"fix,omitempty"`
+	Fix string `protobuf:"bytes,5,opt,name=fix,proto3" json:"fix,omitempty"`
+	// The component works, and the warning is about something on which it depends. Older agents do not set it.
+	Serving       bool `protobuf:"varint,6,opt,name=serving,proto3" json:"serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *Check) GetFix() string {
 		return x.Fix
 	}
 	return ""
+}
+
+func (x *Check) GetServing() bool {
+	if x != nil {
+		return x.Serving
+	}
+	return false
 }
 
 type VersionRequest struct {
@@ -757,13 +766,14 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"ipv6Prefix\x12\x1f\n" +
 	"\vdns_address\x18\x05 \x01(\tR\n" +
 	"dnsAddress\x12-\n" +
-	"\x12ignored_namespaces\x18\x06 \x03(\tR\x11ignoredNamespaces\"\x8d\x01\n" +
+	"\x12ignored_namespaces\x18\x06 \x03(\tR\x11ignoredNamespaces\"\xa7\x01\n" +
 	"\x05Check\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.stellar.v1.CheckStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x10\n" +
-	"\x03fix\x18\x05 \x01(\tR\x03fix\"\x10\n" +
+	"\x03fix\x18\x05 \x01(\tR\x03fix\x12\x18\n" +
+	"\aserving\x18\x06 \x01(\bR\aserving\"\x10\n" +
 	"\x0eVersionRequest\"\x94\x01\n" +
 	"\x0fVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +

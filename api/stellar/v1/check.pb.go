@@ -177,7 +177,13 @@ type CheckFinding struct {
 	// What was seen.
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// What to type.
-	Mend          string `protobuf:"bytes,6,opt,name=mend,proto3" json:"mend,omitempty"`
+	Mend string `protobuf:"bytes,6,opt,name=mend,proto3" json:"mend,omitempty"`
+	// Belongs to mend. Older agents set neither this field nor the following ones.
+	Caveat *Caveat `protobuf:"bytes,7,opt,name=caveat,proto3" json:"caveat,omitempty"`
+	// The fault from which the subject suffers, where several subjects can share one.
+	Origin string `protobuf:"bytes,8,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The names of the containers, ports or routes that the finding covers, separated by commas.
+	Affected      string `protobuf:"bytes,9,opt,name=affected,proto3" json:"affected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +260,91 @@ func (x *CheckFinding) GetMend() string {
 	return ""
 }
 
+func (x *CheckFinding) GetCaveat() *Caveat {
+	if x != nil {
+		return x.Caveat
+	}
+	return nil
+}
+
+func (x *CheckFinding) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *CheckFinding) GetAffected() string {
+	if x != nil {
+		return x.Affected
+	}
+	return ""
+}
+
+// Caveat says how long a fix lasts, and what it does beyond its cause.
+type Caveat struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The event that undoes the fix, such as "a reboot".
+	Until string `protobuf:"bytes,1,opt,name=until,proto3" json:"until,omitempty"`
+	// The edit that makes the fix outlast that event.
+	Keep string `protobuf:"bytes,2,opt,name=keep,proto3" json:"keep,omitempty"`
+	// What else the fix opens, stops or leaves behind.
+	Effect        string `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Caveat) Reset() {
+	*x = Caveat{}
+	mi := &file_stellar_v1_check_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Caveat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Caveat) ProtoMessage() {}
+
+func (x *Caveat) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_check_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Caveat.ProtoReflect.Descriptor instead.
+func (*Caveat) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_check_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Caveat) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
+}
+
+func (x *Caveat) GetKeep() string {
+	if x != nil {
+		return x.Keep
+	}
+	return ""
+}
+
+func (x *Caveat) GetEffect() string {
+	if x != nil {
+		return x.Effect
+	}
+	return ""
+}
+
 type CheckedNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -265,7 +356,7 @@ type CheckedNode struct {
 
 func (x *CheckedNode) Reset() {
 	*x = CheckedNode{}
-	mi := &file_stellar_v1_check_proto_msgTypes[3]
+	mi := &file_stellar_v1_check_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -277,7 +368,7 @@ func (x *CheckedNode) String() string {
 func (*CheckedNode) ProtoMessage() {}
 
 func (x *CheckedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_check_proto_msgTypes[3]
+	mi := &file_stellar_v1_check_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -290,7 +381,7 @@ func (x *CheckedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckedNode.ProtoReflect.Descriptor instead.
 func (*CheckedNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_check_proto_rawDescGZIP(), []int{3}
+	return file_stellar_v1_check_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CheckedNode) GetNode() string {
@@ -315,7 +406,7 @@ type NowRequest struct {
 
 func (x *NowRequest) Reset() {
 	*x = NowRequest{}
-	mi := &file_stellar_v1_check_proto_msgTypes[4]
+	mi := &file_stellar_v1_check_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +418,7 @@ func (x *NowRequest) String() string {
 func (*NowRequest) ProtoMessage() {}
 
 func (x *NowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_check_proto_msgTypes[4]
+	mi := &file_stellar_v1_check_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +431,7 @@ func (x *NowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NowRequest.ProtoReflect.Descriptor instead.
 func (*NowRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_check_proto_rawDescGZIP(), []int{4}
+	return file_stellar_v1_check_proto_rawDescGZIP(), []int{5}
 }
 
 type NowResponse struct {
@@ -354,7 +445,7 @@ type NowResponse struct {
 
 func (x *NowResponse) Reset() {
 	*x = NowResponse{}
-	mi := &file_stellar_v1_check_proto_msgTypes[5]
+	mi := &file_stellar_v1_check_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -366,7 +457,7 @@ func (x *NowResponse) String() string {
 func (*NowResponse) ProtoMessage() {}
 
 func (x *NowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_check_proto_msgTypes[5]
+	mi := &file_stellar_v1_check_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -379,7 +470,7 @@ func (x *NowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NowResponse.ProtoReflect.Descriptor instead.
 func (*NowResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_check_proto_rawDescGZIP(), []int{5}
+	return file_stellar_v1_check_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NowResponse) GetTime() *timestamppb.Timestamp {
@@ -412,14 +503,21 @@ const file_stellar_v1_check_proto_rawDesc = "" +
 	"\bfindings\x18\x03 \x03(\v2\x18.stellar.v1.CheckFindingR\bfindings\x12-\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x17.stellar.v1.CheckedNodeR\x05nodes\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x16\n" +
-	"\x06advice\x18\x06 \x03(\tR\x06advice\"\x9a\x01\n" +
+	"\x06advice\x18\x06 \x03(\tR\x06advice\"\xfa\x01\n" +
 	"\fCheckFinding\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
 	"\bseverity\x18\x03 \x01(\tR\bseverity\x12\x18\n" +
 	"\asubject\x18\x04 \x01(\tR\asubject\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x12\n" +
-	"\x04mend\x18\x06 \x01(\tR\x04mend\"7\n" +
+	"\x04mend\x18\x06 \x01(\tR\x04mend\x12*\n" +
+	"\x06caveat\x18\a \x01(\v2\x12.stellar.v1.CaveatR\x06caveat\x12\x16\n" +
+	"\x06origin\x18\b \x01(\tR\x06origin\x12\x1a\n" +
+	"\baffected\x18\t \x01(\tR\baffected\"J\n" +
+	"\x06Caveat\x12\x14\n" +
+	"\x05until\x18\x01 \x01(\tR\x05until\x12\x12\n" +
+	"\x04keep\x18\x02 \x01(\tR\x04keep\x12\x16\n" +
+	"\x06effect\x18\x03 \x01(\tR\x06effect\"7\n" +
 	"\vCheckedNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\f\n" +
@@ -444,30 +542,32 @@ func file_stellar_v1_check_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_check_proto_rawDescData
 }
 
-var file_stellar_v1_check_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_stellar_v1_check_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_stellar_v1_check_proto_goTypes = []any{
 	(*CheckRequest)(nil),          // 0: stellar.v1.CheckRequest
 	(*CheckResponse)(nil),         // 1: stellar.v1.CheckResponse
 	(*CheckFinding)(nil),          // 2: stellar.v1.CheckFinding
-	(*CheckedNode)(nil),           // 3: stellar.v1.CheckedNode
-	(*NowRequest)(nil),            // 4: stellar.v1.NowRequest
-	(*NowResponse)(nil),           // 5: stellar.v1.NowResponse
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*Caveat)(nil),                // 3: stellar.v1.Caveat
+	(*CheckedNode)(nil),           // 4: stellar.v1.CheckedNode
+	(*NowRequest)(nil),            // 5: stellar.v1.NowRequest
+	(*NowResponse)(nil),           // 6: stellar.v1.NowResponse
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_stellar_v1_check_proto_depIdxs = []int32{
-	6, // 0: stellar.v1.CheckResponse.time:type_name -> google.protobuf.Timestamp
+	7, // 0: stellar.v1.CheckResponse.time:type_name -> google.protobuf.Timestamp
 	2, // 1: stellar.v1.CheckResponse.findings:type_name -> stellar.v1.CheckFinding
-	3, // 2: stellar.v1.CheckResponse.nodes:type_name -> stellar.v1.CheckedNode
-	6, // 3: stellar.v1.NowResponse.time:type_name -> google.protobuf.Timestamp
-	0, // 4: stellar.v1.Checker.Check:input_type -> stellar.v1.CheckRequest
-	4, // 5: stellar.v1.Checker.Now:input_type -> stellar.v1.NowRequest
-	1, // 6: stellar.v1.Checker.Check:output_type -> stellar.v1.CheckResponse
-	5, // 7: stellar.v1.Checker.Now:output_type -> stellar.v1.NowResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	4, // 2: stellar.v1.CheckResponse.nodes:type_name -> stellar.v1.CheckedNode
+	3, // 3: stellar.v1.CheckFinding.caveat:type_name -> stellar.v1.Caveat
+	7, // 4: stellar.v1.NowResponse.time:type_name -> google.protobuf.Timestamp
+	0, // 5: stellar.v1.Checker.Check:input_type -> stellar.v1.CheckRequest
+	5, // 6: stellar.v1.Checker.Now:input_type -> stellar.v1.NowRequest
+	1, // 7: stellar.v1.Checker.Check:output_type -> stellar.v1.CheckResponse
+	6, // 8: stellar.v1.Checker.Now:output_type -> stellar.v1.NowResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_check_proto_init() }
@@ -481,7 +581,7 @@ func file_stellar_v1_check_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_check_proto_rawDesc), len(file_stellar_v1_check_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -272,10 +272,12 @@ type TraceHop struct {
 	What      string `protobuf:"bytes,4,opt,name=what,proto3" json:"what,omitempty"`
 	Subject   string `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"`
 	// OK, WARN, BROKEN or UNKNOWN.
-	State         string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
-	Detail        string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
-	Code          string `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
-	Mend          string `protobuf:"bytes,9,opt,name=mend,proto3" json:"mend,omitempty"`
+	State  string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
+	Detail string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
+	Code   string `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
+	Mend   string `protobuf:"bytes,9,opt,name=mend,proto3" json:"mend,omitempty"`
+	// Belongs to mend. Older agents do not set it.
+	Caveat        *Caveat `protobuf:"bytes,10,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,14 +375,23 @@ func (x *TraceHop) GetMend() string {
 	return ""
 }
 
+func (x *TraceHop) GetCaveat() *Caveat {
+	if x != nil {
+		return x.Caveat
+	}
+	return nil
+}
+
 type TraceCause struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
-	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	Mend          string                 `protobuf:"bytes,5,opt,name=mend,proto3" json:"mend,omitempty"`
-	Hop           int32                  `protobuf:"varint,6,opt,name=hop,proto3" json:"hop,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Code    string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Node    string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Subject string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	Message string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	Mend    string                 `protobuf:"bytes,5,opt,name=mend,proto3" json:"mend,omitempty"`
+	Hop     int32                  `protobuf:"varint,6,opt,name=hop,proto3" json:"hop,omitempty"`
+	// Belongs to mend. Older agents do not set it.
+	Caveat        *Caveat `protobuf:"bytes,7,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -455,6 +466,13 @@ func (x *TraceCause) GetHop() int32 {
 		return x.Hop
 	}
 	return 0
+}
+
+func (x *TraceCause) GetCaveat() *Caveat {
+	if x != nil {
+		return x.Caveat
+	}
+	return nil
 }
 
 type TraceProbe struct {
@@ -956,7 +974,7 @@ var File_stellar_v1_trace_proto protoreflect.FileDescriptor
 const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/trace.proto\x12\n" +
-	"stellar.v1\"`\n" +
+	"stellar.v1\x1a\x16stellar/v1/check.proto\"`\n" +
 	"\x10TracePathRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x14\n" +
@@ -975,7 +993,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x04 \x01(\tR\tcontainer\x12\x18\n" +
-	"\aaddress\x18\x05 \x01(\tR\aaddress\"\xd2\x01\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\"\xfe\x01\n" +
 	"\bTraceHop\x12\x10\n" +
 	"\x03hop\x18\x01 \x01(\x05R\x03hop\x12\x1c\n" +
 	"\tdirection\x18\x02 \x01(\tR\tdirection\x12\x12\n" +
@@ -985,7 +1003,9 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x05state\x18\x06 \x01(\tR\x05state\x12\x16\n" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12\x12\n" +
 	"\x04code\x18\b \x01(\tR\x04code\x12\x12\n" +
-	"\x04mend\x18\t \x01(\tR\x04mend\"\x8e\x01\n" +
+	"\x04mend\x18\t \x01(\tR\x04mend\x12*\n" +
+	"\x06caveat\x18\n" +
+	" \x01(\v2\x12.stellar.v1.CaveatR\x06caveat\"\xba\x01\n" +
 	"\n" +
 	"TraceCause\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
@@ -993,7 +1013,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x12\n" +
 	"\x04mend\x18\x05 \x01(\tR\x04mend\x12\x10\n" +
-	"\x03hop\x18\x06 \x01(\x05R\x03hop\"\x9c\x01\n" +
+	"\x03hop\x18\x06 \x01(\x05R\x03hop\x12*\n" +
+	"\x06caveat\x18\a \x01(\v2\x12.stellar.v1.CaveatR\x06caveat\"\x9c\x01\n" +
 	"\n" +
 	"TraceProbe\x12\x12\n" +
 	"\x04sent\x18\x01 \x01(\x05R\x04sent\x12\x1a\n" +
@@ -1073,6 +1094,7 @@ var file_stellar_v1_trace_proto_goTypes = []any{
 	(*TraceSideResponse)(nil), // 7: stellar.v1.TraceSideResponse
 	(*TraceAnswer)(nil),       // 8: stellar.v1.TraceAnswer
 	(*TraceCounter)(nil),      // 9: stellar.v1.TraceCounter
+	(*Caveat)(nil),            // 10: stellar.v1.Caveat
 }
 var file_stellar_v1_trace_proto_depIdxs = []int32{
 	2,  // 0: stellar.v1.TracePathResponse.from:type_name -> stellar.v1.TraceEnd
@@ -1081,25 +1103,27 @@ var file_stellar_v1_trace_proto_depIdxs = []int32{
 	4,  // 3: stellar.v1.TracePathResponse.cause:type_name -> stellar.v1.TraceCause
 	4,  // 4: stellar.v1.TracePathResponse.further:type_name -> stellar.v1.TraceCause
 	5,  // 5: stellar.v1.TracePathResponse.probe:type_name -> stellar.v1.TraceProbe
-	2,  // 6: stellar.v1.TraceSideRequest.local:type_name -> stellar.v1.TraceEnd
-	2,  // 7: stellar.v1.TraceSideRequest.remote:type_name -> stellar.v1.TraceEnd
-	3,  // 8: stellar.v1.TraceSideResponse.leave:type_name -> stellar.v1.TraceHop
-	3,  // 9: stellar.v1.TraceSideResponse.enter:type_name -> stellar.v1.TraceHop
-	9,  // 10: stellar.v1.TraceSideResponse.counters:type_name -> stellar.v1.TraceCounter
-	5,  // 11: stellar.v1.TraceSideResponse.probe:type_name -> stellar.v1.TraceProbe
-	3,  // 12: stellar.v1.TraceSideResponse.port:type_name -> stellar.v1.TraceHop
-	8,  // 13: stellar.v1.TraceSideResponse.answer:type_name -> stellar.v1.TraceAnswer
-	0,  // 14: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
-	6,  // 15: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
-	6,  // 16: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
-	1,  // 17: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
-	7,  // 18: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
-	7,  // 19: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
-	17, // [17:20] is the sub-list for method output_type
-	14, // [14:17] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	10, // 6: stellar.v1.TraceHop.caveat:type_name -> stellar.v1.Caveat
+	10, // 7: stellar.v1.TraceCause.caveat:type_name -> stellar.v1.Caveat
+	2,  // 8: stellar.v1.TraceSideRequest.local:type_name -> stellar.v1.TraceEnd
+	2,  // 9: stellar.v1.TraceSideRequest.remote:type_name -> stellar.v1.TraceEnd
+	3,  // 10: stellar.v1.TraceSideResponse.leave:type_name -> stellar.v1.TraceHop
+	3,  // 11: stellar.v1.TraceSideResponse.enter:type_name -> stellar.v1.TraceHop
+	9,  // 12: stellar.v1.TraceSideResponse.counters:type_name -> stellar.v1.TraceCounter
+	5,  // 13: stellar.v1.TraceSideResponse.probe:type_name -> stellar.v1.TraceProbe
+	3,  // 14: stellar.v1.TraceSideResponse.port:type_name -> stellar.v1.TraceHop
+	8,  // 15: stellar.v1.TraceSideResponse.answer:type_name -> stellar.v1.TraceAnswer
+	0,  // 16: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
+	6,  // 17: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
+	6,  // 18: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
+	1,  // 19: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
+	7,  // 20: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
+	7,  // 21: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_trace_proto_init() }
@@ -1107,6 +1131,7 @@ func file_stellar_v1_trace_proto_init() {
 	if File_stellar_v1_trace_proto != nil {
 		return
 	}
+	file_stellar_v1_check_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -130,7 +130,18 @@ type Finding struct {
 	Code, Subject, Message, Mend string
 	// NeedsServer is true if Mend changes the cluster's settings, and does not say on which node to type it.
 	NeedsServer bool `json:",omitempty"`
+	// Caveat belongs to Mend.
+	Caveat Caveat `json:",omitzero"`
 }
+
+// WithFix returns the finding with the fix as its Mend and Caveat.
+func (f Finding) WithFix(fix Fix) Finding {
+	f.Mend, f.Caveat = fix.Text, fix.Caveat
+	return f
+}
+
+// Fix returns the finding's Mend and Caveat.
+func (f Finding) Fix() Fix { return Fix{Text: f.Mend, Caveat: f.Caveat} }
 
 // Sysctl is the name of an interface's IPv4 setting for sysctl(8), which writes a dot in the
 // interface's name as a slash.

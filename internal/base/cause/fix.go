@@ -32,7 +32,56 @@ func FixRecover() hint.Command {
 }
 
 // FixDefaultRoute returns the fix for a host that has no default route.
-func FixDefaultRoute() string { return asRoot("ip route add default via ROUTER") }
+func FixDefaultRoute() Fix { return FixAddRoutes("default via ROUTER") }
+
+// networkSettings stands for the file of the host's network manager, whose name and syntax Stellar does not know.
+const networkSettings = "the interface's settings in your network manager, such as /etc/netplan or /etc/network/interfaces"
+
+// FixAddRoutes returns the command that adds routes, each of which is written as for `ip route add`.
+func FixAddRoutes(routes ...string) Fix {
+	var commands []string
+	for _, route := range routes {
+		commands = append(commands, "ip route add "+route)
+	}
+	return Fix{Text: hint.AsRoot(commands...).String(), Caveat: Caveat{Until: Reboot, Keep: AddTo("the routes in "+networkSettings, routes...)}}
+}
+
+// FixSysctl returns the command that sets a kernel parameter which the agent does not set by itself.
+func FixSysctl(key string, value int) Fix {
+	return Fix{
+		Text:   asRoot("sysctl -w %s=%d", key, value),
+		Caveat: Caveat{Until: Reboot, Keep: AddTo("/etc/sysctl.d/99-local.conf", fmt.Sprintf("%s=%d", key, value))},
+	}
+}
+
+// FixPolicyRule returns the command that adds a policy routing rule, which is written as for `ip rule add`.
+func FixPolicyRule(rule string) Fix {
+	command := "ip rule add " + rule
+	return Fix{Text: asRoot("%s", command), Caveat: Caveat{Until: Reboot, Keep: AddTo("a script that runs at boot, such as /etc/rc.local", command)}}
+}
+
+// DockerRestartEffect says what a restart of dockerd interrupts.
+const DockerRestartEffect = "unless live-restore is on, the restart stops Docker's containers, and only those with a restart policy start again"
+
+// FixDockerRestart returns the command that restarts dockerd.
+func FixDockerRestart() Fix {
+	return Fix{Text: hint.Restart("docker").String(), Caveat: Caveat{Effect: DockerRestartEffect}}
+}
+
+// FixTCFilter returns the fix that consists of a command which deletes another program's tc filter.
+func FixTCFilter(command string) Fix {
+	return Fix{Text: asRoot("%s", command), Caveat: ForeignObjectCaveat("tc filter")}
+}
+
+// ForeignObjectCaveat returns the caveat of a command that changes or deletes another program's kernel object, such as
+// "tc filter".
+func ForeignObjectCaveat(object string) Caveat {
+	return Caveat{
+		Until:  "the program that owns the " + object + " sets it again",
+		Keep:   "exempt the containers in that program's configuration",
+		Effect: "the " + object + " then no longer protects the containers",
+	}
+}
 
 // asRoot formats a command that needs root privileges.
 func asRoot(format string, args ...any) string {
@@ -72,8 +121,13 @@ func FixUnattached(code string) string {
 	}
 }
 
-// FixLinkDown returns the command that brings up a bridge or an uplink.
+// FixLinkDown returns the command that brings up Stellar's bridge.
 func FixLinkDown(link string) string { return asRoot("ip link set %s up", link) }
+
+// FixUplinkDown returns the command that brings up an uplink.
+func FixUplinkDown(link string) Fix {
+	return Fix{Text: FixLinkDown(link), Caveat: Caveat{Until: Reboot, Keep: "enable " + link + " in " + networkSettings}}
+}
 
 // FixCarrier returns the fix for an uplink that has no carrier.
 func FixCarrier(link string) string {
@@ -93,7 +147,7 @@ func FixForwarding(link string, uplink bool) string {
 }
 
 // FixRPFilter makes the reverse path filter loose.
-func FixRPFilter(link string) string { return asRoot("sysctl -w %s=2", Sysctl(link, "rp_filter")) }
+func FixRPFilter(link string) Fix { return FixSysctl(Sysctl(link, "rp_filter"), 2) }
 
 // FixFDB returns the command that moves a bridge's forwarding entry to the right port. Deleting the entry would not be
 // enough, because Stellar's bridge neither learns nor floods.
@@ -119,16 +173,18 @@ func FixForeignRoute(subnet netip.Prefix) string {
 
 // FixRuleTo returns the command that adds a policy routing rule. The rule selects the main table for packets addressed
 // to containers. It must precede all existing rules, so the caller passes their lowest priority number as first.
-func FixRuleTo(containers netip.Prefix, first uint32) string { return fixRule("to", containers, first) }
+func FixRuleTo(containers netip.Prefix, first uint32) Fix { return fixRule("to", containers, first) }
 
 // FixRuleFrom is like FixRuleTo, but for packets that containers send to the outside.
-func FixRuleFrom(containers netip.Prefix, first uint32) string {
-	return "if containers may bypass that rule: " + fixRule("from", containers, first)
+func FixRuleFrom(containers netip.Prefix, first uint32) Fix {
+	fix := fixRule("from", containers, first)
+	fix.Text = "if containers may bypass that rule: " + fix.Text
+	return fix
 }
 
-func fixRule(direction string, containers netip.Prefix, first uint32) string {
+func fixRule(direction string, containers netip.Prefix, first uint32) Fix {
 	const usual = 10
-	return asRoot("ip rule add %s %s lookup main pref %d", direction, containers, min(usual, max(first, 1)-1)) + "; repeat that at each boot"
+	return FixPolicyRule(fmt.Sprintf("%s %s lookup main pref %d", direction, containers, min(usual, max(first, 1)-1)))
 }
 
 // FixNotAdjacent returns the fix for a node that is behind a router. The argument is that node's IP address. Pass the
@@ -161,8 +217,14 @@ func FixPeerAgent(node string) string {
 }
 
 // FixUplinkMTU returns the fix for a container whose MTU exceeds the MTU of the host's uplink.
-func FixUplinkMTU(uplink string, mtu int) string {
-	return "if the network supports it: " + asRoot("ip link set %s mtu %d", uplink, mtu)
+func FixUplinkMTU(uplink string, mtu int) Fix {
+	return Fix{
+		Text: "if the network supports it: " + asRoot("ip link set %s mtu %d", uplink, mtu),
+		Caveat: Caveat{
+			Until: Reboot, Keep: AddTo(networkSettings, fmt.Sprintf("mtu %d", mtu)),
+			Effect: "on a network with a smaller MTU, all connections through " + uplink + " hang, also SSH",
+		},
+	}
 }
 
 // FixPathMTU returns the fix for a network path that drops packets larger than mtu between two nodes.

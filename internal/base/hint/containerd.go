@@ -15,7 +15,7 @@ func DockersContainerd(watched, docker string) string {
 	for _, execRoot := range []string{"/docker", "/snap.docker"} {
 		suffix := execRoot + "/containerd/containerd.sock"
 		if strings.HasSuffix(watched, suffix) {
-			return "dockerd starts that containerd: " + Restart(dockerService(execRoot)).Quoted()
+			return "dockerd starts that containerd, and its restart stops the containers that have no restart policy: " + Restart(dockerService(execRoot)).Quoted()
 		}
 		if socket := filepath.Join(filepath.Dir(docker), suffix); exists(socket) {
 			return "Docker runs its own containerd, so point the agent at it: " + WatchContainerd(socket).Quoted()

@@ -17,7 +17,7 @@ func TestChecked(t *testing.T) {
 		{cause.FixDuplicate(addr, "eth0"), cause.FixDuplicate(addr, "")},
 		{cause.FixForeignRoute(netip.MustParsePrefix("::/0")), cause.FixForeignRoute(netip.Prefix{})},
 		{cause.FixPeerAgent("a"), cause.FixPeerAgent("")},
-		{cause.FixRPFilter("eth0.7"), cause.FixRPFilter("")},
+		{cause.FixRPFilter("eth0.7").Text, cause.FixRPFilter("").Text},
 		{"`stellar node rm a`; then wait", "`stellar node rm `; then wait"},
 		{"ss -ltnp sport = :9640", "ping " + netip.AddrPort{}.String()},
 		{`iptables -D INPUT -m comment --comment "a  b ; c" -j DROP`, "ip link set %!s(MISSING) up"},

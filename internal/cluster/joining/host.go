@@ -37,8 +37,8 @@ func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 		return nil
 	}
 	hint := j.freeRangeHint(s, uses)
-	if keep := inuse.Keep(cut); chosen && keep != "" {
-		hint += "; or first add routes for those addresses: " + keep
+	if keep := inuse.Keep(cut); chosen && keep.Text != "" {
+		hint += "; or first add routes for those addresses: " + keep.String()
 	}
 	return api.Errorf(api.CodeConflict, "network %s would cut this host off from addresses that it uses: %s", s.Network, inuse.Text(cut)).WithHint(hint)
 }
@@ -118,7 +118,7 @@ func (j *Joiner) defaultRouteUses() []inuse.Use {
 // inUseRequest converts uses for a join request.
 func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
 	for _, u := range uses {
-		out = append(out, peerapi.InUse{Addr: u.Addr, How: u.How, Keep: inuse.Keep([]inuse.Use{u})})
+		out = append(out, peerapi.InUse{Addr: u.Addr, How: u.How, Keep: inuse.Keep([]inuse.Use{u}).String()})
 	}
 	return out
 }

@@ -71,13 +71,15 @@ func Judge(f Facts) []api.CheckFinding {
 	slices.SortStableFunc(found, func(a, b api.CheckFinding) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(cause.Place(a.Code), cause.Place(b.Code)), cmp.Compare(a.Subject, b.Subject))
 	})
-	return f.mergeByCause(found)
+	return j.mergeByCause(found)
 }
 
 // judgement collects findings.
 type judgement struct {
 	f     Facts
 	found []api.CheckFinding
+	// listCommands are the fixes' commands that accept several containers, without the names; see commandFor.
+	listCommands []string
 }
 
 func (j *judgement) error(code, subject, message, mend string) {
@@ -88,8 +90,27 @@ func (j *judgement) warn(code, subject, message, mend string) {
 	j.add(api.SeverityWarning, code, subject, message, mend)
 }
 
+// errorFix is like error, for a fix that may have a caveat.
+func (j *judgement) errorFix(code, subject, message string, fix cause.Fix) {
+	j.record(newFinding(api.SeverityError, code, subject, message, fix))
+}
+
+// warnFix is like warn, for a fix that may have a caveat.
+func (j *judgement) warnFix(code, subject, message string, fix cause.Fix) {
+	j.record(newFinding(api.SeverityWarning, code, subject, message, fix))
+}
+
 func (j *judgement) add(severity, code, subject, message, mend string) {
-	f := api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: hint.Checked(mend)}
+	j.record(api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: mend})
+}
+
+func newFinding(severity, code, subject, message string, fix cause.Fix) api.CheckFinding {
+	return api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: fix.Text, Caveat: api.Caveat(fix.Caveat)}
+}
+
+// record adds a finding, unless it is there already.
+func (j *judgement) record(f api.CheckFinding) {
+	f.Mend = hint.Checked(f.Mend)
 	if !slices.Contains(j.found, f) {
 		j.found = append(j.found, f)
 	}

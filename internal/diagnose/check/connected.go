@@ -45,7 +45,7 @@ func (j *judgement) connected(in Inside) (ownCause bool) {
 	if !c.FirewallBlocks && !in.routesPastInterface() {
 		return false
 	}
-	fix := "a VPN container reads its local subnets only at its start, so restart it, and then any container that shares its network: docker restart " + c.Name
+	fix := j.commandFor("a VPN container reads its local subnets only at its start, so restart it, and then any container that shares its network: docker restart", c.Name)
 	if c.HadInterfaceAtStart {
 		fix = "add the network's subnet to the local subnets in the container's VPN or firewall settings; this shows the subnet: stellar network inspect " + in.Network
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
@@ -26,6 +27,8 @@ type Docker struct {
 	Renumberings []firewall.Renumbering
 	// Bridges are those for which dockerd has written firewall rules.
 	Bridges []firewall.DockerBridge
+	// Major is dockerd's major version, or 0 if it is not known.
+	Major int
 }
 
 // BlockedPort is a host port that Docker could not publish because Stellar listens on it.
@@ -58,8 +61,11 @@ func (j *judgement) docker() {
 			"recreate the container with another published port")
 	}
 	for _, c := range d.Nameless {
-		j.error(cause.DNSUnreachable, c.Who, fmt.Sprintf("the Docker container %s resolves no names of other machines: a query to 127.0.0.11 failed (%s)%s", c.Name, c.Problem, j.f.dnsWarning()),
-			cause.FixDockerNames(c.Name, DNSServerFails(j.f.Status)))
+		fix := j.commandFor("docker restart", c.Name) // That restores the rules which redirect the container's queries.
+		if DNSServerFails(j.f.Status) {
+			fix = cause.FixDNS(true)
+		}
+		j.error(cause.DNSUnreachable, c.Who, fmt.Sprintf("the Docker container %s resolves no names of other machines: a query to 127.0.0.11 failed (%s)%s", c.Name, c.Problem, j.f.dnsWarning()), fix)
 	}
 	for _, c := range d.Containers {
 		if d.Ignored && c.Asks {
@@ -98,11 +104,12 @@ func (j *judgement) unconnectedNetworks() {
 	for _, name := range networks {
 		fix += " " + runline.Quote(name)
 	}
-	j.warn(cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", "))+listAffected("container", names), fix)
+	found := newFinding(api.SeverityWarning, cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", ")), cause.Fix{Text: fix})
+	j.record(affecting(found, "container", names))
 }
 
 func (j *judgement) formerNodes() {
 	for _, f := range j.f.FormerNodes {
-		j.error(f.Code, f.Subject, f.Message, f.Mend)
+		j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -22,14 +21,14 @@ func (j *judgement) dockerRules() {
 			offline = append(offline, b.Network)
 		}
 	}
-	const restart = "; unless live-restore is on, the fix stops the containers, and only those with a restart policy start again"
+	fix := j.f.Filters.FixDockerRules(j.f.Docker.Major)
 	switch {
 	case unfiltered != nil:
-		j.error(cause.DockerRules, j.f.Node, fmt.Sprintf("Docker's own firewall rules are missing for %s, as after a flush of the firewall: its containers are open to other networks, or offline%s",
-			dockerNetworks(slices.Concat(unfiltered, offline)), restart), hint.Restart("docker").String())
+		j.errorFix(cause.DockerRules, j.f.Node, fmt.Sprintf("Docker's own firewall rules are missing for %s, as after a flush of the firewall: its containers are open to other networks, or offline",
+			dockerNetworks(slices.Concat(unfiltered, offline))), fix)
 	case offline != nil:
-		j.error(cause.DockerRules, j.f.Node, fmt.Sprintf("Docker's own NAT rules are missing for %s, as after a flush of the firewall: its containers reach nothing outside the cluster%s",
-			dockerNetworks(offline), restart), hint.Restart("docker").String())
+		j.errorFix(cause.DockerRules, j.f.Node, fmt.Sprintf("Docker's own NAT rules are missing for %s, as after a flush of the firewall: its containers reach nothing outside the cluster",
+			dockerNetworks(offline)), fix)
 	}
 }
 

@@ -40,7 +40,7 @@ func (r *ExitReport) AddHops(hops []api.TraceHop) {
 	}
 	h := hops[i]
 	r.Add(cause.Finding{
-		Code: cause.Exit, Subject: h.Node, Mend: "on node " + h.Node + ": " + cmp.Or(h.Mend, "stellar check"),
+		Code: cause.Exit, Subject: h.Node, Mend: "on node " + h.Node + ": " + cmp.Or(h.Mend, "stellar check"), Caveat: cause.Caveat(h.Caveat),
 		Message: fmt.Sprintf("the exit %s does not forward to the internet: %s", h.Node, h.Detail),
 	})
 }
@@ -51,16 +51,16 @@ func (j *judgement) exits() {
 	r := j.f.ExitReport
 	for _, f := range r.Findings {
 		if f.Code != cause.ExitSilent {
-			j.error(f.Code, f.Subject, f.Message, f.Mend)
+			j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
 		}
 	}
 	for _, f := range r.Findings {
 		if f.Code == cause.ExitSilent && !j.explainsSilence(f.Subject) {
-			j.error(f.Code, f.Subject, f.Message, f.Mend)
+			j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
 		}
 	}
 	for _, f := range r.Namesakes {
-		j.warn(f.Code, f.Subject, f.Message, f.Mend)
+		j.warnFix(f.Code, f.Subject, f.Message, f.Fix())
 	}
 	for _, reason := range r.Unchecked {
 		j.warn(cause.NotProbed, j.f.Node, "cannot probe the exit: "+reason, cause.FixNotProbed(j.f.Node))

@@ -2,7 +2,6 @@ package check
 
 import (
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 )
@@ -12,7 +11,7 @@ import (
 func WithExternal(r api.CheckReport, findings []api.CheckFinding) api.CheckReport {
 	r.Items = slices.Clone(r.Items)
 	for _, f := range findings {
-		repeatsFinding := func(port api.CheckFinding) bool { return strings.HasSuffix(port.Message, ": "+f.Message) }
+		repeatsFinding := func(port api.CheckFinding) bool { return port.Code == f.Code && port.Origin == f.Subject }
 		r.Items = insertFinding(slices.DeleteFunc(r.Items, repeatsFinding), f)
 	}
 	return r

@@ -1,9 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -29,16 +29,17 @@ func (j *judgement) portForwards() {
 			continue
 		}
 		sameChain := func(o api.CheckFinding) bool {
-			return o.Code == cause.ForwardDrop && strings.HasPrefix(p.Message, o.Subject+" ")
+			return o.Code == cause.ForwardDrop && o.Subject == p.Origin
 		}
 		if p.Code == cause.PortDropped && p.Node == j.f.Node && slices.ContainsFunc(j.found, sameChain) {
 			continue
 		}
-		message := p.Message
+		found := *p
+		found.Origin = cmp.Or(p.Origin, p.Message)
 		if p.Code != cause.PortShadowed { // The message about a shadowed port already names the port and the node.
-			message = fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, message)
+			found.Message = fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, p.Message)
 		}
-		j.add(p.Severity, p.Code, p.Subject, message, p.Mend)
+		j.record(found)
 	}
 }
 

@@ -11,18 +11,14 @@ import (
 	"stellar.io/stellar/internal/base/plural"
 )
 
-const (
-	// affectedIntro separates the message of a merged finding from its list of containers or routes.
-	affectedIntro = "; this affects "
-	// maxAffected is the maximum number of containers or routes that a merged finding lists by name.
-	maxAffected = 20
-)
+// maxAffected is the maximum number of containers or routes that a message lists by name.
+const maxAffected = 20
 
 // causeKey is equal for findings that have the same cause, and differ only in the affected container or route.
 type causeKey struct {
 	code, severity string
 	noun           string // "container", "port" or "route"
-	reason         string // distinguishes causes that have the same code and fix
+	origin         string // distinguishes causes that have the same code and fix
 	fix            string // the fix for the whole group
 	takesNames     bool   // the containers' names must be appended to the fix
 }
@@ -30,22 +26,29 @@ type causeKey struct {
 // nameOf returns the name that users know for a finding's subject.
 func (f Facts) nameOf(subject string) string { return cmp.Or(f.Names[subject], subject) }
 
+// commandFor returns a fix that applies a command to a container. If findings with that fix are merged, the command gets the
+// names of all their containers.
+func (j *judgement) commandFor(command, container string) string {
+	j.listCommands = appendOnce(j.listCommands, command)
+	return command + " " + container
+}
+
 // causeOf returns the key by which a finding is merged with others. ok is false if the finding always stands alone.
-func (f Facts) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
-	key = causeKey{code: found.Code, severity: found.Severity, noun: "container", fix: found.Mend}
+func (j *judgement) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
+	key = causeKey{code: found.Code, severity: found.Severity, noun: "container", origin: found.Origin, fix: found.Mend}
 	if found.Mend == cause.FixEndpoint(found.Subject) {
 		key.fix = cause.FixEndpoint("--all")
-	} else if engine, restarts := strings.CutSuffix(found.Mend, " restart "+f.nameOf(found.Subject)); restarts {
-		key.fix, key.takesNames = engine+" restart", true
+	}
+	for _, command := range j.listCommands {
+		if found.Mend == command+" "+j.f.nameOf(found.Subject) {
+			key.fix, key.takesNames = command, true
+		}
 	}
 	switch found.Code {
 	case cause.Endpoint, cause.Sidecar, cause.ContainerResolver, cause.IPv6Container, cause.DefaultRoute:
-		// These messages name the container before the first colon, and give the reason after it.
-		_, key.reason, _ = strings.Cut(found.Message, ": ")
 		return key, true
 	case cause.PortForward:
 		key.noun = "port"
-		_, key.reason, _ = strings.Cut(found.Message, ": ") // The text before the colon names the port.
 		return key, true
 	case cause.RouteMissing:
 		key.noun = "route"
@@ -63,15 +66,15 @@ func (f Facts) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
 
 // mergeByCause merges findings that have the same cause. It keeps the first finding of each group, and appends the
 // affected containers or routes to its message. The order of the findings is preserved.
-func (f Facts) mergeByCause(found []api.CheckFinding) (merged []api.CheckFinding) {
+func (j *judgement) mergeByCause(found []api.CheckFinding) (merged []api.CheckFinding) {
 	affected, reported := map[causeKey][]string{}, map[causeKey]bool{}
 	for _, finding := range found {
-		if key, ok := f.causeOf(finding); ok {
-			affected[key] = appendOnce(affected[key], f.nameOf(finding.Subject))
+		if key, ok := j.causeOf(finding); ok {
+			affected[key] = appendOnce(affected[key], j.f.nameOf(finding.Subject))
 		}
 	}
 	for _, finding := range found {
-		key, ok := f.causeOf(finding)
+		key, ok := j.causeOf(finding)
 		switch names := affected[key]; {
 		case !ok || len(names) == 1:
 		case reported[key]:
@@ -79,7 +82,8 @@ func (f Facts) mergeByCause(found []api.CheckFinding) (merged []api.CheckFinding
 		default:
 			reported[key] = true
 			slices.Sort(names)
-			finding.Message, finding.Mend = finding.Message+listAffected(key.noun, names), key.fix
+			finding = affecting(finding, key.noun, names)
+			finding.Mend = key.fix
 			if key.takesNames {
 				finding.Mend += " " + strings.Join(names, " ")
 			}
@@ -89,24 +93,20 @@ func (f Facts) mergeByCause(found []api.CheckFinding) (merged []api.CheckFinding
 	return merged
 }
 
-// listAffected returns the end of a message, such as "; this affects 2 containers: db, web".
-func listAffected(noun string, names []string) string {
+// affecting returns a finding that covers the named objects. Its message ends as in "; this affects 2 containers: db, web".
+func affecting(f api.CheckFinding, noun string, names []string) api.CheckFinding {
 	list := strings.Join(names[:min(len(names), maxAffected)], ", ")
 	if len(names) > maxAffected {
 		list += ", …"
 	}
-	return fmt.Sprintf("%s%s: %s", affectedIntro, plural.Count(len(names), noun), list)
+	f.Message += fmt.Sprintf("; this affects %s: %s", plural.Count(len(names), noun), list)
+	f.Affected = strings.Join(names, ",")
+	return f
 }
 
-// affectedBy returns the names that listAffected has added to a finding. It parses the message, because findings also
-// arrive from other nodes, and the API has no field for the list.
+// affectedBy returns the names of the objects that a finding covers.
 func affectedBy(f api.CheckFinding) []string {
-	_, countAndList, _ := strings.Cut(f.Message, affectedIntro)
-	_, list, found := strings.Cut(countAndList, ": ")
-	if !found {
-		return nil
-	}
-	return strings.Split(list, ", ")
+	return strings.FieldsFunc(f.Affected, func(r rune) bool { return r == ',' })
 }
 
 // clusterWideCauses are problems of the cluster's state, which is the same on every node.

@@ -59,7 +59,7 @@ func TestOneFindingForOneCause(t *testing.T) {
 			f.Unattached = append(f.Unattached, Unattached{Who: name, Code: "network", Reason: "no network " + name})
 		}, 3, ""},
 		{"a restarted VPN", func(f *Facts, name string) {
-			f.Sidecars = append(f.Sidecars, Sidecar{Who: name, Name: name, Owner: "vpn", Restart: "docker restart " + name})
+			f.Sidecars = append(f.Sidecars, Sidecar{Who: name, Name: name, Owner: "vpn", Restart: "docker restart"})
 		}, 1, "docker restart x y z"},
 		{"Docker is ignored", func(f *Facts, name string) {
 			f.Docker.Ignored = true
@@ -133,11 +133,14 @@ func TestMergeAcrossNodes(t *testing.T) {
 // TestPortsOfOneStoppedProxy: the forwarded ports of one missing container share a finding.
 func TestPortsOfOneStoppedProxy(t *testing.T) {
 	t.Parallel()
-	port := func(listen, target string) api.CheckFinding {
-		return api.CheckFinding{Code: cause.PortForward, Subject: "a:" + listen, Message: "port " + listen + " of node a: no running container is called " + target, Mend: "start it"}
+	f := healthy()
+	for port, target := range map[int]string{80: "proxy", 443: "proxy", 22: "git"} {
+		forward := api.PortForward{Node: "a", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: port, Count: 1}}
+		forward.Problem = &api.CheckFinding{Code: cause.PortForward, Subject: "a:" + forward.Listen(), Message: "no running container is called " + target, Mend: "start it"}
+		f.PortForwards = append(f.PortForwards, forward)
 	}
-	got := healthy().mergeByCause([]api.CheckFinding{port("80/tcp", "proxy"), port("443/tcp", "proxy"), port("22/tcp", "git")})
-	if len(got) != 2 || !strings.HasSuffix(got[0].Message, "2 ports: a:443/tcp, a:80/tcp") {
+	got := Judge(f)
+	if len(got) != 2 || !strings.HasSuffix(got[1].Message, "2 ports: a:443/tcp, a:80/tcp") || got[1].Affected != "a:443/tcp,a:80/tcp" {
 		t.Errorf("findings: %+v", got)
 	}
 }
@@ -145,7 +148,7 @@ func TestPortsOfOneStoppedProxy(t *testing.T) {
 // TestDeadUpstreamNeedsNoRestart: a warning about the host's resolvers must not lead to a restart of Stellar's DNS server.
 func TestDeadUpstreamNeedsNoRestart(t *testing.T) {
 	t.Parallel()
-	if DNSServerFails([]api.Check{{Name: statusDNS, State: api.Warn, Reason: DNSAnswers + "172.16.0.1, but 192.0.2.53 does not answer"}}) {
+	if DNSServerFails([]api.Check{{Name: statusDNS, State: api.Warn, Serving: true, Reason: "answering at 172.16.0.1, but 192.0.2.53 does not answer"}}) {
 		t.Error("the DNS server counts as failed")
 	}
 }

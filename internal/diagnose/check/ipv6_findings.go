@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/firewall"
 )
@@ -22,13 +21,13 @@ func (j *judgement) ipv6() {
 		return
 	}
 	if h := v.Host; h.Code != "" {
-		j.warn(h.Code, j.f.Node, h.Message, h.Mend)
+		j.warnFix(h.Code, j.f.Node, h.Message, h.Fix())
 		return
 	}
 	for _, c := range v.Lacking {
 		if !j.hasError(c.Who) {
 			f := LacksIPv6(c)
-			j.warn(f.Code, f.Subject, f.Message, f.Mend)
+			j.record(api.CheckFinding{Severity: api.SeverityWarning, Code: f.Code, Subject: f.Subject, Origin: c.Reason, Message: f.Message, Mend: f.Mend})
 		}
 	}
 	for _, p := range v.only() {
@@ -121,13 +120,13 @@ func (j *judgement) peers6() {
 		from := f.Peers[i].Address.Addr()
 		arrivesByIPv4 := from.Is4() && f.Address.Addr().Is4() && len(f.Uplinks) > 0
 		if p.ClosedPort != 0 && arrivesByIPv4 {
-			handshake := firewall.Packet{In: f.Uplinks[0], Src: from, Dst: f.Address.Addr(), Protocol: "udp", Port: p.ClosedPort}
+			handshake := f.toAgent(f.callFrom(from), "udp", p.ClosedPort)
 			if d, dropped := f.dropsInput(handshake); dropped {
 				p.Problem.Message = fmt.Sprintf("no IPv6 path to node %s: IPv6 needs the WireGuard tunnel, and %s drops its port %d/udp: %s", p.Name, d.Where, p.ClosedPort, d.Rule)
-				p.Problem.Mend = d.Mend
+				p.Problem = p.Problem.WithFix(d.Fix())
 			}
 		}
-		j.warn(p.Problem.Code, p.Name, p.Problem.Message, p.Problem.Mend)
+		j.warnFix(p.Problem.Code, p.Name, p.Problem.Message, p.Problem.Fix())
 	}
 }
 
@@ -138,13 +137,14 @@ func (j *judgement) defaultRoute6() {
 	if !addr.IsValid() || j.f.uplink6() != "" {
 		return
 	}
-	why, fix := "", "check that the router sends advertisements to "+name
+	why, fix := "", cause.Fix{Text: "check that the router sends advertisements to " + name}
 	if j.f.IPv6.IgnoresRA[name] {
 		why = fmt.Sprintf("; %s ignores router advertisements, because it forwards and has accept_ra=1", name)
 		key := strings.Replace(cause.Sysctl(name, "accept_ra"), "ipv4", "ipv6", 1)
-		fix = hint.AsRoot("sysctl -w "+key+"=2").String() + " (to keep it, add it to /etc/sysctl.d); the route returns with the next advertisement"
+		fix = cause.FixSysctl(key, 2)
+		fix.Text += "; the route returns with the next advertisement"
 	}
-	j.warn(cause.DefaultRoute, j.f.Node, fmt.Sprintf("this host has the IPv6 address %s, but no IPv6 default route%s", addr, why), fix)
+	j.warnFix(cause.DefaultRoute, j.f.Node, fmt.Sprintf("this host has the IPv6 address %s, but no IPv6 default route%s", addr, why), fix)
 }
 
 func (j *judgement) ipv4Only(p IPv4Only) {
@@ -206,7 +206,7 @@ func (j *judgement) egress6(g guest6, uplink string) {
 			all.Protocol, all.Port = "", 0
 			for _, wider := range j.f.Filters.Judge(hook, all) {
 				if wider.Where == d.Where && wider.Rule == d.Rule {
-					j.warn(cause.ForwardDrop, d.Where, fmt.Sprintf("%s drops containers' IPv6 connections to the outside: %s", d.Where, d.Rule), wider.Mend)
+					j.warnFix(cause.ForwardDrop, d.Where, fmt.Sprintf("%s drops containers' IPv6 connections to the outside: %s", d.Where, d.Rule), wider.Fix())
 				}
 			}
 		}

@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/tcfilter"
@@ -143,7 +142,7 @@ func (f Facts) queriesFrom(in string, src netip.Addr) []firewall.Packet {
 func (j *judgement) meetAll(m meeting, packets []firewall.Packet, what func(firewall.Packet) string) {
 	for i, p := range packets {
 		if d, hook, ok := j.drops(m, p); ok {
-			j.error(m.code, d.Where, fmt.Sprintf("%s drops %s: %s", d.Where, what(p), d.Rule), j.f.Filters.Fix(hook, packets[i:]))
+			j.errorFix(m.code, d.Where, fmt.Sprintf("%s drops %s: %s", d.Where, what(p), d.Rule), j.f.Filters.Fix(hook, packets[i:]))
 		}
 	}
 }
@@ -211,7 +210,7 @@ func (j *judgement) neighbours(from, to guest) {
 // meets reports what takes the packet away with certainty.
 func (j *judgement) meets(m meeting, p firewall.Packet) {
 	if d, _, ok := j.drops(m, p); ok {
-		j.error(m.code, d.Where, fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule), d.Mend)
+		j.errorFix(m.code, d.Where, fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule), d.Fix())
 	}
 }
 
@@ -234,7 +233,7 @@ func (j *judgement) others() {
 	f := j.f
 	for _, b := range f.Blocks {
 		if b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && b.Src.Overlaps(f.Network) && !f.exempt(b) {
-			j.error(cause.XfrmDrop, b.Dst.String(), fmt.Sprintf("an IPsec policy blocks forwarding from %s to %s", b.Src, b.Dst),
+			j.errorFix(cause.XfrmDrop, b.Dst.String(), fmt.Sprintf("an IPsec policy blocks forwarding from %s to %s", b.Src, b.Dst),
 				b.Except(f.Network, f.Network))
 		}
 	}
@@ -242,8 +241,8 @@ func (j *judgement) others() {
 		for _, t := range f.Traffic[e.HostIfname] {
 			side := map[bool]string{true: "ingress", false: "egress"}[t.Ingress]
 			who := e.Owner.Namespace + "/" + e.Owner.ID
-			j.error(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
-				hint.AsRoot(tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)).String())
+			j.errorFix(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
+				cause.FixTCFilter(tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)))
 			break
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
@@ -29,7 +30,7 @@ func (j *judgement) links() {
 		switch l, ok := f.Link(name); {
 		case !ok:
 		case !l.Up():
-			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, is down", name), cause.FixLinkDown(name))
+			j.errorFix(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, is down", name), cause.FixUplinkDown(name))
 		case !l.Running():
 			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), cause.FixCarrier(name))
 		}
@@ -110,7 +111,8 @@ func (j *judgement) uplinkMTU() {
 	}
 	if len(names) > 0 {
 		message := fmt.Sprintf("the MTU of %s is %d, but containers have %d: large incoming packets are lost", uplink.Name, uplink.MTU, largest)
-		j.error(cause.PathMTU, uplink.Name, message+listAffected("container", names), cause.FixUplinkMTU(uplink.Name, largest))
+		found := newFinding(api.SeverityError, cause.PathMTU, uplink.Name, message, cause.FixUplinkMTU(uplink.Name, largest))
+		j.record(affecting(found, "container", names))
 	}
 }
 
@@ -125,6 +127,7 @@ func (j *judgement) forwarding() {
 	if len(off) == 1 {
 		j.error(cause.Forwarding, off[0], "IP forwarding is off on "+off[0], j.f.repair(fixes[0]))
 	} else if len(off) > 1 {
-		j.error(cause.Forwarding, off[0], "IP forwarding is off"+listAffected("interface", off), j.f.repair(strings.Join(fixes, " && ")))
+		fix := cause.Fix{Text: j.f.repair(strings.Join(fixes, " && "))}
+		j.record(affecting(newFinding(api.SeverityError, cause.Forwarding, off[0], "IP forwarding is off", fix), "interface", off))
 	}
 }

@@ -58,8 +58,8 @@ func (j *judgement) machine() {
 		need = len(j.f.Peers)
 	}
 	if m.NeighbourLimit > 0 && need*10 > m.NeighbourLimit*9 {
-		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit),
-			hint.AsRoot("sysctl -w net.ipv4.neigh.default.gc_thresh3=16384").String())
+		j.warnFix(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit),
+			cause.FixSysctl("net.ipv4.neigh.default.gc_thresh3", 16384))
 	}
 }
 
@@ -67,17 +67,20 @@ func (j *judgement) machine() {
 func (j *judgement) disk() {
 	m := j.f.Machine
 	const effect = "once it is full, new containers get no address"
-	switch largest := hint.AsRoot("du -xh --max-depth=3 "+m.Mount).String() + " | sort -h | tail"; {
+	largest := func(flags string) string {
+		return hint.AsRoot("du "+flags+" --max-depth=3 "+m.Mount).String() + " | sort -h | tail"
+	}
+	switch {
 	case m.ReadOnly:
 		remount := hint.AsRoot("mount -o remount,rw " + m.Mount).Then(hint.Restart(hint.Agent)).Then(hint.Restart(hint.DNSServer))
 		j.error(cause.DataDir, m.DataDir, fmt.Sprintf("the file system of %s is read-only: new containers get no address", m.DataDir),
 			fmt.Sprintf("%s | tail shows whether the disk has failed; if it is sound: %s", hint.AsRoot("dmesg"), remount))
 	case m.FreeKnown && m.Free < leastFree:
 		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has %d MiB left, %d are needed; %s", m.DataDir, m.Free>>20, leastFree>>20, effect),
-			"make room, and the agent goes on by itself; the largest directories: "+largest)
+			"make room, and the agent goes on by itself; the largest directories: "+largest("-xh"))
 	case m.NoInodes:
 		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has no free inode: the agent cannot create files", m.DataDir),
-			"delete files, and the agent goes on by itself; the fullest directories: "+strings.Replace(largest, "du ", "du --inodes ", 1))
+			"delete files, and the agent goes on by itself; the fullest directories: "+largest("--inodes -xh"))
 	}
 }
 
@@ -88,12 +91,12 @@ func (j *judgement) connections() {
 	if limit == 0 || count < limit/100*90 {
 		return
 	}
-	does, say := "will be dropped soon", j.warn
+	does, say := "will be dropped soon", j.warnFix
 	if count >= limit/100*98 {
-		does, say = "are dropped", j.error
+		does, say = "are dropped", j.errorFix
 	}
 	say(cause.Connections, "net.netfilter.nf_conntrack_max", fmt.Sprintf("the conntrack table has %d of at most %d entries: new connections %s", count, limit, does),
-		hint.AsRoot(fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 4*limit)).String()+" (to keep it, add it to /etc/sysctl.d)")
+		cause.FixSysctl("net.netfilter.nf_conntrack_max", int(4*limit)))
 }
 
 // daemons judges containerd and what the agent needs to hold programs.

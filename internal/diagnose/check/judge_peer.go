@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/routes"
 )
@@ -49,9 +48,6 @@ func (j *judgement) peers() {
 	}
 	j.clocks()
 }
-
-// OpenPort says what opens a TCP port for this node on a host that cannot be looked at from here.
-func OpenPort(port uint16) string { return firewall.OpenPort("THIS-NODES-ADDRESS", port, "tcp") }
 
 func first(list []string) string {
 	if len(list) == 0 {

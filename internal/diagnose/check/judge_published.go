@@ -107,7 +107,7 @@ func (j *judgement) portDropped(p Published, packet firewall.Packet, family stri
 		})
 		if d.Certain && !told {
 			message := fmt.Sprintf("%s drops %sconnections to the published port %s of container %s: %s", d.Where, family, p.Range, p.container(), d.Rule)
-			j.warn(cause.PortDropped, d.Where, message, d.Mend)
+			j.warnFix(cause.PortDropped, d.Where, message, d.Fix())
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (j *judgement) routes() {
 	for _, c := range f.Conditions {
 		switch c.Name {
 		case "rp_filter":
-			j.error(cause.RPFilter, c.Subject, c.Reason, cause.FixRPFilter(c.Subject))
+			j.errorFix(cause.RPFilter, c.Subject, c.Reason, cause.FixRPFilter(c.Subject))
 		case "carrier":
 			if !slices.Contains(f.Uplinks, c.Subject) {
 				j.error(cause.UplinkDown, c.Subject, c.Reason, cause.FixCarrier(c.Subject))
@@ -126,7 +126,7 @@ func (j *judgement) rules() {
 		if w.Answer.Err == nil {
 			what = fmt.Sprintf("sends its packets to %s (table %d)", f.LinkName(w.Answer.Index), w.Answer.Table)
 		}
-		j.error(cause.RouteRule, w.Peer.Subnet.String(), fmt.Sprintf("the route to %s of node %s is right, but a policy rule (%s) %s", w.Peer.Subnet, w.Peer.Name, f.suspects(w.Answer.Table), what),
+		j.errorFix(cause.RouteRule, w.Peer.Subnet.String(), fmt.Sprintf("the route to %s of node %s is right, but a policy rule (%s) %s", w.Peer.Subnet, w.Peer.Name, f.suspects(w.Answer.Table), what),
 			cause.FixRuleTo(f.rangeOf(w.Peer.Subnet.Addr()), f.firstRule()))
 	}
 	if !f.Subnet.IsValid() {
@@ -135,7 +135,7 @@ func (j *judgement) rules() {
 	for _, s := range f.senders() {
 		w, asked := f.Homeward[s.addr]
 		if asked && w.Err == nil && w.Table != unix.RT_TABLE_MAIN && w.Table != unix.RT_TABLE_LOCAL && s.door != "" && f.LinkName(w.Index) != s.door && !f.overlapped(netip.PrefixFrom(s.addr, 32)) {
-			j.error(cause.RouteRule, f.Node, fmt.Sprintf("a policy rule (%s) sends packets for this node's containers to %s (table %d)", f.suspects(w.Table), f.LinkName(w.Index), w.Table),
+			j.errorFix(cause.RouteRule, f.Node, fmt.Sprintf("a policy rule (%s) sends packets for this node's containers to %s (table %d)", f.suspects(w.Table), f.LinkName(w.Index), w.Table),
 				cause.FixRuleTo(f.rangeOf(s.addr), f.firstRule()))
 		}
 	}
@@ -185,7 +185,7 @@ func (j *judgement) wayOut() {
 	switch onlyIPv6 := f.Address.Addr().Is6(); {
 	case routed:
 	case !onlyIPv6:
-		j.warn(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster", cause.FixDefaultRoute())
+		j.warnFix(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster", cause.FixDefaultRoute())
 	case !f.IPv6.Prefix.IsValid():
 		j.warn(cause.DefaultRoute, f.Node, "this host has only IPv6, and its containers only IPv4: they reach nothing outside of the cluster", "stellar cluster set ipv6=on")
 	}
@@ -195,7 +195,7 @@ func (j *judgement) wayOut() {
 		home := f.Homeward[e.from.addr]
 		refused := e.answer.Err != nil || e.answer.Type != unix.RTN_UNICAST
 		if refused && byMain && slices.ContainsFunc(f.Rules, isForeign) && f.forwards(e.from.door) && home.Err == nil && f.LinkName(home.Index) == e.from.door {
-			j.error(cause.RouteRule, f.Node, fmt.Sprintf("the host has a default route, but a policy rule (%s) rejects containers' packets to the outside", f.suspects(0)),
+			j.errorFix(cause.RouteRule, f.Node, fmt.Sprintf("the host has a default route, but a policy rule (%s) rejects containers' packets to the outside", f.suspects(0)),
 				cause.FixRuleFrom(f.rangeOf(e.from.addr), f.firstRule()))
 		}
 	}

@@ -97,7 +97,7 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 		} else if best := slices.MinFunc(at, func(a, b nlx.TableRoute) int { return cmp.Compare(a.Metric, b.Metric) }); best.Index != e.HostIndex || best.Type != unix.RTN_UNICAST {
 			j.error(cause.HostRoute, who, fmt.Sprintf("the host's route to %s of %s does not use %s: ip route show %s", e.Addr, who, e.HostIfname, e.Addr), mend)
 		} else if w, ok := f.Homeward[e.Addr]; ok && (w.Err != nil || w.Index != e.HostIndex) {
-			j.error(cause.RouteRule, who, fmt.Sprintf("the host's route to %s of %s is right, but a policy rule (%s) leads elsewhere", e.Addr, who, f.suspects(0)), cause.FixRuleTo(f.rangeOf(e.Addr), f.firstRule()))
+			j.errorFix(cause.RouteRule, who, fmt.Sprintf("the host's route to %s of %s is right, but a policy rule (%s) leads elsewhere", e.Addr, who, f.suspects(0)), cause.FixRuleTo(f.rangeOf(e.Addr), f.firstRule()))
 		}
 	}
 	mac := f.MACs[e.Addr]

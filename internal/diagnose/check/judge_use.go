@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
@@ -24,11 +23,10 @@ func (j *judgement) uses() {
 		if u.Route.IsValid() || !network.Contains(u.Addr) || container {
 			continue
 		}
-		mend := inuse.Keep([]inuse.Use{u})
-		if mend == "" {
-			mend = hint.AsRoot("ip route add " + u.Addr.String() + " via ROUTER").String()
+		fix := inuse.Keep([]inuse.Use{u})
+		if fix.Text == "" {
+			fix = cause.FixAddRoutes(u.Addr.String() + " via ROUTER")
 		}
-		j.error(cause.RangeOverlap, u.Addr.String(), fmt.Sprintf("this host can no longer reach %s (%s): the address is inside the cluster's range %s, but belongs to no container", u.Addr, u.How, network),
-			mend+"; and have your network manager keep that route")
+		j.errorFix(cause.RangeOverlap, u.Addr.String(), fmt.Sprintf("this host can no longer reach %s (%s): the address is inside the cluster's range %s, but belongs to no container", u.Addr, u.How, network), fix)
 	}
 }

@@ -19,8 +19,6 @@ type blockedCalls struct {
 	closedPorts
 	call  firewall.Packet // the template of the dropped packets
 	peers []Peer
-	// tcp is true if the agent's port is closed, and udp if the tunnel's port is.
-	tcp, udp bool
 }
 
 // source returns the address from which the peer's packets arrive, or zero if it is not known.
@@ -31,14 +29,18 @@ func (f Facts) isCutOff(p Peer) bool { return p.BehindNAT && (p.Silent != "" || 
 
 // callFrom returns the template of a packet to this node. A zero source stands for all sources.
 func (f Facts) callFrom(source netip.Addr) firewall.Packet {
-	return firewall.Packet{In: first(f.Uplinks), Src: source, Dst: f.Address.Addr(), AnySource: !source.IsValid()}
+	return firewall.Packet{In: first(f.Uplinks), Src: source, Dst: f.Address.Addr()}
 }
 
 // blockedBy evaluates a call to the agent's port and to the tunnel's port.
 func (f Facts) blockedBy(call firewall.Packet) blockedCalls {
 	b := blockedCalls{closedPorts: f.closed(call, f.Address.Port(), f.TunnelPort), call: call}
-	for _, port := range b.ports {
-		b.tcp, b.udp = b.tcp || strings.HasSuffix(port, "/tcp"), b.udp || strings.HasSuffix(port, "/udp")
+	if !b.IsBan {
+		return b
+	}
+	// An exception to a ban helps only the present address. The next one needs the port to be open.
+	if all := f.closed(f.callFrom(netip.Addr{}), f.Address.Port(), f.TunnelPort); all.ports != nil {
+		b.Finding = b.followedBy(all.Finding)
 	}
 	return b
 }
@@ -94,7 +96,7 @@ func (j *judgement) ports() {
 	}
 	for _, b := range rules {
 		found := b.finding()
-		j.error(found.Code, found.Subject, found.Message, found.Mend)
+		j.errorFix(found.Code, found.Subject, found.Message, found.Fix())
 	}
 }
 
@@ -103,9 +105,9 @@ func (f Facts) merge(b, other blockedCalls) blockedCalls {
 	call := b.call
 	isListed := call.Src == other.call.Src || slices.Contains(call.OtherSources, other.call.Src)
 	switch {
-	case other.call.AnySource:
+	case !other.call.Src.IsValid():
 		call = other.call
-	case !call.AnySource && !isListed:
+	case call.Src.IsValid() && !isListed:
 		call.OtherSources = append(call.OtherSources, other.call.Src)
 	}
 	merged := f.blockedBy(call)
@@ -116,21 +118,20 @@ func (f Facts) merge(b, other blockedCalls) blockedCalls {
 func (b blockedCalls) finding() cause.Finding {
 	var names []string
 	for _, p := range b.peers {
-		if b.call.AnySource {
+		if !b.call.Src.IsValid() {
 			names = append(names, "node "+p.Name)
 		} else {
 			names = append(names, fmt.Sprintf("node %s (%s)", p.Name, p.source()))
 		}
 	}
-	found := cause.Finding{Code: cause.PortFiltered, Subject: b.Where, Mend: b.Mend}
+	found := cause.Finding{Code: cause.PortFiltered, Subject: b.Where}.WithFix(b.Fix())
 	if !b.tcp {
 		found.Code = cause.UDPFiltered
 	}
 	who := strings.Join(names, ", ")
 	found.Message = fmt.Sprintf("%s drops the packets of %s to %s at %s: %s", b.Where, who, b.closedPorts, b.call.Dst, b.Rule)
-	if b.call.AnySource {
-		found.Message = fmt.Sprintf("%s closes %s for all sources, including %s; an address behind a NAT can change, so the fix admits all sources: %s",
-			b.Where, b.closedPorts, who, b.Rule)
+	if !b.call.Src.IsValid() {
+		found.Message = fmt.Sprintf("%s closes %s for all sources, including %s: %s", b.Where, b.closedPorts, who, b.Rule)
 	}
 	return found
 }
@@ -138,11 +139,12 @@ func (b blockedCalls) finding() cause.Finding {
 // ruleBlockingAgent returns the rule that keeps this node from reaching the peer's agent.
 func (f Facts) ruleBlockingAgent(p Peer) (cause.Finding, bool) {
 	d, blocked := f.ruleBlockingCall(p.Address, "tcp", 0)
+	fix := d.Fix()
 	if tunnel, ok := f.ruleBlockingTunnel(p); ok && tunnel.Subject == d.Where {
-		d.Mend += " && " + tunnel.Mend
+		fix = fix.Then(tunnel.Fix())
 	}
 	message := fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule)
-	return cause.Finding{Code: cause.PortFiltered, Subject: d.Where, Message: message, Mend: d.Mend}, blocked
+	return cause.Finding{Code: cause.PortFiltered, Subject: d.Where, Message: message}.WithFix(fix), blocked
 }
 
 // ruleBlockingTunnel returns the rule that drops this node's handshakes to the peer, or their replies.
@@ -153,7 +155,7 @@ func (f Facts) ruleBlockingTunnel(p Peer) (cause.Finding, bool) {
 	to := netip.AddrPortFrom(p.Address.Addr(), p.TunnelPort)
 	d, blocked := f.ruleBlockingCall(to, "udp", f.TunnelPort)
 	message := fmt.Sprintf("%s cuts this node off from node %s at %s (udp): %s", d.Where, p.Name, to, d.Rule)
-	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message, Mend: d.Mend}, blocked
+	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message}.WithFix(d.Fix()), blocked
 }
 
 // beyondOwnFirewall completes the finding about a silent tunnel to a peer, for which this host's firewall has no rule.

@@ -44,7 +44,8 @@ func TestServerInspectsOwnFirewall(t *testing.T) {
 		policy   = "port-filtered iptables-nft chain INPUT (ufw)"
 		ban      = "port-filtered iptables-nft chain ufw-user-input"
 	)
-	both := func(start string) string { return start + " port 9640 proto tcp && " + start + " port 9640 proto udp" }
+	const open = "ufw allow 9640"
+	exempt := func(address string) string { return "ufw prepend allow from " + address + " to any port 9640" }
 	oldAddress, newAddress := netip.MustParseAddr("198.51.100.7"), netip.MustParseAddr("198.51.100.8")
 	unknown, known := Peer{Silent: "no connection"}, Peer{Silent: "no connection", From: oldAddress}
 	moved := Peer{Silent: "no connection", From: oldAddress, Calling: newAddress}
@@ -54,14 +55,14 @@ func TestServerInspectsOwnFirewall(t *testing.T) {
 		rules     []string
 		want, fix string
 	}{
-		{"closed, and the address is unknown", unknown, nil, policy, both("ufw allow from any to any")},
-		{"closed, and the address may be outdated", known, nil, policy, both("ufw allow from any to any")},
-		{"only TCP is closed", known, []string{udp}, policy, "ufw allow from any to any port 9640 proto tcp"},
-		{"only UDP is closed", Peer{}, []string{tcp}, "udp-filtered iptables-nft chain INPUT (ufw)", "ufw allow from any to any port 9640 proto udp"},
-		{"the last address is banned", known, []string{old + "-j DROP", tcp, udp}, ban, both("ufw prepend allow from 198.51.100.7 to 192.0.2.1")},
-		{"the new address is banned", moved, []string{now + "-j DROP", tcp, udp}, ban, both("ufw prepend allow from 198.51.100.8 to 192.0.2.1")},
-		{"banned and closed", known, []string{old + "-j DROP"}, ban, both("ufw prepend allow from 198.51.100.7 to 192.0.2.1")},
-		{"only the old address is allowed", moved, []string{old + tcp, old + udp}, policy, both("ufw allow from 198.51.100.8 to 192.0.2.1")},
+		{"closed, and the address is unknown", unknown, nil, policy, open},
+		{"closed, and the address may be outdated", known, nil, policy, open},
+		{"only TCP is closed", known, []string{udp}, policy, open},
+		{"only UDP is closed", Peer{}, []string{tcp}, "udp-filtered iptables-nft chain INPUT (ufw)", open},
+		{"the last address is banned", known, []string{old + "-j DROP", tcp, udp}, ban, exempt("198.51.100.7")},
+		{"the new address is banned", moved, []string{now + "-j DROP", tcp, udp}, ban, exempt("198.51.100.8")},
+		{"banned and closed", known, []string{old + "-j DROP"}, ban, exempt("198.51.100.7") + " && " + open},
+		{"only the old address is allowed", moved, []string{old + tcp, old + udp}, policy, open},
 
 		{"off", known, []string{tcp, udp}, off, ""},
 		{"off, and its address is allowed", known, []string{old + tcp, old + udp}, off, ""},

@@ -13,6 +13,8 @@ import (
 type closedPorts struct {
 	firewall.Finding          // the rule that drops the first port; its Mend opens all the ports
 	ports            []string // for example "9640/tcp"
+	// tcp is true if the agent's port is closed, and udp if the tunnel's port is.
+	tcp, udp bool
 }
 
 func (c closedPorts) String() string { return strings.Join(c.ports, " and ") }
@@ -22,9 +24,7 @@ func (c closedPorts) String() string { return strings.Join(c.ports, " and ") }
 //
 // packet is a template for the incoming traffic. Its protocol and port are filled in for each of the two tests.
 func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out closedPorts) {
-	tcp, udp := packet, packet
-	tcp.Protocol, tcp.Port, udp.Protocol, udp.Port = "tcp", tcpPort, "udp", udpPort
-	for _, p := range []firewall.Packet{tcp, udp} {
+	for _, p := range []firewall.Packet{f.toAgent(packet, "tcp", tcpPort), f.toAgent(packet, "udp", udpPort)} {
 		d, dropped := f.dropsInput(p)
 		switch {
 		case !dropped || p.Port == 0:
@@ -32,11 +32,27 @@ func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out clos
 		case out.ports == nil:
 			out.Finding = d
 		default:
-			out.Mend += " && " + d.Mend
+			out.Finding = out.followedBy(d)
 		}
+		out.tcp, out.udp = out.tcp || p.Protocol == "tcp", out.udp || p.Protocol == "udp"
 		out.ports = append(out.ports, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
 	}
 	return out
+}
+
+// followedBy returns the finding with the fix of another finding appended to its own.
+func (c closedPorts) followedBy(next firewall.Finding) firewall.Finding {
+	fix := c.Fix().Then(next.Fix())
+	c.Mend, c.Caveat = fix.Text, fix.Caveat
+	return c.Finding
+}
+
+// toAgent completes the template of a packet to the agent's port or the tunnel's port. The fix for such a packet admits every
+// source, and has one spelling for both protocols if the two ports have the same number.
+func (f Facts) toAgent(packet firewall.Packet, protocol string, port uint16) firewall.Packet {
+	packet.Protocol, packet.Port = protocol, port
+	packet.AnySource, packet.BothProtocols = true, f.Address.Port() == f.TunnelPort
+	return packet
 }
 
 // dropsInput returns the rule that certainly drops a packet for this host.
@@ -54,7 +70,7 @@ func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
 // fromStranger returns a sample packet to this node from a machine outside the cluster. The source is on the LAN if
 // the node advertises a private address, and on the internet otherwise.
 func (f Facts) fromStranger() firewall.Packet {
-	p := firewall.Packet{Src: remoteClient, Dst: f.Address.Addr(), AnySource: true}
+	p := firewall.Packet{Src: remoteClient, Dst: f.Address.Addr()}
 	if uplink, ok := f.DefaultLink(); ok { // This is the fallback if no interface has the node's address.
 		p.In = uplink.Name
 	}
@@ -80,7 +96,7 @@ func (f Facts) ClosedToNewNodes() (api.CheckFinding, bool) {
 	}
 	d := f.closed(f.fromStranger(), f.Address.Port(), f.TunnelPort)
 	return api.CheckFinding{
-		Node: f.Node, Code: cause.PortFiltered, Severity: api.SeverityWarning, Subject: d.Where, Mend: d.Mend,
+		Node: f.Node, Code: cause.PortFiltered, Severity: api.SeverityWarning, Subject: d.Where, Mend: d.Mend, Caveat: api.Caveat(d.Caveat),
 		Message: fmt.Sprintf("the firewall of node %s closes %s for new nodes (%s: %s)", f.Node, d, d.Where, d.Rule),
 	}, d.ports != nil
 }

@@ -40,18 +40,18 @@ func (f *Facts) collectSnapshot() error {
 // ClosedPort says what in this network namespace drops what comes from another node to a TCP port of this
 // one, and the command that opens that port and the tunnel's; both are empty where nothing is known to.
 func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort, tunnelPort uint16) (what, mend string, err error) {
-	f := Facts{Address: at}
+	f := Facts{Address: at, TunnelPort: tunnelPort}
 	if err := f.CollectFilters(ctx); err != nil {
 		return "", "", err
 	}
 	host.ResolveIPSets(&f.Filters, []netip.Addr{from})
 	call := f.fromStranger()
-	call.Src, call.AnySource = from, false
+	call.Src = from
 	if f.closed(call, at.Port(), 0).ports == nil {
 		return "", "", nil
 	}
 	d := f.closed(call, at.Port(), tunnelPort)
-	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Mend, nil
+	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Fix().String(), nil
 }
 
 const (

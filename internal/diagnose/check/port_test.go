@@ -16,7 +16,7 @@ func denying(rules ...string) func(*Facts) {
 
 const openTCP, openUDP = "-A INPUT -p tcp -m tcp --dport 9640 -j ACCEPT", "-A INPUT -p udp -m udp --dport 9640 -j ACCEPT"
 
-// TestClosedToNewNodes: one fix opens all protocols that are closed.
+// TestClosedToNewNodes: one fix opens both protocols for every source.
 func TestClosedToNewNodes(t *testing.T) {
 	t.Parallel()
 	const openLAN = "-A INPUT -s 192.0.2.0/24 -j ACCEPT"
@@ -35,7 +35,7 @@ func TestClosedToNewNodes(t *testing.T) {
 		f.Server, f.TunnelPort, f.Advertised = true, 9640, netip.MustParseAddrPort(tt.advertised)
 		denying(tt.rules...)(&f)
 		got, closed := f.ClosedToNewNodes()
-		if closed != (tt.tcp || tt.udp) || strings.Contains(got.Mend, "-p tcp") != tt.tcp || strings.Contains(got.Mend, "-p udp") != tt.udp || strings.Contains(got.Mend, "-s ") {
+		if closed != (tt.tcp || tt.udp) || strings.Contains(got.Message, "9640/tcp") != tt.tcp || strings.Contains(got.Mend, "-p udp") != closed || strings.Contains(got.Mend, "-s ") {
 			t.Errorf("%s: %t, %+v", name, closed, got)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -113,16 +112,10 @@ func (j *judgement) unsent() {
 	}
 }
 
-// DNSAnswers and DNSPrefersReplicas are prefixes of the DNS message in the agent's status. Both mean that the DNS
-// server itself works. The message may still warn about something else, such as a failing upstream resolver or an
-// unreachable node.
-const DNSAnswers, DNSPrefersReplicas = "answering at ", "DNS prefers other replicas"
-
 // DNSServerFails reports whether the agent's status shows a problem of the DNS server.
 func DNSServerFails(status []api.Check) bool {
 	return slices.ContainsFunc(status, func(c api.Check) bool {
-		stillAnswers := strings.HasPrefix(c.Reason, DNSAnswers) || strings.HasPrefix(c.Reason, DNSPrefersReplicas)
-		return c.Name == statusDNS && c.State != api.OK && !stillAnswers
+		return c.Name == statusDNS && c.State != api.OK && !c.Serving
 	})
 }
 

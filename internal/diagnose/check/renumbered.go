@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,13 +21,7 @@ func (j *judgement) renumbered() {
 		}
 		message := fmt.Sprintf("the firewall rule %s is written for Docker's own addresses or bridge, and does not cover the network %s",
 			rule.Description, strings.Join(networks, " or "))
-		fix := rule.Fix
-		switch {
-		case fix == "":
-			fix = "write the new addresses into the rule or into a copy beside it; `docker network inspect " + strings.Join(rule.Networks, " ") + "` lists them"
-		case rule.Volatile:
-			message += "; the fix lasts until a reboot, so also change the file from which you load the rules"
-		}
-		j.warn(cause.DockerRange, j.f.Node, message, fix)
+		byHand := "write the new addresses into the rule or into a copy beside it; `docker network inspect " + strings.Join(rule.Networks, " ") + "` lists them"
+		j.warnFix(cause.DockerRange, j.f.Node, message, cause.Fix{Text: cmp.Or(rule.Fix, byHand), Caveat: rule.Caveat})
 	}
 }

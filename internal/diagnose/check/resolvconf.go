@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 )
 
@@ -17,8 +18,10 @@ type ResolvConf struct {
 
 func (j *judgement) resolvConfs() {
 	for _, c := range j.f.ResolvConfs {
-		j.warn(cause.ContainerResolver, c.Who,
-			fmt.Sprintf("%s lacks Stellar's resolv.conf and cannot resolve container names: %s", cmp.Or(c.Name, c.Who), c.Reason),
-			cmp.Or(c.Remedy, cause.FixEndpoint(c.Who)))
+		j.record(api.CheckFinding{
+			Severity: api.SeverityWarning, Code: cause.ContainerResolver, Subject: c.Who, Origin: c.Reason,
+			Message: fmt.Sprintf("%s lacks Stellar's resolv.conf and cannot resolve container names: %s", cmp.Or(c.Name, c.Who), c.Reason),
+			Mend:    cmp.Or(c.Remedy, cause.FixEndpoint(c.Who)),
+		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/project"
 )
 
 // WithServices returns a copy of the report, extended with the problems of compose services on all nodes. It has no
@@ -35,6 +36,32 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 	return r
 }
 
+// StoppedServiceNotes returns a note for each service of a split project that runs nowhere, while the project runs on another
+// machine. It is no finding, because a user has stopped or removed the container. A finished job gets no note.
+func StoppedServiceNotes(services []api.ServiceInstance, placements []api.Placement) (notes []string) {
+	for _, s := range services {
+		isDown := s.State == api.ServiceStopped || s.State == api.ServiceAbsent
+		if !isDown || s.Copy != "" {
+			continue
+		}
+		members := project.On(s.Node, s.Project, placements).Members()
+		var runningOn []string
+		hasReplica := false
+		for _, other := range services {
+			runsInProject := other.Project == s.Project && other.State == api.ServiceRunning && slices.Contains(members, other.Node)
+			hasReplica = hasReplica || runsInProject && other.Service == s.Service
+			if runsInProject && other.Node != s.Node {
+				runningOn = appendOnce(runningOn, other.Node)
+			}
+		}
+		if runningOn != nil && !hasReplica {
+			notes = appendOnce(notes, fmt.Sprintf("the service %s of project %s does not run on %s, while the project runs on %s; "+
+				"to start it, on node %[3]s, in the project's folder: stellar compose up -d %[1]s", s.Service, s.Project, s.Node, strings.Join(runningOn, " and ")))
+		}
+	}
+	return notes
+}
+
 // withAffected returns the finding for a service instance's problem. If the same problem affects several containers,
 // their names are appended to the message.
 func withAffected(s api.ServiceInstance, all []api.ServiceInstance) api.CheckFinding {
@@ -46,7 +73,7 @@ func withAffected(s api.ServiceInstance, all []api.ServiceInstance) api.CheckFin
 		}
 	}
 	if len(names) > 1 {
-		finding.Message += listAffected("container", names)
+		finding = affecting(finding, "container", names)
 	}
 	return finding
 }

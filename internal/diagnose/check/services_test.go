@@ -61,3 +61,32 @@ func TestServiceRecordedByTwoAgents(t *testing.T) {
 		}
 	}
 }
+
+func TestStoppedServiceOfSplitProject(t *testing.T) {
+	t.Parallel()
+	split := []api.Placement{
+		{Project: "shop", Node: "home", Recorded: true, Joined: true, Services: []string{"db"}},
+		{Project: "shop", Node: "server", Recorded: true, Joined: true, Up: true, Services: []string{"app"}, Running: []string{"app"}},
+	}
+	independent := []api.Placement{{Project: "shop", Node: "home", Recorded: true, Services: []string{"db"}}, {Project: "shop", Node: "server", Up: true}}
+	instance := func(service, node string, state api.ServiceState) api.ServiceInstance {
+		return api.ServiceInstance{Project: "shop", Service: service, Node: node, State: state}
+	}
+	app := instance("app", "server", api.ServiceRunning)
+	for name, tt := range map[string]struct {
+		services   []api.ServiceInstance
+		placements []api.Placement
+		want       int
+	}{
+		"removed":              {[]api.ServiceInstance{app, instance("db", "home", api.ServiceAbsent)}, split, 1},
+		"stopped":              {[]api.ServiceInstance{app, instance("db", "home", api.ServiceStopped)}, split, 1},
+		"a finished job":       {[]api.ServiceInstance{app, instance("db", "home", api.ServiceCompleted)}, split, 0},
+		"a replica runs":       {[]api.ServiceInstance{app, instance("app", "home", api.ServiceStopped)}, split, 0},
+		"all is stopped":       {[]api.ServiceInstance{instance("app", "server", api.ServiceStopped), instance("db", "home", api.ServiceStopped)}, split, 0},
+		"an unrelated project": {[]api.ServiceInstance{app, instance("db", "home", api.ServiceStopped)}, independent, 0},
+	} {
+		if got := StoppedServiceNotes(tt.services, tt.placements); len(got) != tt.want {
+			t.Errorf("%s: got %q, want %d notes", name, got, tt.want)
+		}
+	}
+}

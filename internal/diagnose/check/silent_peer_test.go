@@ -92,13 +92,13 @@ func TestEventsAtHome(t *testing.T) {
 	}
 }
 
-// TestClosedPortForHome: the advice opens the port for the address from which a home calls.
+// TestClosedPortForHome: the advice opens the port for every source, because the address from which a home calls changes.
 func TestClosedPortForHome(t *testing.T) {
 	t.Parallel()
 	f := healthy()
 	f.Peers = []Peer{{Name: "b", BehindNAT: true, From: netip.MustParseAddr("198.51.100.7")}}
 	nft(9640)(&f)
-	if found := Judge(f); len(found) != 1 || found[0].Code != cause.PortFiltered || !strings.Contains(found[0].Mend, "198.51.100.7") {
+	if found := Judge(f); len(found) != 1 || found[0].Code != cause.PortFiltered || strings.Contains(found[0].Mend, "198.51.100.7") || found[0].Caveat.Effect == "" {
 		t.Errorf("%+v", found)
 	}
 }

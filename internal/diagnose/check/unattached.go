@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 )
 
@@ -19,10 +20,14 @@ func (j *judgement) unattached() {
 		if c.Name != "" {
 			who = fmt.Sprintf("%s (%s)", c.Name, c.Who)
 		}
-		if c.Retrying {
-			j.warn(cause.Endpoint, c.Who, fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason), cause.FixUnattached(""))
-		} else {
-			j.error(cause.Endpoint, c.Who, fmt.Sprintf("container %s is rejected: %s", who, c.Reason), cause.FixUnattached(c.Code))
+		found := api.CheckFinding{
+			Severity: api.SeverityError, Code: cause.Endpoint, Subject: c.Who, Origin: c.Reason,
+			Message: fmt.Sprintf("container %s is rejected: %s", who, c.Reason), Mend: cause.FixUnattached(c.Code),
 		}
+		if c.Retrying {
+			found.Severity, found.Mend = api.SeverityWarning, cause.FixUnattached("")
+			found.Message = fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason)
+		}
+		j.record(found)
 	}
 }

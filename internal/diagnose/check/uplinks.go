@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -85,14 +84,15 @@ func (j *judgement) sourceRouting() {
 			if s.Reply.Err == nil {
 				how = "leave by " + f.LinkName(s.Reply.Index)
 			}
-			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", cause.FixRestart()
+			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", cause.Fix{Text: cause.FixRestart()}
 			if !s.Copyable {
-				why, fix = "Stellar follows only rules that select by addresses alone", hint.AsRoot(fmt.Sprintf("ip rule add from %s lookup %d", s.Addr, s.Table)).String()
+				why, fix = "Stellar follows only rules that select by addresses alone", cause.FixPolicyRule(fmt.Sprintf("from %s lookup %d", s.Addr, s.Table))
+				fix.Caveat.Effect = "the rule names today's address, so replace it when " + s.Uplink + " gets another one"
 			}
-			j.warn(cause.RouteRule, s.Uplink, fmt.Sprintf("replies of %s to clients that call %s on %s %s: %s", port, s.Addr, s.Uplink, how, why), fix)
+			j.warnFix(cause.RouteRule, s.Uplink, fmt.Sprintf("replies of %s to clients that call %s on %s %s: %s", port, s.Addr, s.Uplink, how, why), fix)
 		case s.Request.Err != nil:
-			j.warn(cause.RPFilter, s.Uplink, fmt.Sprintf("the reverse path filter of %s drops packets for %s at %s", s.Uplink, port, s.Addr),
-				hint.AsRoot("sysctl -w "+cause.Sysctl(s.Uplink, "src_valid_mark")+"=1").String())
+			j.warnFix(cause.RPFilter, s.Uplink, fmt.Sprintf("the reverse path filter of %s drops packets for %s at %s", s.Uplink, port, s.Addr),
+				cause.FixSysctl(cause.Sysctl(s.Uplink, "src_valid_mark"), 1))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
@@ -29,8 +30,8 @@ func TestUses(t *testing.T) {
 	if got := codes(found); !slices.Equal(got, []string{"range-overlap 172.20.1.5"}) {
 		t.Fatal(got)
 	}
-	if want := "ip route add 172.20.1.0/24 via 192.0.2.254 dev eth0; and have your network manager keep that route"; found[0].Mend != want {
-		t.Error(found[0].Mend)
+	if want := "ip route add 172.20.1.0/24 via 192.0.2.254 dev eth0"; found[0].Mend != want || found[0].Caveat.Until != cause.Reboot {
+		t.Errorf("%+v", found[0])
 	}
 }
 

@@ -214,38 +214,31 @@ func TestAdviceIPsec(t *testing.T) {
 	for _, priority := range []int{0, 10} {
 		s.host.Run(t, "sh", "-ec", fmt.Sprintf("ip xfrm policy flush; ip xfrm policy add src %s dst %s dir fwd action block priority %d", all, all, priority))
 		blocked := s.try(flows[0], false)
-		s.host.Run(t, "sh", "-ec", firewall.XfrmPolicy{Src: all, Dst: all, Direction: "fwd", Priority: priority}.Except(cluster, cluster))
+		s.host.Run(t, "sh", "-ec", firewall.XfrmPolicy{Src: all, Dst: all, Direction: "fwd", Priority: priority}.Except(cluster, cluster).Text)
 		if err := errors.Join(blocked, s.try(flows[0], true), s.try(flows[2], false)); err != nil {
 			t.Errorf("priority %d: %v", priority, err)
 		}
 	}
 }
 
-// TestDocumentedRules loads the nftables examples of the manual as they are written, for the site's range.
+// TestDocumentedRules loads the manual's nftables example as it is written, for the site's range. Docker's containers must work
+// as before.
 func TestDocumentedRules(t *testing.T) {
 	t.Parallel()
-	for page, closed := range map[string][]string{
-		"ports.md": {"port 5432 from afar", "port 5432 by IPv6"},
-		"firewalls.md": {
-			"container to host", "stranger to container", "stranger to Docker", "peer's container to Docker", "Docker to outside",
-			"port 5432 by IPv6", "Docker's port", "peer to host", "stranger to agent", "outside to DNS",
-		},
-	} {
-		t.Run(page, func(t *testing.T) {
-			t.Parallel()
-			text, err := os.ReadFile("../../../docs/" + page)
-			if err != nil {
-				t.Fatal(err)
-			}
-			example := regexp.MustCompile("(?s)```\n(table inet .*?)```").FindSubmatch(text)
-			if example == nil {
-				t.Fatal("no example")
-			}
-			s := newSite(t)
-			if err := nftsave.Load(s.host, strings.ReplaceAll(string(example[1]), "10.64.0.0/12", "172.16.0.0/12")); err != nil {
-				t.Fatal(err)
-			}
-			s.expect(func(name string) bool { return !slices.Contains(closed, name) })
-		})
+	closed := []string{"container to host", "stranger to container", "stranger to Docker", "peer's container to Docker", "peer to host", "outside to DNS"}
+	text, err := os.ReadFile("../../../docs/firewalls.md")
+	if err != nil {
+		t.Fatal(err)
 	}
+	example := regexp.MustCompile("(?s)```\n(table inet .*?)```").FindSubmatch(text)
+	if example == nil {
+		t.Fatal("no example")
+	}
+	s := newSite(t)
+	for range 2 { // The second time is a reload.
+		if err := nftsave.Load(s.host, strings.ReplaceAll(string(example[1]), "10.64.0.0/12", "172.16.0.0/12")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.expect(func(name string) bool { return !slices.Contains(closed, name) })
 }

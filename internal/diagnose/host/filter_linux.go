@@ -26,7 +26,8 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 		}
 	}
 	// The listings of nft take longest, so they run concurrently with iptables' listings.
-	awaitJSON, awaitText := start(ctx, ns, "nft", "-j", "list", "ruleset"), start(ctx, ns, "nft", "-a", "list", "ruleset")
+	// The text only shows the rules to people, so it omits the sets' elements.
+	awaitJSON, awaitText := startRulesetJSON(ctx, ns), start(ctx, ns, "nft", "--terse", "-a", "list", "ruleset")
 	var saved firewall.Ruleset
 	managed := map[string]bool{} // tables that iptables-nft has: it alone can list what its extensions do
 	for _, program := range []string{family + "tables-nft", family + "tables-legacy"} {
@@ -45,8 +46,8 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 			managed[c.Table] = managed[c.Table] || !legacy
 		}
 	}
-	if ns < 0 { // The host's programs do not save a container's rules.
-		defer func() { rules.SaveCommand = saveCommand(family) }()
+	if ns < 0 { // The host's files do not have a container's rules.
+		defer func() { rules.IptablesFile = iptablesFile(family) }()
 	}
 	data, dataErr := awaitJSON()
 	text, textErr := awaitText()
@@ -63,21 +64,18 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 	return rules, err
 }
 
-// saveCommand returns the command that makes the iptables rules of a family, ip or ip6, survive a reboot. It returns "" if
-// no package for that is installed.
-func saveCommand(family string) string {
-	service := family + "tables"
-	exists := func(path string) bool {
-		_, err := os.Stat(path)
-		return err == nil
-	}
-	switch {
-	case findProgram("netfilter-persistent") != "": // Debian and Ubuntu
-		return "netfilter-persistent save"
-	case exists("/usr/libexec/iptables/" + service + ".init"): // Red Hat's iptables-services
-		return "/usr/libexec/iptables/" + service + ".init save"
-	case findProgram("rc-service") != "" && exists("/etc/init.d/"+service): // OpenRC
-		return "rc-service " + service + " save"
+// iptablesFiles has the files from which Debian, Red Hat and Alpine load the iptables rules of each family at boot.
+var iptablesFiles = map[string][]string{
+	"ip":  {"/etc/iptables/rules.v4", "/etc/sysconfig/iptables", "/etc/iptables/rules-save"},
+	"ip6": {"/etc/iptables/rules.v6", "/etc/sysconfig/ip6tables", "/etc/iptables/rules6-save"},
+}
+
+// iptablesFile returns the first of the family's iptablesFiles that exists, or "".
+func iptablesFile(family string) string {
+	for _, path := range iptablesFiles[family] {
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
 	}
 	return ""
 }

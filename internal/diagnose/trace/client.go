@@ -22,7 +22,7 @@ func (p *path) client() {
 	case !f.Host.HostEnd.Up:
 		v = broken(cause.WireGuard, cause.FixRestart(), "%s is missing or down", f.Host.HostEnd.Name)
 	case c.Closed.Code != "":
-		v = broken(c.Closed.Code, c.Closed.Mend, "%s", c.Closed.Message)
+		v = brokenFix(c.Closed.Code, c.Closed.Fix(), "%s", c.Closed.Message)
 	case c.Handshake.IsZero():
 		v = broken(cause.PeerUnreachable, "switch WireGuard on at the client; if `stellar client ls` still shows no handshake, open the UDP port in your provider's firewall",
 			"client %s has not connected to node %s", f.Local.Container, f.Node)

@@ -37,7 +37,7 @@ func TestDockerMasquerade(t *testing.T) {
 	if h := source(intact); h.State != api.TraceOK {
 		t.Errorf("with Docker's rules: %+v", h)
 	}
-	if h := source(firewall.Ruleset{}); h.Code != cause.DockerRules || h.Mend != "systemctl restart docker" {
+	if h := source(firewall.Ruleset{}); h.Code != cause.DockerRules || h.Mend != "systemctl restart docker && iptables -P FORWARD DROP" || h.Caveat.Effect == "" {
 		t.Errorf("after a flush: %+v", h)
 	}
 }

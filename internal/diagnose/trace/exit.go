@@ -52,7 +52,7 @@ func (p *path) toExit() {
 	}
 }
 
-func brokenBy(f cause.Finding) verdict { return broken(f.Code, f.Mend, "%s", f.Message) }
+func brokenBy(f cause.Finding) verdict { return brokenFix(f.Code, f.Fix(), "%s", f.Message) }
 
 // ExitNode returns the name of the exit node to which a side's tunnel leads, or "" if the side uses no exit.
 func ExitNode(side api.TraceSide) string {

@@ -19,7 +19,7 @@ func IsExternal(e api.TraceEnd) bool { return e.Namespace == external.Namespace 
 func ExternalSide(node, name string, findings []cause.Finding, summary string) api.TraceSide {
 	side := api.TraceSide{Node: node}
 	for _, f := range findings {
-		side.Enter = append(side.Enter, broken(f.Code, f.Mend, "%s", f.Message).hop(node, WhatExternal, name))
+		side.Enter = append(side.Enter, brokenFix(f.Code, f.Fix(), "%s", f.Message).hop(node, WhatExternal, name))
 	}
 	if len(findings) == 0 {
 		side.Enter = append(side.Enter, fine("%s", summary).hop(node, WhatExternal, name))

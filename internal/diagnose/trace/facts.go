@@ -58,6 +58,10 @@ type Facts struct {
 	Queried bool
 	// DNSServerFails is true if the query has failed and the agent's status warns about the DNS server.
 	DNSServerFails bool
+	// DockerMajor is dockerd's major version if the packets leave by a bridge of Docker, or 0.
+	DockerMajor int
+	// InsideAddress is this node's address within the cluster. It is set if Remote reaches the node from the internet instead.
+	InsideAddress netip.Addr
 	// Routed: there is no bridge, each container has a route and a gateway of its own.
 	Routed     bool
 	Masquerade bool // as configured
@@ -144,6 +148,7 @@ type TCFilter struct {
 	Certain bool
 	Text    string
 	Mend    string
+	Caveat  cause.Caveat // of Mend
 }
 
 // TC are the filters of an interface.

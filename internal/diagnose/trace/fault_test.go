@@ -35,7 +35,7 @@ var faults = []struct {
 	{"container hardware address at the peer", cause.ContainerMAC, far(func(f *Facts) { f.Guest.Link.MAC = "02:00:00:00:00:99" })},
 	{"container hardware address, which is not known", "", there(func(f *Facts) { f.Host.MAC = "" })},
 	{"container tc", cause.TCDrop, there(func(f *Facts) {
-		f.Guest.TC.Egress = []TCFilter{{true, "egress of eth0, pref 1, matchall", "tc filter del dev eth0 egress pref 1"}}
+		f.Guest.TC.Egress = []TCFilter{{Certain: true, Text: "egress of eth0, pref 1, matchall", Mend: "tc filter del dev eth0 egress pref 1"}}
 	})},
 	{"container route", cause.ContainerRoute, there(func(f *Facts) { f.Guest.Route, f.Guest.HopAddr = refused("network is unreachable"), netip.Addr{} })},
 	{"container route elsewhere", cause.ContainerRoute, there(func(f *Facts) { f.Guest.Route = via("0.0.0.0/0", "10.0.0.1", "eth1") })},
@@ -51,10 +51,10 @@ var faults = []struct {
 	{"host end out of the bridge", cause.HostLinkBridge, there(func(f *Facts) { f.Host.HostEnd.Master = "" })},
 	{"host end blocked", cause.HostLinkBridge, there(func(f *Facts) { f.Host.HostEnd.Forwards = false })},
 	{"host end tc", cause.TCDrop, there(func(f *Facts) {
-		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{true, "ingress of vetha1, pref 49152, bpf", "tc filter del dev vetha1 ingress pref 49152"}}}}
+		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{Certain: true, Text: "ingress of vetha1, pref 49152, bpf", Mend: "tc filter del dev vetha1 ingress pref 49152"}}}}
 	})},
 	{"a program of tc that cannot be judged", "", there(func(f *Facts) {
-		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{false, "ingress of vetha1, pref 1, bpf cil_from", "tc filter del dev vetha1 ingress pref 1"}}}}
+		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{Certain: false, Text: "ingress of vetha1, pref 1, bpf cil_from", Mend: "tc filter del dev vetha1 ingress pref 1"}}}}
 	})},
 	{"bridge missing", cause.BridgeMissing, there(func(f *Facts) { f.Host.Bridge = Link{Name: "stellar0"}; f.Host.HostEnd.Master = "stellar0" })},
 	{"bridge down", cause.BridgeDown, there(func(f *Facts) { f.Host.Bridge.Up = false })},

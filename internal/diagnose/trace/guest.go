@@ -144,6 +144,7 @@ func (p *path) guestFilter(hook string) {
 	v := p.judge(f.Guest.Filters, f.Guest.Link.Name, pkt, hooks, cause.ContainerFilter)
 	if v.mend != "" {
 		v.mend = p.inside(v.mend)
+		v.caveat.Until, v.caveat.Keep = "the container restarts", "make the same change where the container sets up its firewall"
 	}
 	p.add(whatFilter, f.Local.String(), v)
 }
@@ -222,10 +223,10 @@ func (p *path) judgeHooks(rules firewall.Ruleset, dev string, pkt firewall.Packe
 		}
 		for _, f := range rules.Judge(h, at) {
 			if f.Certain {
-				return broken(code, f.Mend, "%s: %s", f.Where, f.Rule)
+				return brokenFix(code, f.Fix(), "%s: %s", f.Where, f.Rule)
 			}
 			if out.state == api.TraceOK {
-				out = doubt(code, f.Mend, "may drop some packets: %s: %s", f.Where, f.Rule)
+				out = doubtFix(code, f.Fix(), "may drop some packets: %s: %s", f.Where, f.Rule)
 			}
 		}
 	}
@@ -237,9 +238,9 @@ func (p *path) tc(filters []TCFilter, verb string) verdict {
 	out := fine("")
 	for _, t := range filters {
 		if t.Certain {
-			return broken(cause.TCDrop, t.Mend, "a tc filter drops the packets that the interface %s: %s", verb, t.Text)
+			return brokenFix(cause.TCDrop, cause.Fix{Text: t.Mend, Caveat: t.Caveat}, "a tc filter drops the packets that the interface %s: %s", verb, t.Text)
 		}
-		out = doubt(cause.TCDrop, t.Mend, "a tc filter may drop packets that the interface %s: %s", verb, t.Text)
+		out = doubtFix(cause.TCDrop, cause.Fix{Text: t.Mend, Caveat: t.Caveat}, "a tc filter may drop packets that the interface %s: %s", verb, t.Text)
 	}
 	return out
 }

@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -200,7 +199,14 @@ func (p *path) hostFilter(hook string) {
 	for _, h := range hooks {
 		hs = append(hs, firewall.Hook{Family: "ip", Name: h})
 	}
-	p.add(whatHostFilter, f.Node, worst(p.judge(f.Host.Filters, dev, pkt, hs, cause.HostFilter), p.xfrm(pkt, dirs...)))
+	fromInternet := f.InsideAddress.IsValid() && hook == "input"
+	pkt.AnySource = fromInternet && f.Port != 0 // The public address of a NAT changes.
+	v := p.judge(f.Host.Filters, dev, pkt, hs, cause.HostFilter)
+	if fromInternet && v.mend != "" {
+		private := fmt.Sprintf("this connection comes from the internet, so to keep the port private, let the program connect to %s instead", f.InsideAddress)
+		v.caveat = v.caveat.And(cause.Caveat{Effect: private})
+	}
+	p.add(whatHostFilter, f.Node, worst(v, p.xfrm(pkt, dirs...)))
 }
 
 // xfrm are IPsec policies that block.
@@ -217,7 +223,7 @@ func (p *path) xfrm(pkt firewall.Packet, dirs ...string) verdict {
 		if p.f.Network.Contains(pkt.Src) && p.f.Network.Contains(pkt.Dst) {
 			src, dst = p.f.Network, p.f.Network
 		}
-		return broken(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", b.Text)
+		return brokenFix(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", b.Text)
 	}
 	return fine("nothing drops")
 }
@@ -242,9 +248,9 @@ func (p *path) source() {
 		v = fine("unchanged")
 	case inside && certain:
 		r := rewrites[len(rewrites)-1]
-		v = doubt(cause.Masquerade, r.Mend, "packets between containers are masqueraded: %s: %s", r.Where, r.Rule)
+		v = doubtFix(cause.Masquerade, r.Fix, "packets between containers are masqueraded: %s: %s", r.Where, r.Rule)
 	case inside && len(rewrites) > 0:
-		v = doubt(cause.Masquerade, rewrites[0].Mend, "some packets between containers may be masqueraded: %s: %s", rewrites[0].Where, rewrites[0].Rule)
+		v = doubtFix(cause.Masquerade, rewrites[0].Fix, "some packets between containers may be masqueraded: %s: %s", rewrites[0].Where, rewrites[0].Rule)
 	case inside:
 		v = fine("unchanged")
 	case certain:
@@ -272,7 +278,7 @@ func (p *path) dockerMasquerade() verdict {
 	case len(f.Host.Filters.Doubts) > 0:
 		return unknown("%s", f.Host.Filters.Doubts[0])
 	}
-	return broken(cause.DockerRules, hint.Restart("docker").String(), "no rule masquerades the packets of %s: Docker's own firewall rules are gone, or turned off", f.BridgeName)
+	return brokenFix(cause.DockerRules, f.Host.Filters.FixDockerRules(f.DockerMajor), "no rule masquerades the packets of %s: Docker's own firewall rules are gone, or turned off", f.BridgeName)
 }
 
 // uplink is the interface to the wire, and what drops on it.
@@ -283,7 +289,7 @@ func (p *path) uplink(l Link, hook string) {
 	}
 	v := linkDown(l)
 	if v.state == api.TraceOK && hook == "egress" && f.Guest != nil && f.Guest.Link.MTU > l.MTU && l.Name == f.Host.DefaultLink {
-		v = broken(cause.PathMTU, cause.FixUplinkMTU(l.Name, f.Guest.Link.MTU),
+		v = brokenFix(cause.PathMTU, cause.FixUplinkMTU(l.Name, f.Guest.Link.MTU),
 			"mtu %d is below the container's mtu %d", l.MTU, f.Guest.Link.MTU)
 	}
 	pkt, filters, verb := p.packet("", l.Name), f.Host.TC[l.Name].Egress, "sends"
@@ -299,7 +305,7 @@ func linkDown(l Link) verdict {
 	case !l.Exists:
 		return broken(cause.UplinkDown, "", "%s does not exist", l.Name)
 	case !l.Up:
-		return broken(cause.UplinkDown, cause.FixLinkDown(l.Name), "%s is down", l.Name)
+		return brokenFix(cause.UplinkDown, cause.FixUplinkDown(l.Name), "%s is down", l.Name)
 	case !l.Carrier:
 		return broken(cause.UplinkDown, cause.FixCarrier(l.Name), "%s has no carrier", l.Name)
 	}

@@ -31,7 +31,7 @@ func (f *Facts) UseIPv6(prefix ula.Prefix, gateway netip.Addr) {
 // broken hop, because all other hops would fail for the same reason.
 func NoIPv6(node string, end api.TraceEnd, why cause.Finding) api.TraceSide {
 	p := path{f: &Facts{Node: node}}
-	p.add(whatEndpoint, end.String(), broken(why.Code, why.Mend, "%s", why.Message))
+	p.add(whatEndpoint, end.String(), brokenFix(why.Code, why.Fix(), "%s", why.Message))
 	return api.TraceSide{Node: node, Leave: p.hops, Enter: p.hops}
 }
 

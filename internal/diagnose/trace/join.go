@@ -141,7 +141,7 @@ func conclude(t *api.Trace) {
 			continue
 		}
 		seen[key(h)] = true
-		c := api.TraceCause{Code: h.Code, Node: h.Node, Subject: h.Subject, Message: h.Detail, Mend: h.Mend, Hop: h.Hop}
+		c := api.TraceCause{Code: h.Code, Node: h.Node, Subject: h.Subject, Message: h.Detail, Mend: h.Mend, Caveat: h.Caveat, Hop: h.Hop}
 		if t.Cause == nil {
 			t.Cause = &c
 			continue

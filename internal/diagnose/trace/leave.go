@@ -44,7 +44,7 @@ func Leave(f *Facts) []api.TraceHop {
 		return p.hops
 	}
 	if b := f.ExitBypass; b.Code != "" {
-		p.add(WhatExit, f.Local.String(), doubt(b.Code, b.Mend, "%s", b.Message))
+		p.add(WhatExit, f.Local.String(), doubtFix(b.Code, b.Fix(), "%s", b.Message))
 	}
 	right := p.hostRoute()
 	if f.Local.Kind == api.TraceContainer {

@@ -19,6 +19,8 @@ type Name struct {
 	Found  string // names the owner of the answer's first address
 	// Obstacle says why no trace to that address is possible. It is empty if a trace is possible.
 	Obstacle string
+	// IsNode means that the name is a node's. A node has several addresses, and each of them is a right answer.
+	IsNode bool
 
 	// Meant is the trace to the destination that has the name in the cluster. If there is none, Meant is nil, and the
 	// remaining fields are empty.
@@ -35,7 +37,7 @@ func WithUnresolvedName(t api.Trace, n Name) api.Trace {
 		return t
 	}
 	reason, fix := n.explain("its networks have no such name")
-	return withFirstHop(t, doubt(cause.NameAnswer, fix, "%s does not resolve %s: %s; %s", n.Asker, n.Typed, reason, fix).hop(n.Source.Node, whatName, n.Typed))
+	return withFirstHop(t, doubtFix(cause.NameAnswer, fix, "%s does not resolve %s: %s; %s", n.Asker, n.Typed, reason, fix.Text).hop(n.Source.Node, whatName, n.Typed))
 }
 
 // WithResolvedName begins the trace to a resolver's answer with a hop for that answer. It has no side effects.
@@ -52,7 +54,7 @@ func WithResolvedName(t api.Trace, n Name) api.Trace {
 	switch {
 	case n.Meant != nil:
 		reason, fix := n.explain(n.rival(t.To))
-		v = broken(cause.NameAnswer, fix, "%s, and not to %s: %s", answer, n.Wanted, reason)
+		v = brokenFix(cause.NameAnswer, fix, "%s, and not to %s: %s", answer, n.Wanted, reason)
 		isIntended := n.IsOverridden && !n.Answer.FromHostsFile && !n.Answer.OwnServer.IsValid()
 		if isIntended && t.Cause == nil && n.Obstacle == "" {
 			v.state = api.TraceWarn
@@ -61,7 +63,7 @@ func WithResolvedName(t api.Trace, n Name) api.Trace {
 		v = unknown("%s, which cannot be traced: %s", answer, n.Obstacle)
 	case n.Answer.FromHostsFile:
 		v = fine("%s by its /etc/hosts", answer)
-	case t.To.Kind == api.TraceContainer:
+	case t.To.Kind == api.TraceContainer, n.IsNode:
 		v = fine("%s", answer)
 	default:
 		v = fine("%s, as for any name outside the cluster; if you meant a container's alias with dots, point that name to the container with `stellar dns set`", answer)
@@ -79,26 +81,28 @@ func (n Name) rival(found api.TraceEnd) string {
 
 // explain returns why the answer lacks the destination that the user means, and the fix. otherwise is the reason if no setting
 // of the source explains the answer.
-func (n Name) explain(otherwise string) (reason, fix string) {
+func (n Name) explain(otherwise string) (reason string, fix cause.Fix) {
 	obstacle := n.Meant.Cause
 	switch {
 	case n.Answer.FromHostsFile:
-		return "its /etc/hosts has the name", fmt.Sprintf("delete %s from the container's extra_hosts, links or --add-host, and create the container again", n.Typed)
+		return "its /etc/hosts has the name", cause.Fix{Text: fmt.Sprintf("delete %s from the container's extra_hosts, links or --add-host, and create the container again", n.Typed)}
 	case n.Answer.OwnServer.IsValid():
 		return fmt.Sprintf("it asks its own DNS server %s, which does not know the cluster's names", n.Answer.OwnServer),
-			"create the container again without its own DNS settings; the label stellar.io/dns chooses the server for public names"
+			cause.Fix{Text: "create the container again without its own DNS settings; the label stellar.io/dns chooses the server for public names"}
 	case n.IsOverridden && obstacle != nil:
 		return "the record of `stellar dns set` applies only to containers that reach its target, and " + obstacle.Message, fixOf(*obstacle)
 	case obstacle != nil:
 		return obstacle.Message, fixOf(*obstacle)
 	case n.FullName != "":
-		return otherwise, "in the program's settings, use the name " + n.FullName
+		return otherwise, cause.Fix{Text: "in the program's settings, use the name " + n.FullName}
 	}
-	return otherwise, "give " + n.Wanted + " an alias that no other container has, and use that alias in the program's settings"
+	return otherwise, cause.Fix{Text: "give " + n.Wanted + " an alias that no other container has, and use that alias in the program's settings"}
 }
 
 // fixOf returns the fix of a cause for use in a hop of another node.
-func fixOf(c api.TraceCause) string { return cause.OnNode(c.Node, c.Mend) }
+func fixOf(c api.TraceCause) cause.Fix {
+	return cause.Fix{Text: cause.OnNode(c.Node, c.Mend), Caveat: cause.Caveat(c.Caveat)}
+}
 
 // WithUnroutedApp adds that the destination has Traefik's labels, but is not in a network of the source that has discovery.
 // That is the cause if the trace has no path or ends at the isolation of networks, and a warning otherwise. WithUnroutedApp

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/tcfilter"
@@ -125,7 +125,8 @@ func droppingFilters(text []byte, dev, side string, protocols ...string) []TCFil
 		}
 		if t.Certain {
 			handle, _ := strconv.ParseUint(strings.Trim(string(l.Options.Handle), `"`), 0, 32) // needed of bpf alone
-			t.Mend = hint.AsRoot(tcfilter.DeleteCommand(dev, side, l.Pref, l.Kind, uint32(handle))).String()
+			fix := cause.FixTCFilter(tcfilter.DeleteCommand(dev, side, l.Pref, l.Kind, uint32(handle)))
+			t.Mend, t.Caveat = fix.Text, fix.Caveat
 		}
 		if drops {
 			out = append(out, t)

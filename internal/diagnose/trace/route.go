@@ -90,7 +90,7 @@ func (p *path) peerRoute(r Route) verdict {
 	case r.Err != "" && f.Local.Kind == api.TraceContainer && f.Host.Forwarding[f.door()] == "0" && mainRight:
 		return unknown("IP forwarding is off on %s", f.door())
 	case r.Invalid && mainRight && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
+		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
 	case !r.bad() && r.Table != tableMain, r.bad() && mainRight:
 		return p.byRule(r, f.Remote.Address)
 	case f.Tunnel.Device == "" && !f.Host.ToNextHop.bad() && f.Host.ToNextHop.Routed:
@@ -108,7 +108,7 @@ func (p *path) peerRoute(r Route) verdict {
 // verdict says whether the other end answers.
 func (t Tunnel) verdict() verdict {
 	if t.Wrong.Code != "" {
-		return broken(t.Wrong.Code, t.Wrong.Mend, "%s", t.Wrong.Message)
+		return brokenFix(t.Wrong.Code, t.Wrong.Fix(), "%s", t.Wrong.Message)
 	}
 	if t.Relay != "" {
 		return fine("WireGuard through the relay %s; the peer answers", t.Relay)
@@ -152,9 +152,9 @@ func (p *path) byRule(r Route, containers netip.Addr) verdict {
 			break // which of them refuses is not known
 		}
 		name := fmt.Sprintf("the policy rule of priority %d (table %d)", rule.Priority, rule.Table)
-		return broken(cause.RouteRule, fix, "%s routes %s before the main table is consulted: %s", name, p.f.Remote.Address, r)
+		return brokenFix(cause.RouteRule, fix, "%s routes %s before the main table is consulted: %s", name, p.f.Remote.Address, r)
 	}
-	return broken(cause.RouteRule, fix, "a policy rule routes %s before the main table is consulted: %s", p.f.Remote.Address, r)
+	return brokenFix(cause.RouteRule, fix, "a policy rule routes %s before the main table is consulted: %s", p.f.Remote.Address, r)
 }
 
 // outsideRoute judges the route to what is no container of the cluster.
@@ -166,7 +166,7 @@ func (p *path) outsideRoute(r Route) verdict {
 	case up.state == api.TraceBroken && f.Host.Uplink.Name != "":
 		return unknown("no route to %s: %s", f.Remote.Address, up.detail)
 	case r.Invalid && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
+		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
 	case f.Host.Forwarding[f.door()] != "1" && f.Local.Kind == api.TraceContainer && !f.Host.Plain.bad():
 		return unknown("IP forwarding is off")
 	case !f.Host.Main.bad():
@@ -176,7 +176,7 @@ func (p *path) outsideRoute(r Route) verdict {
 		return broken(cause.DefaultRoute, "stellar check tells whether the host has lost its default route",
 			"the host has no IPv6 uplink: no route to %s", f.Remote.Address)
 	}
-	return broken(cause.DefaultRoute, cause.FixDefaultRoute(), "the host has no route to %s: %s", f.Remote.Address, r.Err)
+	return brokenFix(cause.DefaultRoute, cause.FixDefaultRoute(), "the host has no route to %s: %s", f.Remote.Address, r.Err)
 }
 
 // linkGone reports whether a host end that is down has taken its route with it.
@@ -245,7 +245,7 @@ func (p *path) reverse(arrival Link, in Route) {
 	case linkDown(arrival).state == api.TraceBroken:
 		v = unknown("%s is down", dev)
 	case rightBack && (in.Invalid || in.Err != "") && f.Host.RPFilter[dev] == strict:
-		v = broken(cause.RPFilter, cause.FixRPFilter(dev),
+		v = brokenFix(cause.RPFilter, cause.FixRPFilter(dev),
 			"rp_filter is strict on %s, but the route back to %s uses %s, so its packets are dropped", dev, f.Remote.Address, orNothing(f.Host.Plain.Dev))
 	case rightBack && in.Invalid:
 		v = broken(cause.RangeOverlap, cause.FixOverlap, "the kernel rejects the source address %s on %s: %s", f.Remote.Address, dev, in.Err)

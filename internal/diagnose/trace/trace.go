@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Kinds of hops.
@@ -53,15 +54,30 @@ type verdict struct {
 	code   string
 	detail string
 	mend   string
+	caveat cause.Caveat // of mend
 }
 
 // broken makes the verdict of a hop at which packets end.
 func broken(code, mend, format string, args ...any) verdict {
-	return verdict{api.TraceBroken, code, fmt.Sprintf(format, args...), mend}
+	return verdict{state: api.TraceBroken, code: code, detail: fmt.Sprintf(format, args...), mend: mend}
 }
 
 func doubt(code, mend, format string, args ...any) verdict {
-	return verdict{api.TraceWarn, code, fmt.Sprintf(format, args...), mend}
+	return verdict{state: api.TraceWarn, code: code, detail: fmt.Sprintf(format, args...), mend: mend}
+}
+
+// brokenFix is like broken, for a fix that may have a caveat.
+func brokenFix(code string, fix cause.Fix, format string, args ...any) verdict {
+	v := broken(code, fix.Text, format, args...)
+	v.caveat = fix.Caveat
+	return v
+}
+
+// doubtFix is like doubt, for a fix that may have a caveat.
+func doubtFix(code string, fix cause.Fix, format string, args ...any) verdict {
+	v := doubt(code, fix.Text, format, args...)
+	v.caveat = fix.Caveat
+	return v
 }
 
 func fine(format string, args ...any) verdict {
@@ -94,13 +110,13 @@ type path struct {
 
 func (p *path) add(what, subject string, v verdict) {
 	if p.f.IPv6 {
-		v.mend = ipv6Commands.Replace(v.mend)
+		v.mend, v.caveat.Keep = ipv6Commands.Replace(v.mend), ipv6Commands.Replace(v.caveat.Keep)
 	}
 	p.hops = append(p.hops, v.hop(p.f.Node, what, subject))
 }
 
 func (v verdict) hop(node, what, subject string) api.TraceHop {
-	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.mend}
+	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.mend, Caveat: api.Caveat(v.caveat)}
 }
 
 // key tells one fault from another: the same one is met on the way there and back.

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // dockerTable is the table of Docker's nftables backend.
@@ -74,4 +76,23 @@ func (c *Chain) namesInterface(name string) bool {
 		return isInterface && slices.Contains(m.values, value{word: name})
 	}
 	return slices.ContainsFunc(c.Rules, func(r Rule) bool { return slices.ContainsFunc(r.matches, names) })
+}
+
+// firstFilteringDocker is the first major version of Docker whose own rules drop packets to unpublished ports. Earlier
+// versions rely on the policy of FORWARD, which they set only when they enable IP forwarding.
+const firstFilteringDocker = 28
+
+// FixDockerRules returns the fix for a host on which Docker's own rules are gone. major is dockerd's major version, or 0 if
+// that is not known.
+func (r Ruleset) FixDockerRules(major int) cause.Fix {
+	dropsByPolicy := slices.ContainsFunc(r.Chains, func(c *Chain) bool {
+		return c.Family == "ip" && c.Table == "filter" && c.Name == "FORWARD" && c.Policy == "drop"
+	})
+	if major >= firstFilteringDocker || dropsByPolicy {
+		return cause.FixDockerRestart()
+	}
+	return cause.FixDockerRestart().Then(cause.Fix{
+		Text:   asRoot("iptables -P FORWARD DROP"),
+		Caveat: cause.Caveat{Effect: "the policy closes unpublished ports, as Docker does at boot, but also stops what this host forwards as a router or for a VPN"},
+	})
 }

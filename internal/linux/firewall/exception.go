@@ -23,6 +23,17 @@ type exception struct {
 	// established limits the rule to the conntrack states ESTABLISHED and RELATED. The rule then accepts replies, but
 	// no new connections.
 	established bool
+	// bothProtocols means that a twin for the other one of TCP and UDP exists. A syntax that can name both formats the twins alike.
+	bothProtocols bool
+	// cluster is the cluster's prefix that contains the source or else the destination, or the source alone if none does.
+	cluster netip.Prefix
+	// tunnelled means that the packets enter or leave by Stellar's tunnel.
+	tunnelled bool
+
+	// These fields select the rule's caveat.
+	everySource bool // it opens a port of the host for all sources
+	liftsBan    bool // it exempts single sources from a ban
+	pinsAddress bool // it names an address that can change by itself
 }
 
 func (e exception) ipv6() bool {
@@ -39,11 +50,15 @@ type link struct {
 
 // exceptions returns the accept rules that a firewall needs to let p pass the hook h. The packet serves as a sample, so
 // the rules cover the same kind of traffic for other containers too. For example, a container's address is usually
-// widened to its cluster prefix. Beyond that, the rules accept as little as possible.
-func exceptions(h Hook, p Packet) []exception {
+// widened to its cluster prefix. Beyond that, the rules accept as little as possible. isBanned is true if the rule that drops p singles out its source.
+func exceptions(h Hook, p Packet, isBanned bool) []exception {
 	e := exception{
 		in: p.link(p.In), out: p.link(p.Out), src: p.scope(p.Src), dst: p.scope(p.Dst),
 		protocol: p.Protocol, port: p.Port, lastPort: p.LastPort, established: p.Established && h.Family == "ip",
+	}
+	e.cluster = e.src[0]
+	if p.inCluster(p.Dst) && !p.inCluster(p.Src) {
+		e.cluster = e.dst[0]
 	}
 	if p.AnyDestination {
 		e.dst = nil
@@ -69,33 +84,53 @@ func exceptions(h Hook, p Packet) []exception {
 	case p.Published:
 		e.src = nil // Stellar's own rules restrict the port's clients.
 		e.hostPorts = p.HostPorts
+		e.tunnelled = p.Tunnel != "" && (p.In == p.Tunnel || p.Out == p.Tunnel)
 		// Narrow the rule to the container's address, except for a forwarded port (p.Label != 0). The address behind a
 		// forwarded port can change, so that rule must cover the whole prefix.
 		if p.Label == 0 {
-			e.dst = []netip.Prefix{single(p.Dst)}
+			e.dst, e.pinsAddress = []netip.Prefix{single(p.Dst)}, true
 		}
 		return []exception{e}
 	case hostTraffic || p.Port != 0:
-		// Use exact addresses, so that the host's services are not opened to all containers.
-		e.src, e.dst = []netip.Prefix{single(p.Src)}, []netip.Prefix{single(p.Dst)}
-		for _, a := range p.OtherSources {
-			e.src = append(e.src, single(a))
-		}
-		if p.AnySource {
-			e.src, e.dst = nil, nil
-		}
-		if p.Port != 0 {
-			e.in = link{} // Other nodes may connect through any interface.
-		}
-		return []exception{e}
+		return p.hostExceptions(e, isBanned)
 	case inCluster:
 		e.established = false
 	}
-	back := exception{in: e.out, out: e.in, src: e.dst, dst: e.src, established: !inCluster && !p.Established && h.Family == "ip"}
+	back := exception{in: e.out, out: e.in, src: e.dst, dst: e.src, cluster: e.cluster, established: !inCluster && !p.Established && h.Family == "ip"}
+	if inCluster {
+		back.cluster = p.scope(p.Dst)[0]
+	}
 	if h.Name != "forward" || back.in == e.in && slices.Equal(back.src, e.src) {
 		return []exception{e}
 	}
 	return []exception{e, back}
+}
+
+// hostExceptions narrows e to the packet's port and exact addresses, so that the host's services are not opened to all
+// containers.
+func (p Packet) hostExceptions(e exception, isBanned bool) []exception {
+	e.src, e.dst = []netip.Prefix{single(p.Src)}, []netip.Prefix{single(p.Dst)}
+	for _, a := range p.OtherSources {
+		e.src = append(e.src, single(a))
+	}
+	switch {
+	case p.AnySource && isBanned && p.Src.IsValid():
+		e.dst, e.liftsBan = nil, true
+	case p.AnySource:
+		e.src, e.dst, e.everySource = nil, nil, true
+	default:
+		e.pinsAddress = !p.FixedAddresses
+	}
+	if p.Port != 0 {
+		e.in = link{} // Other nodes may connect through any interface.
+	}
+	if !p.BothProtocols {
+		return []exception{e}
+	}
+	e.bothProtocols = true
+	tcp, udp := e, e
+	tcp.protocol, udp.protocol = "tcp", "udp"
+	return []exception{tcp, udp}
 }
 
 func (p Packet) link(name string) link {
@@ -161,7 +196,8 @@ func (e exception) nft() string {
 	}
 	w.add(len(e.src) > 0, "%s saddr %s", family, nftSetOf(e.src))
 	w.add(len(e.dst) > 0, "%s daddr %s", family, nftSetOf(e.dst))
-	w.add(e.port != 0, "%s dport %s", e.protocol, e.translatedPorts().format("-"))
+	w.add(e.bothProtocols, "meta l4proto { tcp, udp } th dport %s", e.translatedPorts().format("-"))
+	w.add(e.port != 0 && !e.bothProtocols, "%s dport %s", e.protocol, e.translatedPorts().format("-"))
 	w.add(e.established, "ct state established,related")
 	return append(w, "accept").String()
 }

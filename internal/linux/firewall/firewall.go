@@ -14,6 +14,8 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Packet is what is known of a packet. Its addresses decide whether it is IPv4 or IPv6.
@@ -31,10 +33,17 @@ type Packet struct {
 	Cluster []netip.Prefix
 	// AnyDestination: Dst stands for all addresses outside the cluster, and so does that command.
 	AnyDestination bool
-	// AnySource: that command opens Port for all sources, at all addresses of the host.
+	// AnySource makes that command open Port for all sources, at all addresses of the host. If the rule that drops the packet
+	// is a ban of Src, the command only exempts Src and OtherSources from that ban.
 	AnySource bool
 	// OtherSources are further addresses for which such a command opens Port.
 	OtherSources []netip.Addr
+	// BothProtocols makes that command open Port for TCP and UDP.
+	BothProtocols bool
+	// FixedAddresses means that Src and Dst do not change by themselves, so that a rule may name them without a caveat.
+	FixedAddresses bool
+	// Tunnel is the interface of Stellar's tunnel, or "" if it is not known.
+	Tunnel string
 	// Established: it answers one that went the other way.
 	Established bool
 	// Protocol is tcp or udp, and Port where it goes; "": it stands for packets of all
@@ -79,8 +88,14 @@ type Finding struct {
 	Where   string // "nftables chain inet filter forward", with the program that manages it
 	Rule    string // as its program lists it
 	// Mend is a command that lets the packet pass, and as few others as possible.
-	Mend string
+	Mend   string
+	Caveat cause.Caveat // of Mend
+	// IsBan means that the rule singles out the packet's source, as a deny rule or a ban program does.
+	IsBan bool
 }
+
+// Fix returns the finding's Mend and Caveat.
+func (f Finding) Fix() cause.Fix { return cause.Fix{Text: f.Mend, Caveat: f.Caveat} }
 
 // Ruleset is all that filters packets in one namespace.
 type Ruleset struct {
@@ -89,8 +104,8 @@ type Ruleset struct {
 	Doubts []string
 	// Partial are the tables of iptables-nft that have chains which only nft can list.
 	Partial []string
-	// SaveCommand makes iptables' present rules survive a reboot. It is empty if the host has no program for that.
-	SaveCommand string
+	// IptablesFile is the file from which the host loads iptables' rules at boot. It is empty if that is not known.
+	IptablesFile string
 
 	dnsPort uint16 // the port to which NAT sends queries for Stellar's DNS server; 0 if they keep port 53
 	// ipsets holds the results of ResolveIPSets. A match on an address that has no entry cannot be evaluated.
@@ -246,7 +261,7 @@ type Rewrite struct {
 	Certain bool
 	Where   string
 	Rule    string
-	Mend    string // exempts the packet
+	Fix     cause.Fix // exempts the packet
 }
 
 // Rewrites returns the rules at postrouting that change the source of the packet,

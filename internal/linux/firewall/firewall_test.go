@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
@@ -162,7 +164,7 @@ func TestPriority(t *testing.T) {
 	want := []Finding{{Certain: true, Verdict: "drop", Where: "nftables chain ip late f", Rule: "policy drop",
 		Mend: `nft 'add rule ip late f iifname "stellar0" oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept; ` +
 			`add rule ip late f iifname "eth0" oifname "stellar0" ip saddr 172.16.4.2 ip daddr 172.16.0.2 ct state established,related accept'`}}
-	if diff := cmp.Diff(want, rs.Judge(forward, out)); diff != "" {
+	if diff := cmp.Diff(want, rs.Judge(forward, out), cmpopts.IgnoreTypes(cause.Caveat{})); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -199,8 +201,8 @@ func TestReal(t *testing.T) {
 		}
 	}
 	rewrites := rs.Rewrites(Packet{Out: "eth0", Src: out.Src, Dst: out.Dst})
-	want := []Rewrite{{true, "nftables chain inet foo po", "ip saddr 172.16.0.0/22 masquerade", `nft 'insert rule inet foo po position 40 oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept'`}}
-	if diff := cmp.Diff(want, rewrites); diff != "" {
+	want := []Rewrite{{true, "nftables chain inet foo po", "ip saddr 172.16.0.0/22 masquerade", cause.Fix{Text: `nft 'insert rule inet foo po position 40 oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept'`}}}
+	if diff := cmp.Diff(want, rewrites, cmpopts.IgnoreTypes(cause.Caveat{})); diff != "" {
 		t.Error(diff)
 	}
 	if got := rs.Rewrites(Packet{Out: "eth0", Src: netip.MustParseAddr("10.0.0.1"), Dst: out.Dst}); len(got) > 0 {
@@ -247,24 +249,24 @@ func TestIptables(t *testing.T) {
 		want       []Finding
 	}{
 		{"ours let through, a port rejected", docker, out, []Finding{
-			{false, "reject", "iptables-nft chain DOCKER-USER", "-p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable",
-				accepts("-I DOCKER-USER 2", out)}}},
+			{Certain: false, Verdict: "reject", Where: "iptables-nft chain DOCKER-USER", Rule: "-p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable",
+				Mend: accepts("-I DOCKER-USER 2", out)}}},
 		{"the user's own rule comes first", docker, through, []Finding{
-			{true, "drop", "iptables-nft chain DOCKER-USER", `-i eth1 -m comment --comment "the user's own" -j DROP`,
-				accepts("-I DOCKER-USER 1", through)}}},
+			{Certain: true, Verdict: "drop", Where: "iptables-nft chain DOCKER-USER", Rule: `-i eth1 -m comment --comment "the user's own" -j DROP`,
+				Mend: accepts("-I DOCKER-USER 1", through)}}},
 		{"policy", strings.Replace(docker, "-A DOCKER-USER -p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable\n", "", 1), elsewhere, []Finding{
-			{true, "drop", "iptables-nft chain FORWARD", "policy drop", accepts("-A FORWARD", elsewhere)}}},
+			{Certain: true, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "policy drop", Mend: accepts("-A FORWARD", elsewhere)}}},
 		{"a set", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -m set --match-set bad src -j DROP\nCOMMIT\n", out, []Finding{
-			{false, "drop", "iptables-nft chain FORWARD", "-m set --match-set bad src -j DROP", accepts("-I FORWARD 1", out)}}},
+			{Certain: false, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "-m set --match-set bad src -j DROP", Mend: accepts("-I FORWARD 1", out), IsBan: true}}},
 		{"interfaces by their beginning", "*raw\n:PREROUTING ACCEPT [0:0]\nCOMMIT\n*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stell+ -g G\n:G - [0:0]\n-A G -j LOG\nCOMMIT\n", out, nil},
 	}
 	for _, tt := range tests {
-		if diff := cmp.Diff(tt.want, ParseIptables("iptables-nft", tt.save).Judge(forward, tt.p)); diff != "" {
+		if diff := cmp.Diff(tt.want, ParseIptables("iptables-nft", tt.save).Judge(forward, tt.p), cmpopts.IgnoreTypes(cause.Caveat{})); diff != "" {
 			t.Errorf("%s: %s", tt.name, diff)
 		}
 	}
 	rewrites := ParseIptables("iptables-legacy", docker).Rewrites(Packet{Out: "eth0", Src: netip.MustParseAddr("192.168.7.7"), Dst: out.Dst})
-	if len(rewrites) != 1 || !rewrites[0].Certain || rewrites[0].Mend != "iptables-legacy -t nat -I POSTROUTING 1 -o eth0 -s 192.168.7.7 -d 172.16.4.2 -j ACCEPT" {
+	if len(rewrites) != 1 || !rewrites[0].Certain || rewrites[0].Fix.Text != "iptables-legacy -t nat -I POSTROUTING 1 -o eth0 -s 192.168.7.7 -d 172.16.4.2 -j ACCEPT" {
 		t.Errorf("%+v", rewrites)
 	}
 }
@@ -329,7 +331,7 @@ func TestFirewalldBan(t *testing.T) {
 		}
 		add := "--zone=public --add-rich-rule='rule priority=" + priority +
 			" family=ipv4 source address=10.0.0.1 destination address=192.0.2.1 port port=9640 protocol=tcp accept'"
-		if got, want := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{call}), "firewall-cmd --permanent "+add+" && firewall-cmd "+add; got != want {
+		if got, want := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{call}).Text, "firewall-cmd --permanent "+add+" && firewall-cmd "+add; got != want {
 			t.Errorf("%s: got %q, want %q", chain, got, want)
 		}
 	}
@@ -350,6 +352,7 @@ func TestManagers(t *testing.T) {
 	arrives := Packet{In: "eth0", Src: netip.MustParseAddr("192.0.2.2"), Dst: netip.MustParseAddr("192.0.2.1"), Protocol: "tcp", Port: 9640}
 	answer, ssh := through, arrives
 	answer.Established, ssh.Port = true, 22
+	const portRule = "--zone=public --add-rich-rule='rule family=ipv4 source address=192.0.2.2 destination address=192.0.2.1 port port=9640 protocol=tcp accept'"
 	input := Hook{Family: "ip", Name: "input"}
 	for _, tt := range []struct {
 		name string
@@ -358,12 +361,9 @@ func TestManagers(t *testing.T) {
 		p    Packet
 		want string
 	}{
-		{"firewalld, forwarded", first, forward, through, "firewall-cmd --permanent --new-policy=stellar; " +
-			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY && firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY && firewall-cmd --permanent --policy=stellar " +
-			"--add-rich-rule='rule family=ipv4 source address=172.16.0.0/12 destination address=172.16.0.0/12 accept' && firewall-cmd --reload"},
+		{"firewalld, forwarded", first, forward, through, zoneAndPolicy("172.16.0.0/12", "family=ipv4 source address=172.16.0.0/12 destination address=172.16.0.0/12")},
 		{"firewalld, an answer", first, forward, answer, ""},
-		{"firewalld, the port", first, input, arrives, "firewall-cmd --permanent --zone=public " +
-			"--add-rich-rule='rule family=ipv4 source address=192.0.2.2 destination address=192.0.2.1 port port=9640 protocol=tcp accept' && firewall-cmd --reload"},
+		{"firewalld, the port", first, input, arrives, "firewall-cmd --permanent " + portRule + " && firewall-cmd " + portRule},
 		{"firewalld, an open port", first, input, ssh, ""},
 		{"ufw, forwarded", second, forward, through, "ufw route allow in on stellar0 out on eth0 from 172.16.0.0/12 to 172.16.0.0/12 && " +
 			"ufw route allow in on eth0 out on stellar0 from 172.16.0.0/12 to 172.16.0.0/12"},

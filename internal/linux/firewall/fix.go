@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 )
 
@@ -31,27 +32,42 @@ type dropRule struct {
 	exceptions []exception
 }
 
-// fix returns the command that adds the exceptions. It uses ufw or firewalld if their commands can override the drop.
-func (r Ruleset) fix(h Hook, d dropRule) string {
-	return cmp.Or(open(r.managerOf(d), h, d), r.except(d))
+// isBan reports whether the rule singles out sources, as a deny rule or a ban program does.
+func (d dropRule) isBan() bool {
+	if d.rule == policy {
+		return false
+	}
+	selectsSource := func(m match) bool {
+		isSource := m.sourceSet != "" || m.key == "ip saddr" || m.key == "ip6 saddr"
+		return isSource && !m.negate
+	}
+	return d.banProgram() != "" || slices.ContainsFunc(d.chain.Rules[d.rule].matches, selectsSource)
 }
 
-// except returns the plain commands that add the exceptions, followed by the command that saves iptables' rules.
-//
-// It saves nothing in a chain of a firewall manager or a ban program, because these programs write their rules anew.
-func (r Ruleset) except(d dropRule) string {
-	commands := d.chain.except(d.rule, d.exceptions)
-	isHandWritten := r.manager(d.chain) == "" && d.banProgram() == ""
-	if d.chain.Program != "nft" && r.SaveCommand != "" && isHandWritten {
-		commands = append(commands, r.SaveCommand)
+// fix returns the command that adds the exceptions. It uses ufw or firewalld if their commands can override the drop.
+func (r Ruleset) fix(h Hook, d dropRule) cause.Fix {
+	if fix := r.open(h, d); fix.Text != "" {
+		return fix
 	}
-	return asRoot(commands...)
+	return r.except(d)
+}
+
+// except returns the plain commands that add the exceptions to the kernel's rules.
+//
+// No command saves the rules. That would save those of Docker, Stellar and the ban programs too, which would be stale at the
+// next boot. The caveat names the lines for the user's own file instead.
+func (r Ruleset) except(d dropRule) cause.Fix {
+	fix := cause.Fix{Text: asRoot(d.chain.except(d.rule, d.exceptions)...), Caveat: r.volatility(d)}
+	for _, e := range d.exceptions {
+		fix.Caveat.Effect = cmp.Or(fix.Caveat.Effect, e.effect(e.hostPorts.First != 0))
+	}
+	return fix
 }
 
 // Fix finds the rule that drops packets[0] at the hook, and returns a command that allows the packet. If the same rule
-// drops other packets in the list, the command allows them too. Fix returns "" if no rule is certain to drop
+// drops other packets in the list, the command allows them too. The fix is empty if no rule is certain to drop
 // packets[0].
-func (r Ruleset) Fix(h Hook, packets []Packet) string {
+func (r Ruleset) Fix(h Hook, packets []Packet) cause.Fix {
 	var all dropRule
 	for i, p := range packets {
 		d := r.firstDrop(h, p)
@@ -68,7 +84,7 @@ func (r Ruleset) Fix(h Hook, packets []Packet) string {
 		}
 	}
 	if all.chain == nil {
-		return ""
+		return cause.Fix{}
 	}
 	return r.fix(h, all)
 }
@@ -93,9 +109,7 @@ func (e exception) format(c *Chain) string {
 // except returns the commands that insert exceptions just before rule i of the chain, or before its policy. Earlier
 // rules keep their effect, and no existing rule or policy is changed.
 func (c *Chain) except(i int, list []exception) []string {
-	if i == policy { // A "return" or "goto" can skip from the middle of the chain to the policy.
-		i = slices.IndexFunc(c.Rules, Rule.leaves)
-	}
+	i = c.insertionPoint(i)
 	var commands []string
 	for _, e := range list {
 		switch {
@@ -110,9 +124,17 @@ func (c *Chain) except(i int, list []exception) []string {
 		}
 	}
 	if c.Program == "nft" {
-		return []string{"nft '" + strings.Join(commands, "; ") + "'"}
+		return []string{"nft '" + strings.Join(slices.Compact(commands), "; ") + "'"}
 	}
 	return commands
+}
+
+// insertionPoint returns the index of the rule before which an exception to rule i belongs, or -1 for the end of the chain.
+func (c *Chain) insertionPoint(i int) int {
+	if i == policy { // A "return" or "goto" can skip from the middle of the chain to the policy.
+		return slices.IndexFunc(c.Rules, Rule.leaves)
+	}
+	return i
 }
 
 // asRoot formats a sequence of commands that need root privileges.

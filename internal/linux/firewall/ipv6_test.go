@@ -74,9 +74,7 @@ func TestManagersIPv6(t *testing.T) {
 	}{
 		{simple, out6, "ufw route allow in on stellar0 out on eth0 from fd12:3456:789a::/96 to any"},
 		{simple, published, "ufw route allow in on eth0 out on stellar0 from any to fd12:3456:789a::ac10:2 port 80 proto tcp"},
-		{zones, out6, "firewall-cmd --permanent --new-policy=stellar; firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY && " +
-			"firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY && firewall-cmd --permanent --policy=stellar " +
-			"--add-rich-rule='rule family=ipv6 source address=fd12:3456:789a::/96 accept' && firewall-cmd --reload"},
+		{zones, out6, zoneAndPolicy("fd12:3456:789a::/96", "family=ipv6 source address=fd12:3456:789a::/96")},
 	} {
 		if got := fixOf(tt.rs, tt.p); got != tt.want {
 			t.Errorf("%q, want %q", got, tt.want)

@@ -3,9 +3,10 @@ package firewall
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // These firewall managers regenerate their chains when they start. A lasting fix must therefore use the manager's own
@@ -65,68 +66,65 @@ func (d dropRule) banProgram() string {
 	return ""
 }
 
-// open returns the ufw or firewalld command that adds the exceptions, or "" if there is none. It skips exceptions for
-// established connections, which both managers already accept.
-func open(manager string, h Hook, d dropRule) string {
+// isUFWDockerChain reports whether the chain belongs to the rules that ufw-docker appends to ufw's after.rules.
+func (r Ruleset) isUFWDockerChain(c *Chain) bool {
+	return r.manager(c) == ufw && (c.Name == "DOCKER-USER" || strings.Contains(c.Name, "-docker-"))
+}
+
+// open returns the ufw or firewalld command that adds the exceptions. The fix is empty if there is no such command. It skips
+// exceptions for established connections, which both managers already accept.
+func (r Ruleset) open(h Hook, d dropRule) cause.Fix {
+	d.exceptions = slices.DeleteFunc(slices.Clone(d.exceptions), func(e exception) bool { return e.established })
 	unsupportedHook := h.Family != "ip" || h.Name != "input" && h.Name != "forward"
-	if manager == "" || unsupportedHook {
-		return ""
+	if len(d.exceptions) == 0 || unsupportedHook {
+		return cause.Fix{}
 	}
-	var commands []string
+	// A rule of ufw sees only the container's port. Outside the tunnel, it would also open the other containers' published
+	// ports, which ufw-docker is there to close.
+	opensNeighbours := d.exceptions[0].hostPorts.First != 0 && !d.exceptions[0].tunnelled && r.isUFWDockerChain(d.chain)
+	var fix cause.Fix
+	switch manager := r.managerOf(d); {
+	case manager == ufw && !opensNeighbours:
+		fix.Text = asRoot(d.formatEach(func(e exception, src string) string { return e.ufw(h, d, src) })...)
+	case manager == firewalld && h.Name == "forward":
+		fix = r.firewalldForward(d)
+	case manager == firewalld:
+		fix.Text = asRoot(firewalldNow(d.formatEach(d.firewalldInput)...)...)
+	default:
+		return cause.Fix{}
+	}
+	fix.Caveat = fix.Caveat.And(cause.Caveat{Effect: d.exceptions[0].effect(false)})
+	return fix
+}
+
+// formatEach calls format for each source of each exception, and returns the distinct results. An empty source stands for all.
+func (d dropRule) formatEach(format func(e exception, src string) string) (texts []string) {
 	for _, e := range d.exceptions {
-		if e.established {
-			continue
-		}
 		sources := addresses(e.src)
 		if len(sources) == 0 {
 			sources = []string{""}
 		}
 		for _, src := range sources {
-			command := e.ufw(h, d.chain, src)
-			if manager == firewalld {
-				command = e.firewalld(h, d, src)
-			}
-			if !slices.Contains(commands, command) {
-				commands = append(commands, command)
+			if text := format(e, src); !slices.Contains(texts, text) {
+				texts = append(texts, text)
 			}
 		}
 	}
-	if commands == nil || manager == ufw {
-		return asRoot(commands...)
-	}
-	return applyToFirewalld(h, d.chain, commands)
+	return texts
 }
 
-// applyToFirewalld completes commands that change firewalld's permanent configuration, so that they take effect at once.
-func applyToFirewalld(h Hook, c *Chain, permanent []string) string {
-	const reload = "firewall-cmd --reload"
-	switch {
-	case h.Name == "forward":
-		policy := []string{"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY", "firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY"}
-		// The first command fails if the policy exists.
-		return asRoot("firewall-cmd --permanent --new-policy=stellar") + "; " + asRoot(slices.Concat(policy, permanent, []string{reload})...)
-	case isRichRuleDeny(c):
-		// A reload would lift all bans that exist only at run time, as fail2ban's bans do.
-		commands := slices.Clone(permanent)
-		for _, command := range permanent {
-			commands = append(commands, strings.Replace(command, " --permanent", "", 1))
-		}
-		return asRoot(commands...)
-	}
-	return asRoot(append(permanent, reload)...)
-}
-
-// isRichRuleDeny reports whether a chain of firewalld holds rich rules that drop packets before any port is opened.
-func isRichRuleDeny(c *Chain) bool {
-	return strings.HasSuffix(c.Name, "_deny") || strings.HasSuffix(c.Name, "_pre")
-}
-
-// ufw formats the exception as a ufw command. An empty src matches any source. c is the chain that drops the packet.
-func (e exception) ufw(h Hook, c *Chain, src string) string {
+// ufw formats the exception as a ufw command. An empty src matches any source.
+func (e exception) ufw(h Hook, d dropRule, src string) string {
+	ports := e.translatedPorts().format(":")
 	w := words{"ufw"}
 	w.add(h.Name == "forward", "route")
-	w.add(strings.Contains(c.Name, "-user-"), "prepend") // before the user's own deny rule
+	w.add(strings.Contains(d.chain.Name, "-user-") && !e.replacesUFWRule(d), "prepend") // before the user's own deny rule
 	w.add(true, "allow")
+	if e.everySource {
+		w.add(e.bothProtocols, "%s", ports)
+		w.add(!e.bothProtocols, "%s/%s", ports, e.protocol)
+		return w.String()
+	}
 	w.add(e.in.name != "", "in on %s", e.in.pattern())
 	w.add(e.out.name != "", "out on %s", e.out.pattern())
 	dst := "any"
@@ -134,46 +132,32 @@ func (e exception) ufw(h Hook, c *Chain, src string) string {
 		dst = list[0]
 	}
 	w.add(true, "from %s to %s", cmp.Or(src, "any"), dst)
-	w.add(e.port != 0, "port %s proto %s", e.translatedPorts().format(":"), e.protocol)
+	w.add(e.port != 0, "port %s", ports)
+	w.add(e.port != 0 && !e.bothProtocols, "proto %s", e.protocol)
 	return w.String()
 }
 
-// zoneChain matches the input chains of a firewalld zone or policy in both backends, and captures the zone's name.
-var zoneChain = regexp.MustCompile(`^(?:filter_)?IN_(.+?)(?:_pre|_log|_deny|_allow|_post)?$`)
-
-// zoneOf returns the firewalld zone to which an input chain belongs, or "".
-//
-// The chain that drops a packet need not belong to its zone: firewalld 2 rejects after the zone's chain has returned.
-func zoneOf(c *Chain) string {
-	match := zoneChain.FindStringSubmatch(c.Name)
-	if match == nil || strings.HasPrefix(match[1], "policy_") {
-		return ""
+// replacesUFWRule reports whether the dropping rule is a ufw rule that differs from the exception only in its action, as `ufw
+// deny 9640` does. ufw replaces such a rule when the exception is appended, and skips an exception that is prepended.
+func (e exception) replacesUFWRule(d dropRule) bool {
+	if !e.everySource || !isUFWChain(d.chain) || d.rule == policy {
+		return false
 	}
-	return match[1]
+	denial := ufwRuleOf(d.chain, d.chain.Rules[d.rule], nil)
+	twin := ufwRule{chain: denial.chain, action: denial.action, options: map[string]string{"--dport": e.translatedPorts().format(":")}}
+	if !e.bothProtocols {
+		twin.options["-p"] = e.protocol
+	}
+	return denial.command("") == twin.command("")
 }
 
-// firewalld formats the exception as a firewall-cmd command. An empty src matches any source. Interfaces are omitted,
-// because rich rules cannot match them.
-func (e exception) firewalld(h Hook, d dropRule, src string) string {
-	w := words{"firewall-cmd --permanent"}
-	w.add(h.Name == "forward", "--policy=stellar")
-	denied := strings.HasSuffix(d.chain.Name, "_deny")
-	deniedFirst := strings.HasSuffix(d.chain.Name, "_pre") // The chain has the rich rules with a negative priority.
-	w.add(d.zone != "", "--zone=%s", d.zone)
-	w.add(true, "--add-rich-rule='rule")
-	w.add(denied, "priority=-1") // before the user's own rule
-	w.add(deniedFirst, "priority=-32768")
-	w.add(!e.ipv6(), "family=ipv4")
-	w.add(e.ipv6(), "family=ipv6")
-	w.add(src != "", "source address=%s", src)
-	w.add(len(e.dst) > 0, "destination address=%s", strings.Join(addresses(e.dst), ""))
-	w.add(e.port != 0, "port port=%s protocol=%s", e.translatedPorts().format("-"), e.protocol)
-	return append(w, "accept'").String()
-}
-
-// OpenPort returns instructions for opening a port on a remote host whose firewall is unknown. The argument from is the
-// source address to allow, or a placeholder that the user fills in. The rules come first, so they also override a ban.
-func OpenPort(from string, port uint16, protocol string) string {
-	return fmt.Sprintf("with ufw: ufw prepend allow from %[1]s to any port %[2]d proto %[3]s; with firewalld: firewall-cmd --permanent "+
-		"--add-rich-rule='rule priority=-1 family=ipv4 source address=%[1]s port port=%[2]d protocol=%[3]s accept' && firewall-cmd --reload", from, port, protocol)
+// OpenPort returns instructions for opening the agent's port on another host, whose firewall is not known.
+func OpenPort(port uint16) cause.Fix {
+	e := exception{port: port, everySource: true, bothProtocols: true}
+	d := dropRule{chain: &Chain{}, rule: policy}
+	withFirewalld := strings.Join(firewalldNow(d.firewalldInput(e, "")), " && ")
+	return cause.Fix{
+		Text:   fmt.Sprintf("with ufw: %s; with firewalld: %s", e.ufw(Hook{}, d, ""), withFirewalld),
+		Caveat: cause.Caveat{Effect: everySourceEffect},
+	}
 }

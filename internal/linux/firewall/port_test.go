@@ -19,7 +19,10 @@ func TestForwardedPortRules(t *testing.T) {
 	}
 	for _, tt := range []struct{ name, rules, fix string }{
 		{"SYN is dropped", syn + "-j DROP", "iptables-nft -I DOCKER-USER 1 -p tcp -m conntrack --ctstate DNAT --ctorigdstport 2222:2223 -j ACCEPT"},
-		{"ufw's rules come first", "-A DOCKER-USER -j ufw-user-forward\n" + syn + "-j DROP", "ufw route allow in on eth0 out on br-st1 from any to 10.64.0.0/12 port 22:23 proto tcp"},
+		{
+			"a rule of ufw would open the neighbours", "-A DOCKER-USER -j ufw-user-forward\n" + syn + "-j DROP",
+			"iptables-nft -I DOCKER-USER 2 -p tcp -m conntrack --ctstate DNAT --ctorigdstport 2222:2223 -j ACCEPT",
+		},
 		{"other packets are dropped", "-A DOCKER-USER -p tcp -m tcp ! --tcp-flags FIN,SYN,RST,ACK SYN -j DROP", ""},
 		{"scans are dropped", "-A DOCKER-USER -p tcp -m tcp --tcp-flags FIN,SYN FIN,SYN -j DROP", ""},
 		{"SYN has a rate limit", syn + "-m limit --limit 100/sec -j RETURN\n" + syn + "-j DROP", ""},
@@ -44,7 +47,7 @@ func TestFixOpensAPortRange(t *testing.T) {
 		":INPUT DROP [0:0]\n:ufw-user-input - [0:0]\n": "ufw allow from 10.79.0.5 to 169.254.1.1 port 8000:8010 proto udp",
 	} {
 		rules := ParseIptables("iptables-nft", "*filter\n"+chains+"COMMIT\n")
-		if got := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{packet}); got != want {
+		if got := rules.Fix(Hook{Family: "ip", Name: "input"}, []Packet{packet}).Text; got != want {
 			t.Errorf("got the fix %q, want %q", got, want)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Renumbering describes a Docker network's move to a new subnet and a new bridge.
@@ -14,8 +16,6 @@ type Renumbering struct {
 	// OldIsShared means that other networks use Old.Subnet too. Firewall rules for only a part of that subnet are then
 	// ignored, because they may be meant for another network.
 	OldIsShared bool
-	// Cluster is the address range of the whole Stellar cluster.
-	Cluster netip.Prefix
 }
 
 // Segment is a Docker network as a packet filter sees it.
@@ -33,8 +33,8 @@ type OutdatedRule struct {
 	// Fix is a command that extends the rule to the new addresses. It is "" if the user has to edit the rule, for
 	// example because it names a single container.
 	Fix string
-	// Volatile means that Fix changes only the kernel's rules, and not the file from which they are loaded.
-	Volatile bool
+	// Caveat is set if Fix changes only the kernel's rules, and not the file from which they are loaded.
+	Caveat cause.Caveat
 }
 
 // Outdated returns the user's firewall rules that the address changes would break. A rule is omitted if its chain
@@ -47,7 +47,7 @@ func (r Ruleset) Outdated(changes []Renumbering) (outdated []OutdatedRule) {
 			continue
 		}
 		for _, u := range updatesOf(c, changes) {
-			found := u.describe()
+			found := u.describe(r.fileOf(c))
 			isRepeated := slices.ContainsFunc(outdated, func(o OutdatedRule) bool { return o.Description == found.Description })
 			if !isRepeated { // One ufw rule can appear twice in iptables: once for TCP and once for UDP.
 				outdated = append(outdated, found)

@@ -36,7 +36,7 @@ func firewalldSourceZone(r Rule) string {
 
 // firewalldCommands returns the firewall-cmd commands that apply the update, or nil if it cannot generate equivalent
 // rules.
-func (u *update) firewalldCommands() (commands []string) {
+func (u *update) firewalldCommands() []string {
 	// Suggest no command if the new rule needs an exact priority. That is the case if the outdated rich rule has a
 	// priority and the order of the rules matters. The right value is unknown, because the kernel's ruleset does not
 	// show firewalld's priorities.
@@ -47,16 +47,17 @@ func (u *update) firewalldCommands() (commands []string) {
 		return nil
 	}
 	rule := u.chain.Rules[u.index]
+	var changes []string
 	for _, substitutions := range u.copies {
 		var options string
 		if isFirewalldDispatch(u.chain) {
-			options = fmt.Sprintf("--zone=%s --add-source=%s", firewalldSourceZone(rule), substitutions[0].newPrefix())
+			options = fmt.Sprintf("--zone=%s --add-source=%s", firewalldSourceZone(rule), substitutions[0].address)
 		} else if options = richRuleOptions(u.chain, rule, substitutions); options == "" {
 			return nil
 		}
-		commands = append(commands, "firewall-cmd --permanent "+options)
+		changes = append(changes, options)
 	}
-	return append(commands, "firewall-cmd --reload")
+	return firewalldNow(changes...)
 }
 
 // richRuleOptions returns the firewall-cmd options that add a copy of the rich rule r, with the substitutions applied.
@@ -88,7 +89,7 @@ func richRuleOptions(c *Chain, r Rule, substitutions []substitution) string {
 		return ""
 	}
 	for _, s := range substitutions {
-		fields[s.side.address] = s.newPrefix().String()
+		fields[s.side.address] = s.address.String()
 	}
 	name := firewalldRichChain.FindStringSubmatch(c.Name)
 	isPolicy, owner, stage := name[1] != "", name[2], name[3]

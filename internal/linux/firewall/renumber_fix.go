@@ -5,14 +5,17 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // describe converts the update to an OutdatedRule. The fix uses the program that manages the chain: ufw, firewall-cmd,
-// nft or iptables.
-func (u *update) describe() OutdatedRule {
+// nft or iptables. file names the place from which the chain is loaded.
+func (u *update) describe(file string) OutdatedRule {
 	c, rule := u.chain, u.chain.Rules[u.index]
 	found := OutdatedRule{Description: fmt.Sprintf("`%s` in %s", rule.Text, c.where()), Networks: u.networks}
 	var commands []string
+	var isVolatile bool
 	switch {
 	case isUFWChain(c):
 		found.Description, commands = "`"+ufwRuleOf(c, rule, nil).command("")+"`", u.ufwCommands()
@@ -25,20 +28,23 @@ func (u *update) describe() OutdatedRule {
 		// Suggest no command. The command would have to identify the rule by its number, and an insertion suggested for
 		// another rule could change that number first.
 	case c.Program == "nft":
-		commands, found.Volatile = u.nftCommands(), true
+		commands, isVolatile = u.nftCommands(), true
 	default:
-		commands, found.Volatile = u.iptablesCommands(), true
+		commands, isVolatile = u.iptablesCommands(), true
 	}
 	if u.needsEdit {
 		return found
 	}
-	var distinct []string // Several networks may need the same rule for the cluster's range.
+	var distinct []string // Several networks may need the same rule.
 	for _, command := range commands {
 		if !slices.Contains(distinct, command) {
 			distinct = append(distinct, command)
 		}
 	}
 	found.Fix = asRoot(distinct...)
+	if found.Fix != "" && isVolatile {
+		found.Caveat = cause.Caveat{Until: untilReload, Keep: "make the same change in " + file}
+	}
 	if found.Fix != "" && isUFWChain(c) && u.ufwNeedsNumber() {
 		found.Fix = "with the rule's number in `ufw status numbered`: " + found.Fix
 	}
@@ -71,9 +77,9 @@ func substituteIptables(rule []string, substitutions []substitution) []string {
 			switch option := rule[i]; {
 			case i > 0 && rule[i-1] == "!":
 			case option == s.side.addressOption && s.address.IsValid():
-				rule[i+1] = s.newPrefix().String()
+				rule[i+1] = s.address.String()
 			case option == s.side.rangeOption && s.address.IsValid():
-				first, last := value{block: s.newPrefix()}.bounds()
+				first, last := value{block: s.address}.bounds()
 				rule[i+1] = first.String() + "-" + last.String()
 			case option == s.side.linkOption && s.bridge != "":
 				rule[i+1] = s.bridge
@@ -123,7 +129,7 @@ func substituteNFT(rule string, substitutions []substitution) (result string, ok
 			rule = substituteElements(rule, s)
 			ok = ok && rule != before && len(substitutions) == 1
 		case s.address.IsValid():
-			replace(s.side.address, s.newPrefix().String())
+			replace(s.side.address, s.address.String())
 		}
 		if s.bridge != "" {
 			replace(s.side.link, `"`+s.bridge+`"`)
@@ -140,7 +146,7 @@ var nftAddress = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(/\d+|-[\d.]+)?`)
 func substituteElements(rule string, s substitution) string {
 	return nftAddress.ReplaceAllStringFunc(rule, func(address string) string {
 		if s.change.concerns(match{values: []value{valueOf(address)}}) {
-			return s.newPrefix().String()
+			return s.address.String()
 		}
 		return address
 	})

@@ -13,14 +13,13 @@ func segment(subnet, gateway, bridge string) Segment {
 }
 
 var (
-	clusterRange = netip.MustParsePrefix("10.64.0.0/12")
-	shop         = Renumbering{
-		Network: "shop", Cluster: clusterRange,
-		Old: segment("172.18.0.0/16", "172.18.0.1", "br-0123456789ab"), New: segment("10.79.240.0/20", "10.79.240.128", "br-st1111"),
+	shop = Renumbering{
+		Network: "shop",
+		Old:     segment("172.18.0.0/16", "172.18.0.1", "br-0123456789ab"), New: segment("10.79.240.0/20", "10.79.240.128", "br-st1111"),
 	}
 	blog = Renumbering{
-		Network: "blog", Cluster: clusterRange,
-		Old: segment("172.19.0.0/16", "172.19.0.1", "br-ba9876543210"), New: segment("10.79.224.0/20", "10.79.224.128", "br-st2222"),
+		Network: "blog",
+		Old:     segment("172.19.0.0/16", "172.19.0.1", "br-ba9876543210"), New: segment("10.79.224.0/20", "10.79.224.128", "br-st2222"),
 	}
 )
 
@@ -112,7 +111,7 @@ func TestOutdatedFixes(t *testing.T) {
 		{
 			"ufw admits Docker's range", []Renumbering{shop, blog},
 			[]string{"ufw-user-input -s 172.16.0.0/12 -p tcp -m tcp --dport 80 -j ACCEPT", "ufw-user-input -s 172.16.0.0/12 -p udp -m udp --dport 80 -j ACCEPT"},
-			[]string{"ufw allow from 10.64.0.0/12 to any port 80"},
+			[]string{"ufw allow from 10.79.240.0/20 to any port 80 && ufw allow from 10.79.224.0/20 to any port 80"},
 		},
 		{
 			"a network outside the cluster's range", []Renumbering{outside},
@@ -130,8 +129,8 @@ func TestOutdatedFixes(t *testing.T) {
 		},
 		{
 			"a copy behind a denial", []Renumbering{shop},
-			[]string{"ufw-user-input -s 172.16.0.0/12 -j ACCEPT", "ufw-user-input -j DROP", "ufw-user-input -s 10.64.0.0/12 -j ACCEPT"},
-			[]string{"ufw delete allow from 10.64.0.0/12 to any && ufw prepend allow from 10.64.0.0/12 to any"},
+			[]string{"ufw-user-input -s 172.16.0.0/12 -j ACCEPT", "ufw-user-input -j DROP", "ufw-user-input -s 10.79.240.0/20 -j ACCEPT"},
+			[]string{"ufw delete allow from 10.79.240.0/20 to any && ufw prepend allow from 10.79.240.0/20 to any"},
 		},
 		{
 			"a rule for another port is no equivalent", []Renumbering{shop},
@@ -166,12 +165,12 @@ func TestOutdatedFixes(t *testing.T) {
 		{
 			"a source of a firewalld zone", []Renumbering{shop},
 			[]string{"INPUT_ZONES -s 172.16.0.0/12 -g IN_trusted", "FORWARD_ZONES -s 172.16.0.0/12 -g FWD_trusted", "FWD_trusted_allow -d 172.16.0.0/12 -j ACCEPT"},
-			[]string{"firewall-cmd --permanent --zone=trusted --add-source=10.79.240.0/20 && firewall-cmd --reload"},
+			[]string{"firewall-cmd --permanent --zone=trusted --add-source=10.79.240.0/20 && firewall-cmd --zone=trusted --add-source=10.79.240.0/20"},
 		},
 		{
 			"a permission between two denials", []Renumbering{shop},
 			[]string{"ufw-user-input -p tcp -m tcp --dport 5432 -j DROP", "ufw-user-input -s 172.16.0.0/12 -j ACCEPT", "ufw-user-input -p tcp -m tcp --dport 3306 -j DROP"},
-			[]string{"with the rule's number in `ufw status numbered`: ufw insert NUMBER allow from 10.64.0.0/12 to any"},
+			[]string{"with the rule's number in `ufw status numbered`: ufw insert NUMBER allow from 10.79.240.0/20 to any"},
 		},
 		{
 			"a copy would overtake a denial", []Renumbering{shop},
@@ -187,7 +186,7 @@ func TestOutdatedFixes(t *testing.T) {
 			[]string{"INPUT -s 10.0.0.0/8 -p udp -j DROP", "INPUT ! -d 172.16.0.0/12 -p tcp -j DROP", "INPUT -s 172.16.0.0/12 -p udp -j ACCEPT"},
 			[]string{
 				"iptables-nft -R INPUT 2 -m iprange ! --dst-range 10.79.240.0-10.79.255.255 ! -d 172.16.0.0/12 -p tcp -j DROP",
-				"iptables-nft -I INPUT 1 -s 10.64.0.0/12 -p udp -j ACCEPT",
+				"iptables-nft -I INPUT 1 -s 10.79.240.0/20 -p udp -j ACCEPT",
 			},
 		},
 		{"one container", []Renumbering{shop}, []string{"ufw-user-forward -d 172.18.0.2/32 -p tcp -m tcp --dport 80 -j ACCEPT"}, []string{"edit"}},

@@ -29,20 +29,9 @@ type substitution struct {
 	// corresponding match unchanged.
 	address netip.Prefix
 	bridge  string
-	// allContainers means that the original rule allows Docker's whole address range. The rewritten rule then allows
-	// the cluster's whole address range, rather than one network's new subnet.
-	allContainers bool
 	// isGuess means that the rewritten rule would not be equivalent to the original, for example because the original
 	// names a single container.
 	isGuess bool
-}
-
-// newPrefix returns the prefix that replaces the old addresses in the suggested rule.
-func (s substitution) newPrefix() netip.Prefix {
-	if s.allContainers {
-		return s.change.Cluster
-	}
-	return s.address
 }
 
 // concerns reports whether the addresses in m overlap the network's old subnet. If other networks share that subnet, m
@@ -98,9 +87,7 @@ func (c clause) substitute(s side, change Renumbering) (result substitution, nee
 			return result, false
 		case m.contains(newSubnet):
 		case m.contains(value{block: change.Old.Subnet}):
-			admits := c.verdict.kind == "accept" || c.verdict.kind == "return"
 			result.address = change.New.Subnet
-			result.allContainers = admits && m.contains(dockerRange) && value{block: change.Cluster}.contains(newSubnet)
 		case m.namesOnlyGateway(change.Old) && change.New.Gateway.IsValid():
 			result.address = single(change.New.Gateway)
 		default:

@@ -110,8 +110,8 @@ func (w *walk) act(c *Chain, i int, v verdict, m outcome, cur reach, back *reach
 		*back = max(*back, with(cur, m))
 		return without(cur, m)
 	case "masquerade", "snat":
-		fix := w.rules.except(dropRule{chain: c, rule: i, exceptions: exceptions(w.hook, w.packet)})
-		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: c.Rules[i].Text, Mend: fix})
+		fix := w.rules.except(w.dropRule(c, i))
+		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: c.Rules[i].Text, Fix: fix})
 		return without(cur, m)
 	case "jump", "goto":
 		target := w.rules.chain(c, v.target)
@@ -162,12 +162,20 @@ func without(cur reach, m outcome) reach {
 	return cur
 }
 
+// dropRule returns rule i of the chain, with the exceptions that the walk's packet needs.
+func (w *walk) dropRule(c *Chain, i int) dropRule {
+	d := dropRule{chain: c, rule: i, zone: cmp.Or(zoneOf(c), w.zone)}
+	d.exceptions = exceptions(w.hook, w.packet, d.isBan())
+	return d
+}
+
 func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	if how == nothing {
 		return
 	}
-	d := dropRule{chain: c, rule: i, zone: cmp.Or(zoneOf(c), w.zone), exceptions: exceptions(w.hook, w.packet)}
-	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: w.rules.fix(w.hook, d)}
+	d := w.dropRule(c, i)
+	fix := w.rules.fix(w.hook, d)
+	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: fix.Text, Caveat: fix.Caveat, IsBan: d.isBan()}
 	if f.Certain {
 		w.drops = append(w.drops, d)
 	}

@@ -3,6 +3,8 @@ package firewall
 import (
 	"fmt"
 	"net/netip"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // XfrmPolicy is an IPsec policy for all packets from Src to Dst.
@@ -12,9 +14,13 @@ type XfrmPolicy struct {
 	Priority  int    // the lowest number wins
 }
 
-// Except returns a command that exempts packets from src to dst from the blocking policy p. Other packets stay blocked.
+// Except returns a fix that exempts packets from src to dst from the blocking policy p. Other packets stay blocked.
 // src and dst must overlap the policy's prefixes.
-func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
+func (p XfrmPolicy) Except(src, dst netip.Prefix) cause.Fix {
+	return cause.Fix{Text: p.exceptCommand(src, dst), Caveat: cause.ForeignObjectCaveat("IPsec policy")}
+}
+
+func (p XfrmPolicy) exceptCommand(src, dst netip.Prefix) string {
 	selector := func(src, dst netip.Prefix) string { return fmt.Sprintf("src %s dst %s dir %s", src, dst, p.Direction) }
 	src, dst = narrower(p.Src, src), narrower(p.Dst, dst)
 	if src == p.Src && dst == p.Dst {

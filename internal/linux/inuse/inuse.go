@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Use is an address of somebody else that the host speaks with.
@@ -107,13 +107,13 @@ const surroundings = 24
 
 // Keep returns the commands, to be typed as they are, that give the uses routes of their
 // own: with these they are reached whatever network the cluster has.
-func Keep(uses []Use) string {
+func Keep(uses []Use) cause.Fix {
 	var out []string
 	for _, u := range uses {
 		if !u.Via.IsValid() && u.Device == "" {
 			continue
 		}
-		line := "ip route add " + netip.PrefixFrom(u.Addr, surroundings).Masked().String()
+		line := netip.PrefixFrom(u.Addr, surroundings).Masked().String()
 		if u.Via.IsValid() {
 			line += " via " + u.Via.String()
 		}
@@ -122,6 +122,9 @@ func Keep(uses []Use) string {
 		}
 		out = append(out, line)
 	}
+	if out == nil {
+		return cause.Fix{}
+	}
 	slices.SortFunc(out, cmp.Compare)
-	return hint.AsRoot(slices.Compact(out)...).String()
+	return cause.FixAddRoutes(slices.Compact(out)...)
 }

@@ -144,7 +144,7 @@ func TestLook(t *testing.T) {
 	}, got); diff != "" {
 		t.Error(diff)
 	}
-	b.host.Run(t, "sh", "-ec", Keep(uses)) // as an operator types it
+	b.host.Run(t, "sh", "-ec", Keep(uses).Text) // as an operator types it
 	if uses := b.cut(); len(uses) > 0 {
 		t.Errorf("with routes of their own: %s", Text(uses))
 	}
@@ -173,7 +173,7 @@ func TestCalls(t *testing.T) {
 		if i := slices.IndexFunc(uses, func(u Use) bool { return u.Addr == netip.MustParseAddr("172.20.1.5") }); i < 0 || uses[i].Route.IsValid() || !strings.Contains(uses[i].How, "connects to port 22") {
 			t.Errorf("%+v", uses)
 		} else {
-			b.host.Run(t, "sh", "-ec", Keep(uses[i:i+1]))
+			b.host.Run(t, "sh", "-ec", Keep(uses[i:i+1]).Text)
 		}
 		return err
 	}); err != nil {

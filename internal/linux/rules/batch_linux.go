@@ -15,7 +15,7 @@ import (
 // message. A few hundred replies overflow the receive buffer of an unprivileged container, which cannot enlarge it.
 
 // FixSendBuffer is the remedy for a transaction that fails with unix.EMSGSIZE. The number is nftBuffer.
-const FixSendBuffer = "on the container's host, run `sysctl -w net.core.wmem_max=33554432`"
+const FixSendBuffer = "on the container's host, run `sysctl -w net.core.wmem_max=33554432`, and add that setting to /etc/sysctl.d there, or it ends at a reboot"
 
 var errSendBuffer = fmt.Errorf("%w for the send buffer of an unprivileged container; %s", unix.EMSGSIZE, FixSendBuffer)
 

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -57,7 +58,9 @@ func (e *execution) run(ctx context.Context) (host, error) {
 	}
 }
 
-func restartHint() string { return "if this lasts: " + hint.Restart("docker").Quoted() }
+func restartHint() string {
+	return "if this lasts: " + hint.Restart("docker").Quoted() + "; " + cause.DockerRestartEffect
+}
 
 func retryNotice(reason string) string {
 	return "waiting to retry, because " + reason + "; " + restartHint()

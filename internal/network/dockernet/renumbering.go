@@ -72,10 +72,10 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 
 // renumbering describes how addresses change when a Stellar-managed network replaces the old network.
 func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
-	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment(), Cluster: c.Networks[ipam.DefaultNetwork].Prefix}
+	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment()}
 	if change.New.Subnet == unassigned {
 		// The new subnet is not allocated yet, so use the cluster's whole range.
-		change.New.Subnet, change.New.Gateway = change.Cluster, netip.Addr{}
+		change.New.Subnet, change.New.Gateway = c.Networks[ipam.DefaultNetwork].Prefix, netip.Addr{}
 	}
 	if !change.Old.Subnet.IsValid() {
 		// There is no old subnet, so use Docker's first address pool.

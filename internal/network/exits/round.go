@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/exitroute"
 )
@@ -135,15 +134,15 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 func hostProblems(unseen []string, h exitroute.Host) (problems []cause.Finding) {
 	if len(unseen) > 0 {
 		problems = append(problems, cause.Finding{
-			Code: cause.Exit, Mend: hint.Restart("docker").String(),
+			Code:    cause.Exit,
 			Message: "the containers on " + strings.Join(unseen, ", ") + " have no internet access, because dockerd has not said whether their network has an exit",
-		})
+		}.WithFix(cause.FixDockerRestart()))
 	}
 	for _, name := range h.StrictUplinks {
 		problems = append(problems, cause.Finding{
-			Code: cause.Exit, Subject: name, Mend: hint.AsRoot("sysctl -w " + cause.Sysctl(name, "rp_filter") + "=2").String(),
+			Code: cause.Exit, Subject: name,
 			Message: "the strict rp_filter of " + name + " drops the internet's requests to the published ports of networks with an exit",
-		})
+		}.WithFix(cause.FixRPFilter(name)))
 	}
 	return problems
 }

@@ -120,6 +120,7 @@ func (in Inspector) firewallDrop(f facts, hook string) *firewall.Finding {
 	packet := firewall.Packet{
 		In: arrival.Link, Src: f.lease, Dst: f.destination, Groups: map[string]uint32{arrival.Link: arrival.Group},
 		Protocol: protocolName(f.ports), Port: f.ports.First, LastPort: f.ports.Last,
+		FixedAddresses: true, // The service keeps its lease.
 	}
 	routed := packet
 	if departure, err := egress.HostRoute(f.destination); err == nil && hook == "forward" {

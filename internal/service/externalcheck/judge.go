@@ -100,7 +100,9 @@ func (f facts) judgeDevice() cause.Finding {
 }
 
 func (f facts) dropped(code string) cause.Finding {
-	return f.finding(code, f.drop.Mend, "the firewall of node %s closes port %s: %s: %s", f.node, f.ports, f.drop.Where, f.drop.Rule)
+	found := f.finding(code, f.drop.Mend, "the firewall of node %s closes port %s: %s: %s", f.node, f.ports, f.drop.Where, f.drop.Rule)
+	found.Caveat = f.drop.Caveat
+	return found
 }
 
 // Summary describes the ports of a service for which Inspect has found nothing.

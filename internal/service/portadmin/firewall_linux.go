@@ -70,12 +70,14 @@ func (in inspection) firewallDrop(d portforward.Destination, label int, client, 
 		In: arrival.Link, Out: departure.Link, Src: client, Dst: d.Addr,
 		Groups:   map[string]uint32{arrival.Link: arrival.Group, departure.Link: departure.Group},
 		Cluster:  append(slices.Clone(in.Net.PortForwards().Host.Cluster), departure.Prefix),
-		Protocol: d.Ports.ProtocolName(), Port: d.Ports.Container, Published: true, Label: label,
+		Protocol: d.Ports.ProtocolName(), Port: d.Ports.Container, Published: true, Label: label, Tunnel: in.Net.PortForwards().Host.Tunnel.Link,
 		HostPorts: firewall.PortRange{First: d.Ports.HostPort, Last: d.Ports.HostPort + uint16(d.Ports.Count) - 1},
 	}
 	for _, drop := range in.firewall().Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
 		if drop.Certain {
-			return finding(cause.PortDropped, "on node "+in.node+": "+drop.Mend, "%s on node %s drops the clients' packets: %s", drop.Where, in.node, drop.Rule)
+			found := finding(cause.PortDropped, "on node "+in.node+": "+drop.Mend, "%s on node %s drops the clients' packets: %s", drop.Where, in.node, drop.Rule)
+			found.Subject, found.Caveat = drop.Where, drop.Caveat
+			return found
 		}
 	}
 	return cause.Finding{}

@@ -169,5 +169,8 @@ func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFind
 	if found.Code == "" {
 		return nil
 	}
-	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: hint.Checked(found.Mend)}
+	return &api.CheckFinding{
+		Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Origin: found.Subject,
+		Message: found.Message, Mend: hint.Checked(found.Mend), Caveat: api.Caveat(found.Caveat),
+	}
 }

@@ -29,7 +29,7 @@ type Setup struct {
 	Containerd []string          `toml:"containerd"`
 	Restart    []string          `toml:"restart"`
 	Wrap       map[string]string `toml:"wrap"`
-	Firewall   string            `toml:"firewall"` // ufw, firewalld or netfilter-persistent, which the node of On gets
+	Firewall   string            `toml:"firewall"` // ufw, firewalld, firewalld2 or netfilter-persistent, which the node of On gets
 	Break      string            `toml:"break"`
 	Setup      string            `toml:"setup"` // of a healthy one
 	Undo       string            `toml:"undo"`
@@ -46,19 +46,20 @@ type Setup struct {
 	IPv6       bool              `toml:"ipv6"` // the bed has IPv6 on, and trace is given -6
 	Containers int               `toml:"containers"`
 
-	Before    []Script `toml:"before"`     // of the Docker bed, which is still healthy afterwards
-	NewDocker bool     `toml:"new-docker"` // the Docker bed runs Docker 28 or later, not Debian's
-	Redial    int      `toml:"redial"`     // of the Docker bed: the home's next public address is 192.0.2.Redial
-	Says      []string `toml:"says"`       // texts in the output of each command that names the cause
-	Traffic   []Probe  `toml:"traffic"`    // what the user needs
-	Closed    []Probe  `toml:"closed"`     // what no fix may open
-	Passes    bool     `toml:"passes"`     // the fault does not stop Traffic
-	Edit      []Script `toml:"edit"`       // the edit of a file with which the fix begins
-	Instead   string   `toml:"instead"`    // the destination that the fix tells the user to use instead
-	Then      []string `toml:"then"`       // the codes of further causes, whose fixes are run next
-	Reset     string   `toml:"reset"`      // replaces Undo after a fix has run
-	Prose     string   `toml:"prose"`      // why the fix is no command
-	NotRun    string   `toml:"not-run"`    // why the bed cannot run the fix
+	Before       []Script `toml:"before"`        // of the Docker bed, which is still healthy afterwards
+	NewDocker    bool     `toml:"new-docker"`    // the Docker bed runs Docker 28 or later, not Debian's
+	PlainProject bool     `toml:"plain-project"` // the Docker bed's server also runs two containers outside Stellar
+	Redial       int      `toml:"redial"`        // of the Docker bed: the home's next public address is 192.0.2.Redial
+	Says         []string `toml:"says"`          // texts in the output of each command that names the cause
+	Traffic      []Probe  `toml:"traffic"`       // what the user needs
+	Closed       []Probe  `toml:"closed"`        // what no fix may open
+	Passes       bool     `toml:"passes"`        // the fault does not stop Traffic
+	Edit         []Script `toml:"edit"`          // the edit of a file with which the fix begins
+	Instead      string   `toml:"instead"`       // the destination that the fix tells the user to use instead
+	Then         []string `toml:"then"`          // the codes of further causes, whose fixes are run next
+	Reset        string   `toml:"reset"`         // replaces Undo after a fix has run
+	Prose        string   `toml:"prose"`         // why the fix is no command
+	NotRun       string   `toml:"not-run"`       // why the bed cannot run the fix
 }
 
 // Script is a shell script, and the machine that runs it.

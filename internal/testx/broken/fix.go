@@ -12,6 +12,8 @@ type Fix struct {
 	Node string
 	// Commands are run in order, by root. A service's start, stop or restart is always written as a command of systemctl.
 	Commands []string
+	// Keep is the edit with which the fix's caveat says to keep it, or "". ParseFix does not set it.
+	Keep string
 	// Next is the step on another node that the fix names next, or nil.
 	Next *Fix
 }

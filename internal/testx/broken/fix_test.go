@@ -1,6 +1,7 @@
 package broken
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -57,6 +58,22 @@ func TestProbeText(t *testing.T) {
 	for _, text := range []string{"", "a1", "a1 b1", "a1 b1:http", "a1 b1:80 b1 b2"} {
 		if err := got.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q is accepted", text)
+		}
+	}
+}
+
+func TestEditGoesWhereTheCaveatSays(t *testing.T) {
+	t.Parallel()
+	const table = "table inet own {\n\tchain input {\n\t\tdrop\n\t}\n\tchain forward {\n\t\tdrop\n\t}\n}"
+	const chain = "add `one` and `two` to the chain forward of the table inet own in a file"
+	for _, tt := range []struct{ keep, file, want string }{
+		{chain + ", before the rule `drop`", table, "chain forward {\none\ntwo\n\t\tdrop"},
+		{chain + ", after the chain's other rules", table, "drop\none\ntwo\n\t}\n}"},
+		{"add `one` to the section *filter of a file, after the chain's other rules", "*nat\nCOMMIT\n*filter\nCOMMIT", "*filter\none\nCOMMIT"},
+	} {
+		got, err := ParseKeep(tt.keep)[0].ApplyToRules(tt.file)
+		if err != nil || !strings.Contains(got, tt.want) {
+			t.Errorf("%s: %v\n%s", tt.keep, err, got)
 		}
 	}
 }

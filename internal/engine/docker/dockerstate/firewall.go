@@ -117,3 +117,14 @@ func writesRules(process string) (bool, error) {
 	}
 	return config.Iptables, nil
 }
+
+// MajorVersion returns the first number of dockerd's version, or 0 if dockerd does not run or does not tell.
+func (a *API) MajorVersion(ctx context.Context) int {
+	var answer struct{ Version string }
+	if a.DaemonPID() == "" || a.Get(ctx, "/version", "", &answer) != nil {
+		return 0
+	}
+	first, _, _ := strings.Cut(answer.Version, ".")
+	major, _ := strconv.Atoi(first) // It is 0 for a development build.
+	return major
+}
