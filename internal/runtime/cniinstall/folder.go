@@ -60,6 +60,20 @@ func (c Config) hides() bool {
 	return err == nil
 }
 
+// servesNerdctl reports whether the folder in which nerdctl looks by default is one of BinDirs, and has the plugin that
+// nerdctl needs.
+func (c Config) servesNerdctl() bool {
+	for _, folder := range folders {
+		dir := filepath.Join(c.Root, folder)
+		if _, err := os.Stat(dir); err != nil {
+			continue
+		}
+		_, err := os.Stat(filepath.Join(dir, Needed))
+		return err == nil && slices.Contains(c.BinDirs, dir)
+	}
+	return false
+}
+
 // lend links the plugins of the distribution's folder into the first, unless that has
 // its own. A new folder appears with its links, in one step: a container that starts
 // meanwhile finds its plugins in the one or in the other. It returns how many it made.

@@ -282,7 +282,7 @@ func (c Config) remove(files []File) (done []File, err error) {
 
 // Status lists the plugins in each directory and, last, the configuration. Where
 // a plugin of ours is, the one that nerdctl needs beside it is listed, too, if it
-// is missing or hidden.
+// is missing or hidden, unless nerdctl finds it in another of the directories.
 func Status(c Config) ([]File, error) {
 	var out []File
 	for _, dir := range c.BinDirs {
@@ -299,9 +299,10 @@ func Status(c Config) ([]File, error) {
 		if _, err := os.Stat(needed); !present || !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if dir == c.first() && c.hides() {
+		switch {
+		case dir == c.first() && c.hides():
 			out = append(out, File{needed, Hidden, "nerdctl does not find the plugins in " + home(c.Root) + ", so containers on its own networks fail to start"})
-		} else {
+		case !c.servesNerdctl():
 			out = append(out, File{needed, Missing, "nerdctl cannot use any CNI network unless it finds this plugin"})
 		}
 	}

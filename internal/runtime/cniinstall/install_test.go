@@ -1,6 +1,7 @@
 package cniinstall
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,5 +43,25 @@ func TestIntact(t *testing.T) {
 	}
 	if intact([]byte(`{"io.stellar.sha256": ""}`)) {
 		t.Error("no sum is a sum")
+	}
+}
+
+// TestStatusNamesMissingBridge: only the folder in which nerdctl looks needs the plugin bridge.
+func TestStatusNamesMissingBridge(t *testing.T) {
+	for bridgeIn, wantWarning := range map[string]bool{"/opt/cni/bin": false, "/usr/lib/cni": true, "/srv": true} {
+		root := t.TempDir()
+		for _, file := range []string{"/opt/cni/bin/stellar-cni", "/usr/lib/cni/stellar-cni", filepath.Join(bridgeIn, Needed)} {
+			path := filepath.Join(root, file)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		files, err := Status(Config{Root: root, BinDirs: BinDirs(root, []string{"/usr/lib/cni"}), ConfDir: root, From: root, Name: "stellar"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warns := slices.ContainsFunc(files, func(f File) bool { return filepath.Base(f.Path) == Needed }); warns != wantWarning {
+			t.Errorf("with bridge in %s: %+v", bridgeIn, files)
+		}
 	}
 }
