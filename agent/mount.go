@@ -65,6 +65,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 		return true
 	}
 	n := Named{Key: m.c.Key, Network: rec.config.Network, Addr: addr, Names: m.c.ownNames(rec), DockerLinks: m.c.attachedDockerLinks(), choice: m.c.choice}
+	n.InheritsHostname = m.c.hostname == "" && n.Docker == nil
 	if m.c.choice.networkOf != "" {
 		if files := m.sharedFiles(); files != nil {
 			return m.mount(ctx, proc, files.Named)

@@ -55,6 +55,8 @@ type Named struct {
 	DockerLinks               []DockerLink
 	// Sidecar is true if the process belongs to another container that shares the network namespace of Key.
 	Sidecar bool
+	// InheritsHostname is true if the container has no host name of its own, and so has the machine's.
+	InheritsHostname bool
 	choice
 }
 

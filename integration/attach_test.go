@@ -25,6 +25,10 @@ func TestAttach(t *testing.T) {
 			n.reaches("a", b.Address)
 			n.reaches("b", a.Address)
 			n.reaches("a", "192.0.2.254")
+			// Like ctr, the test leaves a container the machine's host name.
+			if out, err := n.exec("a", "sh", "-c", "busybox hostname -i"); err != nil || strings.TrimSpace(out) != a.Address {
+				t.Errorf("the container's own host name resolves to %q (%v), want %s", out, err, a.Address)
+			}
 			if out := n.cli("endpoint", "ls", "-o", "json"); !strings.Contains(out, `"EndpointList"`) || !strings.Contains(out, a.HostIfname) {
 				t.Errorf("endpoint ls:\n%s", out)
 			}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hostaddr"
@@ -31,6 +33,19 @@ func hostSearch() []string {
 func hostDomains() []string {
 	conf, _ := resolvconf.Read(hostResolvConf) // a missing file names none
 	return conf.Domains
+}
+
+// withMachineNames appends the machine's host name to a container's names. It reads /etc/hostname too, because under
+// systemd's ProtectHostname the agent keeps the name that the machine had when the agent started.
+func withMachineNames(names []string) []string {
+	atStart, _ := os.Hostname()                   // After an error the name is empty.
+	configured, _ := os.ReadFile("/etc/hostname") // The file is optional.
+	for _, name := range []string{atStart, strings.TrimSpace(string(configured))} {
+		if labels.ValidName(name) && name != "localhost" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // nameFiles are resolvconf's as the agent uses them.
@@ -80,6 +95,9 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 		c.Names = append(c.Names, n.Names[0]+"."+c.Domain)
 	}
 	c.Names = append(c.Names, n.Names...)
+	if n.InheritsHostname {
+		c.Names = withMachineNames(c.Names)
+	}
 	c.Search = append(slices.Clone(c.Search), n.Search...)
 	if !n.NoHostSearch {
 		c.HostSearch = hostSearch()
