@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/plural"
 )
 
 func (a *app) routeCommand() *cobra.Command {
@@ -93,7 +95,7 @@ func (a *app) routeSyncCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "sync", Short: "Repair the kernel's routes now and show the changes", Args: cobra.NoArgs,
 		Long: "The agent also repairs routes automatically within 2 s. Only routes with Stellar's mark\n" +
-			"are changed.",
+			"are changed. Exit code 5 if a route stays wrong, such as one that a foreign route overrides.",
 		Example: "  stellar route sync --dry-run\n" +
 			"  stellar route sync",
 	}
@@ -103,10 +105,42 @@ func (a *app) routeSyncCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if len(changes) == 0 && (a.output == formatTable || a.output == formatWide) {
-			_, err = fmt.Fprintln(stdout, "all routes are correct")
+		drift, err := cl.RouteDrift(ctx)
+		if err != nil {
 			return err
 		}
-		return changeList.print(a, stdout, changes)
+		unrepaired := unrepairedRoutes(drift)
+		switch tabular := a.output == formatTable || a.output == formatWide; {
+		case len(changes) > 0 || !tabular:
+			err = changeList.print(a, stdout, changes)
+		case unrepaired == nil:
+			_, err = fmt.Fprintln(stdout, "all routes are correct")
+		}
+		if err == nil && dryRun && unrepaired != nil {
+			a.warn("%s", unrepaired)
+			return nil
+		}
+		return cmp.Or(err, unrepaired)
 	})
+}
+
+// maxNamedRoutes limits the length of an error message in a large cluster.
+const maxNamedRoutes = 5
+
+// unrepairedRoutes returns an error that names the wrong routes that a sync does not repair, or nil if there are none.
+func unrepairedRoutes(drift []api.Route) error {
+	var wrong []string
+	for _, r := range drift {
+		if r.State != api.RouteMissing && r.State != api.RouteStray {
+			wrong = append(wrong, fmt.Sprintf("%s (%s)", r.Destination, strings.TrimSuffix(r.State+": "+r.Reason, ": ")))
+		}
+	}
+	if len(wrong) == 0 {
+		return nil
+	}
+	count := plural.Count(len(wrong), "route")
+	if len(wrong) > maxNamedRoutes {
+		wrong = append(wrong[:maxNamedRoutes], "…")
+	}
+	return api.Errorf(api.CodeUnhealthy, "cannot repair %s: %s", count, strings.Join(wrong, ", ")).WithHint("`stellar check` names the fix")
 }
