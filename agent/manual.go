@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -78,6 +79,7 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 		return Endpoint{}, refused
 	}
 	replaced := a.enlist(&r)
+	r.keepOptions(replaced)
 	written := a.requests.put(r)
 	var e Endpoint
 	if err = a.dropReplaced(r, replaced); err == nil {
@@ -108,6 +110,23 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 		a.requeue(s)
 	}
 	return e, err
+}
+
+// keepOptions completes a manual request with the options that it omits, from the manual request that it replaces. A
+// request without any option keeps none, so that the labels and the defaults apply again.
+func (r *Request) keepOptions(replaced []Request) {
+	i := slices.IndexFunc(replaced, func(was Request) bool { return was.Source == SourceManual && !was.Down })
+	if r.Source != SourceManual || i < 0 || !r.hasOptions() {
+		return
+	}
+	was := replaced[i]
+	r.Ifname, r.Address, r.MAC = cmp.Or(r.Ifname, was.Ifname), cmp.Or(r.Address, was.Address), cmp.Or(r.MAC, was.MAC)
+	r.Hostname, r.MTU, r.Publish = cmp.Or(r.Hostname, was.Hostname), cmp.Or(r.MTU, was.MTU), cmp.Or(r.Publish, was.Publish)
+}
+
+func (r *Request) hasOptions() bool {
+	hasLinkOptions := r.Ifname != "" || r.Address.IsValid() || r.MAC != "" || r.MTU != 0
+	return hasLinkOptions || r.Hostname != "" || r.Publish != ""
 }
 
 // storedBeside returns the stored requests of r's container or attachment.

@@ -3,7 +3,9 @@ package integration
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -69,6 +71,7 @@ func TestByHand(t *testing.T) {
 		return nil
 	})
 	n.reaches("plain", neighbour.Address)
+	n.attachesAgain("plain", e.Address.String())
 	for _, id := range []string{"plain", "neighbour"} {
 		if _, err := c.Detach(ctx, api.EndpointRef{Container: id}); err != nil {
 			t.Errorf("detach %s: %v", id, err)
@@ -82,6 +85,26 @@ func TestByHand(t *testing.T) {
 		t.Errorf("attach again: %v", err)
 	}
 	n.reaches("neighbour", "172.16.0.1")
+}
+
+// attachesAgain checks that a repeated attach keeps the options that it omits, and says what it defers or drops.
+func (n *node) attachesAgain(id, address string) {
+	n.t.Helper()
+	wantWarnings := func(want []string, flags ...string) {
+		n.t.Helper()
+		args := append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock"), "endpoint", "attach", id}, flags...)
+		out, err := exec.Command(binary, args...).CombinedOutput()
+		missing := slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(string(out), w) })
+		if err != nil || missing || strings.Count(string(out), "warning:") != len(want) {
+			n.t.Errorf("attach %v: %v, want the warnings %q:\n%s", flags, err, want, out)
+		}
+	}
+	wantWarnings(nil, "--hostname", "shop", "-p", "8081:80")
+	wantWarnings([]string{"keeps the address " + address + " until it restarts"}, "--ip", "172.16.0.20")
+	if out := n.cli("endpoint", "inspect", id); !strings.Contains(out, "8081:80") || !strings.Contains(out, "shop") {
+		n.t.Errorf("the second attach has dropped the port or the host name:\n%s", out)
+	}
+	wantWarnings([]string{"no longer publishes 8081:80", "no longer has the host name shop"})
 }
 
 // TestCNICalls: what a CNI client asks for, on namespaces of a container of

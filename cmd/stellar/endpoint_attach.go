@@ -34,7 +34,9 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 		Long: "The container needs no label. Options that you omit come from its labels, or else from\n" +
 			"the node's defaults. With --network, the container keeps its other networks. The endpoint\n" +
 			"lasts until `stellar endpoint detach`, or until the container is deleted. If the network has\n" +
-			"discovery, the command says so first, and on a terminal it asks.\n\n" + meaningOfContainer,
+			"discovery, the command says so first, and on a terminal it asks.\n\n" +
+			"A repeated attach changes only the options that you give; without any option, it drops the\n" +
+			"earlier ones. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
 		Example: "  stellar endpoint attach web\n" +
 			"  stellar endpoint attach web --network staging -p 8080:80",
 	}
@@ -65,11 +67,54 @@ func (c *endpointAttach) run(ctx context.Context, cl *client.Client, args []stri
 	if c.dryRun {
 		return nil
 	}
+	ref := r.Ref
+	ref.Ifname = ""                    // The request may rename the interface.
+	before, _ := cl.Endpoint(ctx, ref) // After an error it is not up, as before a first attach.
 	e, err := cl.Attach(ctx, r)
 	if err != nil {
 		return err
 	}
+	if before.Up() && before.Network == e.Network {
+		after, _ := cl.Endpoint(ctx, e.Ref())
+		c.warnOfDeferred(args[0], r, before)
+		c.warnOfDropped(args[0], before, after)
+	}
 	return endpointList(time.Now(), c.app.output == formatWide).print(c.app, stdout, []api.Endpoint{e})
+}
+
+// warnOfDeferred names the options of a repeated attach that cannot change on the interface of a running container.
+func (c *endpointAttach) warnOfDeferred(container string, r api.AttachRequest, before api.EndpointDetail) {
+	var kept []string
+	if r.Address.IsValid() && r.Address != before.Address {
+		kept = append(kept, "the address "+before.Address.String())
+	}
+	if mac, err := net.ParseMAC(r.MAC); err == nil && mac.String() != before.MAC {
+		kept = append(kept, "the MAC address "+before.MAC)
+	}
+	if r.Ref.Ifname != "" && r.Ref.Ifname != before.Ifname {
+		kept = append(kept, "the interface name "+before.Ifname)
+	}
+	if r.MTU != 0 && r.MTU != before.MTU {
+		kept = append(kept, "its MTU")
+	}
+	if len(kept) > 0 {
+		c.app.warn("%s keeps %s until it restarts; for a change now, which cuts its connections: `stellar endpoint detach %[1]s --network %[3]s`, "+
+			"and attach it again with all options", container, strings.Join(kept, " and "), before.Network)
+	}
+}
+
+// warnOfDropped names the ports and the host name that a repeated attach has taken away.
+func (c *endpointAttach) warnOfDropped(container string, before, after api.EndpointDetail) {
+	if !after.Up() {
+		return
+	}
+	closed := slices.DeleteFunc(before.Ports, func(p api.PublishedPort) bool { return slices.Contains(after.Ports, p) })
+	if len(closed) > 0 {
+		c.app.warn("%s no longer publishes %s", container, portsCell(closed))
+	}
+	if c.hostname == "" && before.Hostname != "" && before.Hostname != after.Hostname {
+		c.app.warn("%s no longer has the host name %s", container, before.Hostname)
+	}
 }
 
 // approveExposure announces that discovery will show the container. On a terminal it asks, unless this is a dry run.
