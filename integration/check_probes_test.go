@@ -87,9 +87,7 @@ func TestCheckProbes(t *testing.T) {
 	if err := clean(b.checkReport()); err != nil || !slices.Equal(bareAll(nodes), before) {
 		t.Errorf("%v; the nodes have %+v, and had %+v", err, bareAll(nodes), before)
 	}
-	if r := b.connectivity(5); !strings.Contains(r.Nodes[0].Error, "test from a server") {
-		t.Errorf("a node that is no server borrows containers: %+v", r.Nodes)
-	}
+	b.refuses(8, "type the command on node a", "connectivity", "test")
 	if web := a.start("web"); web.Address != "172.16.0.2" {
 		t.Errorf("after the checks, the first container gets %s", web.Address)
 	}

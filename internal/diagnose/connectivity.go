@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 )
 
@@ -48,6 +49,9 @@ func (b *Backend) TestConnectivity(ctx context.Context, t api.ConnectivityTest, 
 	p, err := b.parts()
 	if err != nil {
 		return err
+	}
+	if p.Node(b.id.ID).Role == ipam.RoleNode {
+		return api.Errorf(api.CodeDenied, "node %s may not send packets from other nodes' containers", b.id.Name).WithHint(hint.ServersOnly)
 	}
 	testers := b.testers(p)
 	c := campaign{test: t, send: send, report: api.ConnectivityReport{Time: time.Now(), Node: b.id.Name, AllPairs: len(testers) * (len(testers) - 1) / 2}}
@@ -310,9 +314,6 @@ func (b *borrowed) hold(ctx context.Context, i int, t api.ConnectivityTest) {
 		err = cmp.Or(context.Cause(ctx), errors.New("the node provided no test endpoints"))
 	}
 	l.Node.Error = err.Error()
-	if api.CodeOf(err) == api.CodeDenied { // this node's certificate is that of a mere node
-		l.Node.Error += ": test from a server (`stellar node ls` shows the roles)"
-	}
 	b.enter(i, l)
 }
 
