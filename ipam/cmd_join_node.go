@@ -139,10 +139,11 @@ type inheritance struct {
 	relay    bool
 	router   string
 	draining bool
+	demoted  bool
 }
 
 func (t *tx) inheritanceOf(gone Node) inheritance {
-	h := inheritance{router: t.Setting(SettingRouter + string(gone.ID)), draining: gone.Draining}
+	h := inheritance{router: t.Setting(SettingRouter + string(gone.ID)), draining: gone.Draining, demoted: t.Demoted(gone.ID)}
 	h.facts, _ = t.Facts(gone.ID)
 	h.relay = t.Setting(SettingRelay) == string(gone.ID)
 	for c, l := range t.Clients() {
@@ -169,6 +170,9 @@ func (h inheritance) passTo(t *tx, id NodeID) {
 	}
 	if h.draining {
 		DrainNode{id, true}.apply(t)
+	}
+	if h.demoted {
+		t.setDemoted(id, true)
 	}
 }
 

@@ -66,8 +66,10 @@ func (t *tx) bury(n Node) {
 	if t.Setting(SettingRelay) == string(n.ID) {
 		t.settings.delete(SettingRelay)
 	}
-	t.settings.delete(SettingRouter + string(n.ID))
-	t.revisions.delete(object{kindSetting, SettingRouter + string(n.ID)})
+	for _, prefix := range []string{SettingRouter, settingDemoted} {
+		t.settings.delete(prefix + string(n.ID))
+		t.revisions.delete(object{kindSetting, prefix + string(n.ID)})
+	}
 }
 
 // freeSubnet empties a subnet and puts it back among those to be handed out.

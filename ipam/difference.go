@@ -87,6 +87,9 @@ func (s *State) describe() map[label]string {
 		} else if id, ok := strings.CutPrefix(key, SettingRouter); ok {
 			n, _ := s.nodes.get(NodeID(id))
 			out[label{"setting", "router of " + n.Name}] = value
+		} else if id, ok := strings.CutPrefix(key, settingDemoted); ok {
+			n, _ := s.nodes.get(NodeID(id))
+			out[label{"setting", "demotion of " + n.Name}] = value
 		} else if network, ok := strings.CutPrefix(key, settingDocker); ok {
 			out[label{"network", network + " --docker"}] = value
 		} else if network, ok := strings.CutPrefix(key, settingDiscovery); ok {

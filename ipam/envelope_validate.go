@@ -100,6 +100,8 @@ func checkSizes(c Command) error {
 		return RegisterNode{Node: c.Node, Address: c.Address, Version: c.Version}.checkSizes()
 	case DrainNode:
 		return checkNodeSize(c.Node)
+	case SetVoters:
+		return checkNodeSize(c.Node)
 	case RemoveNode:
 		return checkNodeSize(c.Node)
 	case SetFacts:
@@ -179,6 +181,8 @@ func checkContent(c Command) error {
 		}
 	case SetOverride:
 		return asInvalid(c.validate())
+	case SetVoters:
+		return c.validate()
 	case SetIPv6:
 		return c.validate()
 	case AddClient:

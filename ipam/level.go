@@ -72,6 +72,7 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.pin_port_forward": PortPinLevel,
 
 	"stellar.ipam.v1.Command.add_pinned_port_forward": ChosenPinLevel,
+	"stellar.ipam.v1.Command.set_voters":              VotersLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -71,7 +71,8 @@ func (m *merger) tombstones() error {
 
 // settings merges the DNS records and settings of the backup and the live state. Unless the restore is exact, the most
 // recent change to an entry wins, with two exceptions:
-//   - An entry that was deleted after the backup is restored, unless that would open ports or bring back an exit.
+//   - An entry that was deleted after the backup is restored, unless that would open ports, bring back an exit or
+//     change who votes.
 //   - The live state's relay is always preferred, because the leader chooses the relay automatically.
 func (m *merger) settings() error {
 	for i, s := range m.both() {
@@ -97,7 +98,7 @@ func (m *merger) settings() error {
 			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
 				m.out.setRevision(o, m.live.revision(o))
 			default:
-				staysDeleted := opensPorts(key) || strings.HasPrefix(key, settingExit)
+				staysDeleted := opensPorts(key) || strings.HasPrefix(key, settingExit) || isVoterSetting(key)
 				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && !staysDeleted}).Setting(key)
 			}
 			if value != "" && m.out.checkStoredSetting(key, value) == nil {

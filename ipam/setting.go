@@ -130,10 +130,13 @@ func (t *tables) checkSetting(key, value string) error {
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, SetOverride, CreateNetwork and AddPortForward too.
+// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, SetOverride, SetVoters, CreateNetwork and AddPortForward too.
 func (t *tables) checkStoredSetting(key, value string) error {
 	if key == settingIPv6 || key == settingIPv6Prefix {
 		return t.checkIPv6Setting(key, value)
+	}
+	if isVoterSetting(key) {
+		return t.checkVoterSetting(key, value)
 	}
 	if strings.HasPrefix(key, SettingOverride) {
 		return t.checkOverrideSetting(key, value)

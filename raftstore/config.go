@@ -94,6 +94,7 @@ type Config struct {
 
 	// Voters is how many voters the leader keeps, as far as there are eligible nodes:
 	// 1, 3, 5 or 7; negative: it changes nothing by itself.
+	// A target that ipam.SetVoters has stored takes the place of a positive value.
 	Voters int
 	// A node votes after it has been well for so long without a gap. Until the second
 	// and third do, the loss of the first stops the cluster, so it is short: four

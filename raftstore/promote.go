@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/ipam"
 )
 
 // health says whether a member is ready to vote, and since when that has been so.
@@ -86,11 +87,11 @@ func (s *Store) changeVoters(ctx context.Context, r *raft.Raft, members map[raft
 		}
 		seats = append(seats, seat{
 			id: m.ID, voter: m.Suffrage == raft.Voter, leader: m.ID == raft.ServerID(s.cfg.NodeID),
-			eligible: s.cfg.Eligible == nil || s.cfg.Eligible(nodeID(m.ID)),
+			eligible: s.eligible(m.ID),
 			healthy:  h.good, since: time.Since(h.since),
 		})
 	}
-	v := planVoters(s.cfg.Voters, s.cfg.StabilizeTime, s.cfg.DeadTime, seats)
+	v := planVoters(s.voterTarget(), s.cfg.StabilizeTime, s.cfg.DeadTime, seats)
 	if v.leader != "" {
 		return s.transfer(ctx, r, v.leader)
 	}
@@ -110,6 +111,16 @@ func (s *Store) changeVoters(ctx context.Context, r *raft.Raft, members map[raft
 		}
 	}
 	return nil
+}
+
+// voterTarget returns the number of voters to maintain. A target in the replicated state overrides Config.Voters.
+func (s *Store) voterTarget() (target int) {
+	s.View(func(state *ipam.State) { target = state.VoterTarget() })
+	return cmp.Or(target, s.cfg.Voters)
+}
+
+func (s *Store) eligible(id raft.ServerID) bool {
+	return s.cfg.Eligible == nil || s.cfg.Eligible(nodeID(id))
 }
 
 func (s *Store) changeVote(ctx context.Context, r *raft.Raft, op ChangeOp, id raft.ServerID) error {

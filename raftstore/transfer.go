@@ -80,7 +80,11 @@ func (s *Store) successor(r *raft.Raft, list []raft.Server) (raft.Server, bool) 
 		if v.ID == raft.ServerID(s.cfg.NodeID) || !s.answers(v.ID) {
 			continue
 		}
-		if behind, known := s.trails(r, v.ID); known && (!found || behind < least) {
+		behind, known := s.trails(r, v.ID)
+		if !s.eligible(v.ID) {
+			behind += maxTrail + 1 // Such a leader would hand over again, so any eligible voter that is up to date wins.
+		}
+		if known && (!found || behind < least) {
 			best, least, found = v, behind, true
 		}
 	}

@@ -60,12 +60,12 @@ func naming(cmd ipam.Command, node ipam.NodeID) ipam.Command {
 func TestForgedNodeInEveryCommand(t *testing.T) {
 	t.Parallel()
 	cluster := map[string]bool{
-		"JoinNode": true, "JoinRouter": true, "RegisterNode": true, "ReleaseSubnet": true, "CreateToken": true, "RevokeToken": true, "EndReclaim": true, "Set": true,
+		"JoinNode": true, "JoinRouter": true, "RegisterNode": true, "ReleaseSubnet": true, "CreateToken": true, "RevokeToken": true, "EndReclaim": true, "Set": true, "SetVoters": true,
 		"RemoveNode": true, "DrainNode": true, "RemoveClient": true,
 		"CreateNetwork": true, "SetNetwork": true, "RemoveNetwork": true, "AllowNetwork": true, "DenyNetwork": true, "SetIPv6": true,
 	}
 	leaders := map[string]bool{"InitCluster": true, "Tick": true, "RaiseGeneration": true}
-	never := map[string]bool{"JoinNode": true, "JoinRouter": true, "RegisterNode": true}
+	never := map[string]bool{"JoinNode": true, "JoinRouter": true, "RegisterNode": true, "SetVoters": true}
 	for _, cmd := range commands(t) {
 		name := commandName(cmd)
 		hasNode := !reflect.DeepEqual(naming(cmd, alpha), naming(cmd, beta))

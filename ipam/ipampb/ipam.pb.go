@@ -387,6 +387,7 @@ type Command struct {
 	//	*Command_SetOverride
 	//	*Command_PinPortForward
 	//	*Command_AddPinnedPortForward
+	//	*Command_SetVoters
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -825,6 +826,15 @@ func (x *Command) GetAddPinnedPortForward() *AddPinnedPortForward {
 	return nil
 }
 
+func (x *Command) GetSetVoters() *SetVoters {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetVoters); ok {
+			return x.SetVoters
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1005,6 +1015,10 @@ type Command_AddPinnedPortForward struct {
 	AddPinnedPortForward *AddPinnedPortForward `protobuf:"bytes,50,opt,name=add_pinned_port_forward,json=addPinnedPortForward,proto3,oneof"`
 }
 
+type Command_SetVoters struct {
+	SetVoters *SetVoters `protobuf:"bytes,46,opt,name=set_voters,json=setVoters,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1092,6 +1106,8 @@ func (*Command_SetOverride) isCommand_Kind() {}
 func (*Command_PinPortForward) isCommand_Kind() {}
 
 func (*Command_AddPinnedPortForward) isCommand_Kind() {}
+
+func (*Command_SetVoters) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -2695,6 +2711,66 @@ func (x *SetOverride) GetValue() string {
 	return ""
 }
 
+type SetVoters struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Target        int64                  `protobuf:"varint,1,opt,name=target,proto3" json:"target,omitempty"` // 0: unchanged
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`      // empty: none
+	Demoted       bool                   `protobuf:"varint,3,opt,name=demoted,proto3" json:"demoted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetVoters) Reset() {
+	*x = SetVoters{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetVoters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetVoters) ProtoMessage() {}
+
+func (x *SetVoters) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
+func (*SetVoters) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SetVoters) GetTarget() int64 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
+}
+
+func (x *SetVoters) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SetVoters) GetDemoted() bool {
+	if x != nil {
+		return x.Demoted
+	}
+	return false
+}
+
 type SetIPv6 struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	On            *bool                  `protobuf:"varint,1,opt,name=on,proto3,oneof" json:"on,omitempty"`
@@ -2705,7 +2781,7 @@ type SetIPv6 struct {
 
 func (x *SetIPv6) Reset() {
 	*x = SetIPv6{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2793,7 @@ func (x *SetIPv6) String() string {
 func (*SetIPv6) ProtoMessage() {}
 
 func (x *SetIPv6) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2806,7 @@ func (x *SetIPv6) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIPv6.ProtoReflect.Descriptor instead.
 func (*SetIPv6) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetIPv6) GetOn() bool {
@@ -2761,7 +2837,7 @@ type SetService struct {
 
 func (x *SetService) Reset() {
 	*x = SetService{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2849,7 @@ func (x *SetService) String() string {
 func (*SetService) ProtoMessage() {}
 
 func (x *SetService) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2862,7 @@ func (x *SetService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetService.ProtoReflect.Descriptor instead.
 func (*SetService) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetService) GetFence() *Fence {
@@ -2848,7 +2924,7 @@ type SetLeaseNames struct {
 
 func (x *SetLeaseNames) Reset() {
 	*x = SetLeaseNames{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2936,7 @@ func (x *SetLeaseNames) String() string {
 func (*SetLeaseNames) ProtoMessage() {}
 
 func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2949,7 @@ func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLeaseNames.ProtoReflect.Descriptor instead.
 func (*SetLeaseNames) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetLeaseNames) GetFence() *Fence {
@@ -2951,7 +3027,7 @@ type AddClient struct {
 
 func (x *AddClient) Reset() {
 	*x = AddClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3039,7 @@ func (x *AddClient) String() string {
 func (*AddClient) ProtoMessage() {}
 
 func (x *AddClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3052,7 @@ func (x *AddClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddClient.ProtoReflect.Descriptor instead.
 func (*AddClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddClient) GetFence() *Fence {
@@ -3017,7 +3093,7 @@ type RemoveClient struct {
 
 func (x *RemoveClient) Reset() {
 	*x = RemoveClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3105,7 @@ func (x *RemoveClient) String() string {
 func (*RemoveClient) ProtoMessage() {}
 
 func (x *RemoveClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3118,7 @@ func (x *RemoveClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClient.ProtoReflect.Descriptor instead.
 func (*RemoveClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveClient) GetNode() string {
@@ -3076,7 +3152,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3164,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3177,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateNetwork) GetName() string {
@@ -3181,7 +3257,7 @@ type SetNetwork struct {
 
 func (x *SetNetwork) Reset() {
 	*x = SetNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3269,7 @@ func (x *SetNetwork) String() string {
 func (*SetNetwork) ProtoMessage() {}
 
 func (x *SetNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3282,7 @@ func (x *SetNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNetwork.ProtoReflect.Descriptor instead.
 func (*SetNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetNetwork) GetName() string {
@@ -3261,7 +3337,7 @@ type RemoveNetwork struct {
 
 func (x *RemoveNetwork) Reset() {
 	*x = RemoveNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3349,7 @@ func (x *RemoveNetwork) String() string {
 func (*RemoveNetwork) ProtoMessage() {}
 
 func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3362,7 @@ func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetwork.ProtoReflect.Descriptor instead.
 func (*RemoveNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveNetwork) GetName() string {
@@ -3314,7 +3390,7 @@ type GrowNetwork struct {
 
 func (x *GrowNetwork) Reset() {
 	*x = GrowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3402,7 @@ func (x *GrowNetwork) String() string {
 func (*GrowNetwork) ProtoMessage() {}
 
 func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3415,7 @@ func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowNetwork.ProtoReflect.Descriptor instead.
 func (*GrowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GrowNetwork) GetNode() string {
@@ -3377,7 +3453,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3465,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3478,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -3463,7 +3539,7 @@ type UpProject struct {
 
 func (x *UpProject) Reset() {
 	*x = UpProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3551,7 @@ func (x *UpProject) String() string {
 func (*UpProject) ProtoMessage() {}
 
 func (x *UpProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3564,7 @@ func (x *UpProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpProject.ProtoReflect.Descriptor instead.
 func (*UpProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpProject) GetNode() string {
@@ -3558,7 +3634,7 @@ type DownProject struct {
 
 func (x *DownProject) Reset() {
 	*x = DownProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3646,7 @@ func (x *DownProject) String() string {
 func (*DownProject) ProtoMessage() {}
 
 func (x *DownProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3659,7 @@ func (x *DownProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownProject.ProtoReflect.Descriptor instead.
 func (*DownProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DownProject) GetNode() string {
@@ -3623,7 +3699,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3711,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3724,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetPlacement) GetNode() string {
@@ -3715,7 +3791,7 @@ type ListenPort struct {
 
 func (x *ListenPort) Reset() {
 	*x = ListenPort{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3803,7 @@ func (x *ListenPort) String() string {
 func (*ListenPort) ProtoMessage() {}
 
 func (x *ListenPort) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3816,7 @@ func (x *ListenPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenPort.ProtoReflect.Descriptor instead.
 func (*ListenPort) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListenPort) GetNode() string {
@@ -3799,7 +3875,7 @@ type AddPortForward struct {
 
 func (x *AddPortForward) Reset() {
 	*x = AddPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3811,7 +3887,7 @@ func (x *AddPortForward) String() string {
 func (*AddPortForward) ProtoMessage() {}
 
 func (x *AddPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3824,7 +3900,7 @@ func (x *AddPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPortForward.ProtoReflect.Descriptor instead.
 func (*AddPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AddPortForward) GetListen() *ListenPort {
@@ -3880,7 +3956,7 @@ type PinPortForward struct {
 
 func (x *PinPortForward) Reset() {
 	*x = PinPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3968,7 @@ func (x *PinPortForward) String() string {
 func (*PinPortForward) ProtoMessage() {}
 
 func (x *PinPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +3981,7 @@ func (x *PinPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinPortForward.ProtoReflect.Descriptor instead.
 func (*PinPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PinPortForward) GetNode() string {
@@ -3995,7 +4071,7 @@ type AddPinnedPortForward struct {
 
 func (x *AddPinnedPortForward) Reset() {
 	*x = AddPinnedPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4083,7 @@ func (x *AddPinnedPortForward) String() string {
 func (*AddPinnedPortForward) ProtoMessage() {}
 
 func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4096,7 @@ func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPinnedPortForward.ProtoReflect.Descriptor instead.
 func (*AddPinnedPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AddPinnedPortForward) GetAdd() *AddPortForward {
@@ -4088,7 +4164,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4176,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4189,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -4136,7 +4212,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4224,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4237,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Grant) GetFrom() string {
@@ -4201,7 +4277,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4213,7 +4289,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4226,7 +4302,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -4245,7 +4321,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4333,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4346,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -4290,7 +4366,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4378,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4391,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4341,7 +4417,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4353,7 +4429,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4366,7 +4442,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4385,7 +4461,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4473,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4486,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4429,7 +4505,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4517,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4530,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4475,7 +4551,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4563,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4576,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4539,7 +4615,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4551,7 +4627,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4564,7 +4640,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4684,7 +4760,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4772,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4785,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4792,7 +4868,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xab\x17\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xe8\x17\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4851,7 +4927,9 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x13remove_port_forward\x18+ \x01(\v2\".stellar.ipam.v1.RemovePortForwardH\x00R\x11removePortForward\x12A\n" +
 	"\fset_override\x18, \x01(\v2\x1c.stellar.ipam.v1.SetOverrideH\x00R\vsetOverride\x12K\n" +
 	"\x10pin_port_forward\x18- \x01(\v2\x1f.stellar.ipam.v1.PinPortForwardH\x00R\x0epinPortForward\x12^\n" +
-	"\x17add_pinned_port_forward\x182 \x01(\v2%.stellar.ipam.v1.AddPinnedPortForwardH\x00R\x14addPinnedPortForwardB\x06\n" +
+	"\x17add_pinned_port_forward\x182 \x01(\v2%.stellar.ipam.v1.AddPinnedPortForwardH\x00R\x14addPinnedPortForward\x12;\n" +
+	"\n" +
+	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVotersB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -4981,7 +5059,11 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"7\n" +
 	"\vSetOverride\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"V\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"Q\n" +
+	"\tSetVoters\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\x03R\x06target\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
+	"\ademoted\x18\x03 \x01(\bR\ademoted\"V\n" +
 	"\aSetIPv6\x12\x13\n" +
 	"\x02on\x18\x01 \x01(\bH\x00R\x02on\x88\x01\x01\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefixB\x05\n" +
@@ -5212,7 +5294,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                    // 0: stellar.ipam.v1.Mode
 	(Role)(0),                    // 1: stellar.ipam.v1.Role
@@ -5245,140 +5327,142 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*SetFacts)(nil),             // 28: stellar.ipam.v1.SetFacts
 	(*Set)(nil),                  // 29: stellar.ipam.v1.Set
 	(*SetOverride)(nil),          // 30: stellar.ipam.v1.SetOverride
-	(*SetIPv6)(nil),              // 31: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),           // 32: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),        // 33: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),            // 34: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),         // 35: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),        // 36: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),           // 37: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),        // 38: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),          // 39: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),       // 40: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),            // 41: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),          // 42: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),         // 43: stellar.ipam.v1.SetPlacement
-	(*ListenPort)(nil),           // 44: stellar.ipam.v1.ListenPort
-	(*AddPortForward)(nil),       // 45: stellar.ipam.v1.AddPortForward
-	(*PinPortForward)(nil),       // 46: stellar.ipam.v1.PinPortForward
-	(*AddPinnedPortForward)(nil), // 47: stellar.ipam.v1.AddPinnedPortForward
-	(*RemovePortForward)(nil),    // 48: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),                // 49: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),         // 50: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),          // 51: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),            // 52: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),      // 53: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),           // 54: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),            // 55: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),             // 56: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),       // 57: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),        // 58: stellar.ipam.v1.ReportRevoked
+	(*SetVoters)(nil),            // 31: stellar.ipam.v1.SetVoters
+	(*SetIPv6)(nil),              // 32: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),           // 33: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),        // 34: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),            // 35: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),         // 36: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),        // 37: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),           // 38: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),        // 39: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),          // 40: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),       // 41: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),            // 42: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),          // 43: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),         // 44: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),           // 45: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),       // 46: stellar.ipam.v1.AddPortForward
+	(*PinPortForward)(nil),       // 47: stellar.ipam.v1.PinPortForward
+	(*AddPinnedPortForward)(nil), // 48: stellar.ipam.v1.AddPinnedPortForward
+	(*RemovePortForward)(nil),    // 49: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),                // 50: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),         // 51: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),          // 52: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),            // 53: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),      // 54: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),           // 55: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),            // 56: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),             // 57: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),       // 58: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),        // 59: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
-	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
-	6,  // 1: stellar.ipam.v1.Envelope.commands:type_name -> stellar.ipam.v1.Command
-	11, // 2: stellar.ipam.v1.Command.init_cluster:type_name -> stellar.ipam.v1.InitCluster
-	12, // 3: stellar.ipam.v1.Command.register_node:type_name -> stellar.ipam.v1.RegisterNode
-	13, // 4: stellar.ipam.v1.Command.update_node:type_name -> stellar.ipam.v1.UpdateNode
-	14, // 5: stellar.ipam.v1.Command.remove_node:type_name -> stellar.ipam.v1.RemoveNode
-	15, // 6: stellar.ipam.v1.Command.claim_subnet:type_name -> stellar.ipam.v1.ClaimSubnet
-	16, // 7: stellar.ipam.v1.Command.release_subnet:type_name -> stellar.ipam.v1.ReleaseSubnet
-	17, // 8: stellar.ipam.v1.Command.bind_lease:type_name -> stellar.ipam.v1.BindLease
-	18, // 9: stellar.ipam.v1.Command.mark_lease:type_name -> stellar.ipam.v1.MarkLease
-	19, // 10: stellar.ipam.v1.Command.release_lease:type_name -> stellar.ipam.v1.ReleaseLease
-	20, // 11: stellar.ipam.v1.Command.free_lease:type_name -> stellar.ipam.v1.FreeLease
-	21, // 12: stellar.ipam.v1.Command.reserve_address:type_name -> stellar.ipam.v1.ReserveAddress
-	22, // 13: stellar.ipam.v1.Command.unreserve_address:type_name -> stellar.ipam.v1.UnreserveAddress
-	23, // 14: stellar.ipam.v1.Command.tick:type_name -> stellar.ipam.v1.Tick
-	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
-	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
-	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	52, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	53, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	54, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	55, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
-	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
-	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
-	32, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
-	34, // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
-	35, // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
-	36, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
-	37, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
-	38, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	50, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	51, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
-	33, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	57, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	58, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
-	39, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
-	41, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
-	42, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
-	31, // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
-	27, // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	43, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
-	45, // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	48, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
-	30, // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
-	46, // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
-	47, // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
-	2,  // 46: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 47: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 48: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 49: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 50: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 51: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 52: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 53: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 54: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 55: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 56: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 57: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 58: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 59: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 60: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 61: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 62: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 63: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 64: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 65: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 66: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 67: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 68: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 69: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 70: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 71: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 72: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 73: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 74: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 75: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 76: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 77: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 78: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 79: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,  // 80: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,  // 81: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	40, // 82: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,  // 83: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	44, // 84: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	44, // 85: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	56, // 86: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
-	45, // 87: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
-	44, // 88: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	49, // 89: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	49, // 90: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 91: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 92: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	56, // 93: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 94: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,  // 95: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	56, // 96: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	49, // 97: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	44, // 98: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	99, // [99:99] is the sub-list for method output_type
-	99, // [99:99] is the sub-list for method input_type
-	99, // [99:99] is the sub-list for extension type_name
-	99, // [99:99] is the sub-list for extension extendee
-	0,  // [0:99] is the sub-list for field type_name
+	5,   // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
+	6,   // 1: stellar.ipam.v1.Envelope.commands:type_name -> stellar.ipam.v1.Command
+	11,  // 2: stellar.ipam.v1.Command.init_cluster:type_name -> stellar.ipam.v1.InitCluster
+	12,  // 3: stellar.ipam.v1.Command.register_node:type_name -> stellar.ipam.v1.RegisterNode
+	13,  // 4: stellar.ipam.v1.Command.update_node:type_name -> stellar.ipam.v1.UpdateNode
+	14,  // 5: stellar.ipam.v1.Command.remove_node:type_name -> stellar.ipam.v1.RemoveNode
+	15,  // 6: stellar.ipam.v1.Command.claim_subnet:type_name -> stellar.ipam.v1.ClaimSubnet
+	16,  // 7: stellar.ipam.v1.Command.release_subnet:type_name -> stellar.ipam.v1.ReleaseSubnet
+	17,  // 8: stellar.ipam.v1.Command.bind_lease:type_name -> stellar.ipam.v1.BindLease
+	18,  // 9: stellar.ipam.v1.Command.mark_lease:type_name -> stellar.ipam.v1.MarkLease
+	19,  // 10: stellar.ipam.v1.Command.release_lease:type_name -> stellar.ipam.v1.ReleaseLease
+	20,  // 11: stellar.ipam.v1.Command.free_lease:type_name -> stellar.ipam.v1.FreeLease
+	21,  // 12: stellar.ipam.v1.Command.reserve_address:type_name -> stellar.ipam.v1.ReserveAddress
+	22,  // 13: stellar.ipam.v1.Command.unreserve_address:type_name -> stellar.ipam.v1.UnreserveAddress
+	23,  // 14: stellar.ipam.v1.Command.tick:type_name -> stellar.ipam.v1.Tick
+	24,  // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
+	25,  // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
+	26,  // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
+	53,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	54,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	55,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	56,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	28,  // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
+	29,  // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
+	33,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
+	35,  // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
+	36,  // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
+	37,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
+	38,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
+	39,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
+	51,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	52,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	34,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
+	58,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	59,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	40,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
+	42,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
+	43,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
+	32,  // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
+	27,  // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
+	44,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
+	46,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
+	49,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	30,  // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
+	47,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
+	48,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
+	31,  // 46: stellar.ipam.v1.Command.set_voters:type_name -> stellar.ipam.v1.SetVoters
+	2,   // 47: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,   // 48: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 49: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 50: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,   // 51: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,   // 52: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,   // 53: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,   // 54: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 55: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 56: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 57: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 58: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,   // 59: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10,  // 60: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 61: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 62: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 63: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,   // 64: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 65: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 66: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 67: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,   // 68: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12,  // 69: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 70: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12,  // 71: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 72: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 73: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 74: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 75: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 76: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 77: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 78: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 79: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 80: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,   // 81: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,   // 82: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	41,  // 83: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,   // 84: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	45,  // 85: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	45,  // 86: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	57,  // 87: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
+	46,  // 88: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
+	45,  // 89: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	50,  // 90: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	50,  // 91: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10,  // 92: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 93: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	57,  // 94: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10,  // 95: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,   // 96: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	57,  // 97: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	50,  // 98: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	45,  // 99: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5431,16 +5515,17 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_SetOverride)(nil),
 		(*Command_PinPortForward)(nil),
 		(*Command_AddPinnedPortForward)(nil),
+		(*Command_SetVoters)(nil),
 	}
-	file_ipam_ipampb_ipam_proto_msgTypes[27].OneofWrappers = []any{}
-	file_ipam_ipampb_ipam_proto_msgTypes[33].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[28].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
