@@ -69,6 +69,8 @@ type Removal struct {
 	SubnetState string       `json:"subnetState"` // SubnetFree or SubnetQuarantined; empty without a subnet
 	// Warnings are what is left to do, each in one line: a server can know secrets.
 	Warnings []string `json:"warnings,omitempty"`
+	// Quorum counts the remaining voters. It is nil if the node had no vote.
+	Quorum *RaftQuorum `json:"quorum,omitempty"`
 }
 
 // NodeRemoval says which node is to be removed, and how surely.

@@ -2,7 +2,10 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
+
+	"stellar.io/stellar/internal/base/plural"
 )
 
 // States of a Raft peer.
@@ -23,6 +26,44 @@ type RaftPeer struct {
 	Voter          bool   `json:"voter"`
 	CommitIndex    uint64 `json:"commitIndex"`    // 0: not known
 	TrailsLeaderBy int64  `json:"trailsLeaderBy"` // entries; negative: not known
+	Term           uint64 `json:"term"`           // 0: not known
+	// LastContact is how long ago the member and a leader last heard each other. It is 0 for the leader, and negative
+	// if it is not known.
+	LastContact time.Duration `json:"-"`
+	// Demoted is true if an operator has demoted the member, so that the leader gives it no vote.
+	Demoted bool `json:"demoted"`
+	// Quorum and Warning are set only in the answer to a change. Quorum counts the voters once the leader has handed
+	// out any vote that became free. Warning says what the operator may not expect.
+	Quorum  *RaftQuorum `json:"quorum,omitempty"`
+	Warning string      `json:"warning,omitempty"`
+}
+
+// MarshalJSON writes lastContactMs in milliseconds, or null if the last contact is not known.
+func (p RaftPeer) MarshalJSON() ([]byte, error) {
+	type plain RaftPeer
+	return json.Marshal(struct {
+		plain
+		LastContact *float64 `json:"lastContactMs"`
+	}{plain(p), millisAgo(p.LastContact)})
+}
+
+// RaftQuorum counts the voters of a cluster.
+type RaftQuorum struct {
+	Voters    int `json:"voters"`
+	Answering int `json:"answering"` // the voters that answer the leader, including the leader
+	Tolerates int `json:"tolerates"` // as in RaftStats
+}
+
+// String describes the quorum for an operator, as in "2 of 3 voters answer; the cluster tolerates no failure".
+func (q RaftQuorum) String() string {
+	voters, failures := plural.Count(q.Voters, "voter"), "no failure"
+	if q.Answering < q.Voters {
+		voters = fmt.Sprintf("%d of %s answer", q.Answering, voters)
+	}
+	if q.Tolerates > 0 {
+		failures = plural.Count(q.Tolerates, "failure")
+	}
+	return voters + "; the cluster tolerates " + failures
 }
 
 // RaftChange names a server of Raft that is to be changed.
@@ -48,8 +89,8 @@ type RaftStats struct {
 	Servers     int           `json:"servers"` // voters and others
 	LogBytes    int64         `json:"logBytes"`
 	Generation  uint64        `json:"generation"`
-	// Tolerates is how many voters may fail before the cluster cannot decide any
-	// more.
+	// Tolerates is how many more voters may fail now before the cluster loses its quorum. A voter that does not answer
+	// has failed already. Tolerates is 0 without a leader.
 	Tolerates int    `json:"tolerates"`
 	Error     string `json:"error"` // why Raft was stopped on this node; empty: it was not
 	// Ahead is the index of the leader's state that the node shows while its own

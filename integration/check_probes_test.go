@@ -91,6 +91,7 @@ func TestCheckProbes(t *testing.T) {
 	if web := a.start("web"); web.Address != "172.16.0.2" {
 		t.Errorf("after the checks, the first container gets %s", web.Address)
 	}
+	b.refuses(8, "type the command on node a", "node", "rm", "-y", "a") // not the advice for the last voter
 	db := b.start("db")
 
 	remove := a.dropUnreadably("forward", "ip saddr 10.77.0.0/16")

@@ -260,6 +260,8 @@ func procedures() []procedure {
 		name: "move or promote", sections: []string{"Changing a machine's address", "Roles"},
 		do: applying(RegisterNode{Node: nodeID(2), Name: "nodec", MachineID: "machinec", Address: "192.0.2.99:9640", Mode: ModeBridge, Role: RoleServer}),
 	}, {
+		name: "demote", sections: []string{"Voters"}, do: applying(SetVoters{Target: 5}), want: outcome{"settings": "+voters=5"},
+	}, {
 		name: "change the mode", sections: []string{"Changing the mode"}, do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
 		want: outcome{"nodes": "-d +d routed"},
 	}, {

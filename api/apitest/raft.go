@@ -39,7 +39,7 @@ func (b *Backend) quorumWithout(id ipam.NodeID) error {
 
 func (b *Backend) peer(n ipam.Node) api.RaftPeer {
 	p := api.RaftPeer{
-		Node: n.Name, ID: string(n.ID), Address: n.Address, State: api.RaftFollower, Voter: b.voters[n.ID], TrailsLeaderBy: 0,
+		Node: n.Name, ID: string(n.ID), Address: n.Address, State: api.RaftFollower, Voter: b.voters[n.ID], TrailsLeaderBy: 0, Term: 2,
 	}
 	if n.ID == NodeID {
 		p.CommitIndex = b.state.Index()

@@ -67,10 +67,13 @@ type changeFunc func(RaftAdmin, context.Context, api.RaftChange) (api.RaftPeer, 
 // change resolves a server's name and changes it.
 func (h raftHandler) change(ctx context.Context, c api.RaftChange, msg string, follows bool, do changeFunc) (*stellarv1.RaftPeer, error) {
 	id, err := h.resolve(ctx, c.Node)
-	if follows && api.CodeOf(err) == api.CodeNotFound {
+	if api.CodeOf(err) == api.CodeNotFound {
 		var n api.Node // a follower is a node, but no member of Raft
 		n, err = nodesHandler(h).resolve(ctx, c.Node)
 		id = n.ID
+		if err == nil && !follows {
+			err = api.Errorf(api.CodeNotFound, "node %s is not a member of Raft", n.Name).WithHint("`stellar raft peers` shows the members")
+		}
 	}
 	if err != nil {
 		return nil, rpc.Error(err)

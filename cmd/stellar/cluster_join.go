@@ -49,7 +49,7 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 			"--replace. It keeps its subnet and its running containers.\n\n" +
 			"On an existing member, the command needs no token. It records HOST:PORT as another address\n" +
 			"of the member that answers there; use it when a server has moved. DNS names are stored\n" +
-			"unresolved.",
+			"unresolved. After `stellar raft remove`, it also brings the node back into Raft.",
 		Example: "  stellar cluster join --ssh admin@vps.example.com\n" +
 			"  stellar cluster join 192.0.2.1 --token-file token\n" +
 			"  stellar cluster join 192.0.2.1 --token-file token --wait --timeout 10m\n" +

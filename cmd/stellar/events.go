@@ -39,7 +39,7 @@ func (a *app) eventsCommand() *cobra.Command {
 	f.BoolVarP(&c.follow, "follow", "f", false, "stream new events until interrupted")
 	f.StringVar(&c.since, "since", "", "show events since a time (RFC 3339) or for a duration (10m)")
 	f.IntVar(&c.tail, "tail", -1, "number of recent events to show (default all)")
-	f.StringSliceVar(&c.types, "type", nil, "show only events of this type (attached, detach, reject, repair, …); may be repeated")
+	f.StringSliceVar(&c.types, "type", nil, "show only events of this type (attached, detach, reject, repair, leader, vote, …); may be repeated")
 	f.StringVar(&c.subject, "subject", "", "show only events about this subject: NAMESPACE/ID, an ID, or a pattern with * and ?")
 	f.StringSliceVar(&c.nodes, "node", nil, "show the events of the named node; may be repeated (default: this node)")
 	f.BoolVar(&c.allNodes, "all-nodes", false, "show the events of all nodes")

@@ -145,6 +145,7 @@ func printRemoval(a *app, stdout io.Writer, r api.Removal) error {
 	fields := []field{
 		{"Removed", r.Node}, {"ID", r.ID}, {"Subnet", prefixCell(r.Subnet)}, {"Subnet state", r.SubnetState},
 	}
+	fields = withQuorum(fields, r.Quorum)
 	for _, w := range r.Warnings {
 		fields = append(fields, field{"Warning", w})
 	}

@@ -36,7 +36,7 @@ func TestColumns(t *testing.T) {
 		{"service ls", heads(serviceList(time.Time{}), false), "PROJECT SERVICE NODE STATE HEALTH COPY PUBLISHED FORWARDED"},
 		{"node ls", heads(nodeList, false), "NODE ADDRESS SUBNET STATUS ROLE ENDPOINTS VERSION"},
 		{"route ls", heads(routeList, false), "DESTINATION VIA DEV NODE STATE"},
-		{"raft peers", heads(peerList, false), "NODE ID ADDRESS STATE VOTER COMMIT-INDEX TRAILS-LEADER-BY"},
+		{"raft peers", heads(peerList, false), "NODE ID ADDRESS STATE VOTER COMMIT-INDEX TRAILS-LEADER-BY TERM LAST-CONTACT"},
 		{"token ls", heads(tokenList, false), "ID ROLE EXPIRES USES STATE NODE"},
 		{"route sync", heads(changeList, false), "ACTION DESTINATION VIA DEV NODE"},
 		{"bugreport", heads(listing[reportFile]{columns: reportColumns}, false), "FILE BYTES NOTE"},

@@ -13,7 +13,7 @@ func (a *app) precheck(check func() error) error {
 		return nil
 	}
 	err := check()
-	if slices.Contains([]api.Code{api.CodeConflict, api.CodeNotFound, api.CodeInvalid}, api.CodeOf(err)) {
+	if slices.Contains([]api.Code{api.CodeConflict, api.CodeNotFound, api.CodeInvalid, api.CodeDenied}, api.CodeOf(err)) {
 		return err
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/cluster/peer"
 )
 
 func (a *app) raftCommand() *cobra.Command {
@@ -26,11 +27,14 @@ var peerList = listing[api.RaftPeer]{
 	columns: []column[api.RaftPeer]{
 		{head: "NODE", cell: func(p api.RaftPeer) string { return p.Node }},
 		{head: "ID", cell: func(p api.RaftPeer) string { return p.ID }},
-		{head: "ADDRESS", cell: func(p api.RaftPeer) string { return p.Address }},
+		{head: "ADDRESS", cell: func(p api.RaftPeer) string { return peer.HostPort(p.Address) }},
 		{head: "STATE", cell: func(p api.RaftPeer) string { return p.State }},
 		{head: "VOTER", cell: func(p api.RaftPeer) string { return yesNo(p.Voter) }},
 		{head: "COMMIT-INDEX", cell: func(p api.RaftPeer) string { return numberCell(p.CommitIndex) }},
 		{head: "TRAILS-LEADER-BY", cell: trailCell},
+		{head: "TERM", cell: func(p api.RaftPeer) string { return numberCell(p.Term) }},
+		{head: "LAST-CONTACT", cell: contactCell},
+		{head: "NOTE", optional: true, cell: noteCell},
 	},
 }
 
@@ -41,12 +45,30 @@ func trailCell(p api.RaftPeer) string {
 	return strconv.FormatInt(p.TrailsLeaderBy, 10)
 }
 
+func contactCell(p api.RaftPeer) string {
+	switch {
+	case p.LastContact < 0:
+		return ""
+	case p.LastContact >= 10*time.Second:
+		return p.LastContact.Round(time.Second).String()
+	}
+	return heardCell(p.LastContact)
+}
+
+func noteCell(p api.RaftPeer) string {
+	if p.Demoted {
+		return "demoted"
+	}
+	return ""
+}
+
 func (a *app) raftPeersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "peers", Short: "List the Raft members", Args: cobra.NoArgs,
-		Long: "Shows this node's view; the leader's is the most complete. STATE is leader, follower,\n" +
-			"candidate, silent (does not answer the leader) or regressed (lost entries that it had\n" +
-			"acknowledged).",
+		Long: "Asks the leader and each member, and works without a leader too. STATE is leader, follower,\n" +
+			"candidate, silent (does not answer) or regressed (lost entries that it had acknowledged).\n\n" +
+			"LAST-CONTACT is the time since the member and a leader last heard each other. Without a\n" +
+			"leader, TRAILS-LEADER-BY counts from the longest log among the members that answer.",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		items, err := cl.RaftPeers(ctx)
@@ -57,18 +79,32 @@ func (a *app) raftPeersCommand() *cobra.Command {
 	})
 }
 
+// printPeer prints the answer to a change of a member.
 func printPeer(a *app, stdout io.Writer, p api.RaftPeer) error {
-	return printObject(a, stdout, "RaftPeer", p, peerList.name(p), []field{
-		{"Node", p.Node}, {"ID", p.ID}, {"Address", p.Address}, {"State", p.State}, {"Voter", yesNo(p.Voter)},
+	if p.Warning != "" {
+		a.warn("%s", p.Warning)
+	}
+	return printObject(a, stdout, "RaftPeer", p, peerList.name(p), withQuorum([]field{
+		{"Node", p.Node}, {"ID", p.ID}, {"Address", peer.HostPort(p.Address)}, {"State", p.State}, {"Voter", yesNo(p.Voter)},
 		{"Commit index", numberCell(p.CommitIndex)}, {"Trails leader by", trailCell(p)},
-	})
+	}, p.Quorum))
+}
+
+// withQuorum appends what the cluster tolerates after a change of its voters. q may be nil.
+func withQuorum(fields []field, q *api.RaftQuorum) []field {
+	if q == nil {
+		return fields
+	}
+	return append(fields, field{"Quorum", q.String()})
 }
 
 func (a *app) raftStatsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "stats", Short: "Show this node's Raft statistics", Args: cobra.NoArgs,
-		Long: "Works without a leader. A Raft member also shows its number of followers, how many entries\n" +
-			"the slowest follower lags, and how many snapshots it has sent since it started.\n\n" +
+		Long: "Works without a leader. Tolerates is how many more voters may fail now; it counts only the\n" +
+			"voters that answer the leader.\n\n" +
+			"A Raft member also shows its number of followers, how many entries the slowest follower\n" +
+			"lags, and how many snapshots it has sent since it started.\n\n" +
 			"A follower (`stellar cluster join --follow`) is not a Raft member. It shows its server,\n" +
 			"whether it is connected, its lag and the time since the last message. Its other values are\n" +
 			"the last ones that the server sent.",

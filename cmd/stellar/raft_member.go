@@ -49,20 +49,24 @@ var (
 		name: "promote", short: "Make a server a voter",
 		long: "The server must be reachable and up to date. Servers are normally promoted automatically,\n" +
 			"in pairs; this command promotes one now. A follower is first converted to a server.\n" +
-			"A node that the servers cannot dial, such as one behind a NAT, is refused.",
+			"A node that the servers cannot dial, such as one behind a NAT, is refused.\n\n" +
+			"It also undoes `stellar raft demote` and `stellar raft remove`. Once five or seven servers\n" +
+			"vote, the leader maintains that number.",
 		action: "promote %s although the quorum will have no spare voter", call: (*client.Client).PromotePeer,
 	}
 	demote = memberVerb{
 		name: "demote", short: "Make a voter a non-voter",
-		long: "A leader transfers leadership first. Fails if the remaining voters would have no\n" +
-			"quorum.",
+		long: "The server gets no vote until you promote it. If fewer than three voters remain, a spare\n" +
+			"server takes the vote. A leader transfers leadership first. Fails if the remaining voters\n" +
+			"would have no quorum.",
 		action: "demote %s although the quorum may be lost", call: (*client.Client).DemotePeer,
 	}
 	remove = memberVerb{
 		name: "remove", short: "Remove a server from Raft",
-		long: "The node stays a cluster member but receives no more updates. To remove it from the\n" +
-			"cluster, use `stellar node rm`. A leader transfers leadership first. Fails if the\n" +
-			"remaining voters would have no quorum.",
+		long: "The node keeps its subnet and its running containers, but receives no more updates, and\n" +
+			"attaches no new containers. `stellar cluster join HOST:PORT` on the node brings it back. To\n" +
+			"remove it from the cluster, use `stellar node rm`.\n\n" +
+			"A leader transfers leadership first. Fails if the remaining voters would have no quorum.",
 		asks: true, action: "remove %s from Raft", call: (*client.Client).RemovePeer,
 	}
 )
@@ -94,7 +98,9 @@ func (a *app) raftMemberCommand(v memberVerb) *cobra.Command {
 				return err
 			}
 		}
+		done := a.noteIfSlow("waiting for the leader")
 		p, err := v.call(cl, ctx, api.RaftChange{Node: args[0], Force: force})
+		done()
 		if err != nil {
 			return err
 		}

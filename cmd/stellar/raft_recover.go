@@ -72,9 +72,13 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 }
 
 func printRecovery(a *app, stdout io.Writer, r api.Recovery) error {
-	return printObject(a, stdout, "Recovery", r, r.Node, []field{
+	var quorum *api.RaftQuorum
+	if r.Done { // Voters counts the voters before the recovery.
+		quorum = &api.RaftQuorum{Voters: 1, Answering: 1}
+	}
+	return printObject(a, stdout, "Recovery", r, r.Node, withQuorum([]field{
 		{"Cluster", r.Cluster}, {"Node", r.Node}, {"Term", numberCell(r.Term)}, {"Index", numberCell(r.Index)},
 		{"Servers", strconv.Itoa(r.Servers)}, {"Voters", strconv.Itoa(r.Voters)}, {"Generation", strconv.FormatUint(r.Generation, 10)},
 		{"Recovered", yesNo(r.Done)}, {"Backup", r.Backup},
-	})
+	}, quorum))
 }

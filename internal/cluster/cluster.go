@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/discovery"
@@ -138,15 +139,32 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 
 // Report adds the checks of all components to `stellar status`.
 func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
-	m.Member.Report(add)
+	m.Member.Report(ctx, add)
 	m.Watcher.Report(ctx, add)
 	m.CheckCertificate(add)
 	recovery.CheckBackup(m.Member, add)
 }
 
-// Advice tells the operator how to prepare a single-voter cluster for the loss of its voter; see recovery.Advice.
+// Advice tells the operator how to prepare a single-voter cluster for the loss of its voter (see recovery.Advice), and
+// how to get away from two voters.
 func (m *Member) Advice(ctx context.Context, status api.StatusReport) []string {
+	if c, _ := status.Check(cause.Quorum); c.State == api.OK && c.Fix != "" {
+		return []string{c.Problem + "; " + c.Fix}
+	}
 	return recovery.Advice(ctx, m.Member, status)
+}
+
+// CompleteJoin finishes `cluster join` on a member that was removed from Raft: the node returns to Raft. For any other
+// member it changes nothing.
+func (m *Member) CompleteJoin(ctx context.Context, joined *api.Joined) error {
+	if led, _ := m.NoteLeaderContact(); !led {
+		m.Watcher.Verify(ctx) // The node may have been removed while it was off.
+	}
+	if !m.OutOfRaft() {
+		return nil
+	}
+	joined.Warnings = []string{} // They say that the node is a member already.
+	return m.Watcher.ReenterRaft(ctx)
 }
 
 // RangesInUse returns the address ranges that the members' hosts use. Each range maps to the name of one member that
@@ -157,5 +175,5 @@ func (m *Member) RangesInUse(ctx context.Context) map[netip.Prefix]string {
 
 // AdminParts returns the components that admin.Backend uses.
 func (m *Member) AdminParts() *admin.Parts {
-	return &admin.Parts{Member: m.Member, SecureCAKey: m.admitter.SecureCAKey, EnterRaft: m.Watcher.EnterRaft}
+	return &admin.Parts{Member: m.Member, SecureCAKey: m.admitter.SecureCAKey, EnterRaft: m.Watcher.EnterRaft, ReenterRaft: m.Watcher.ReenterRaft}
 }

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
 )
 
 func TestRefusedPromotionChangesNothing(t *testing.T) {
@@ -30,5 +31,29 @@ func TestRefusedPromotionChangesNothing(t *testing.T) {
 				t.Errorf("%s has become a %s", m.Name, m.Role)
 			}
 		})
+	}
+}
+
+// TestDemotionLasts: the leader does not give the vote back, although fewer than three nodes vote.
+func TestDemotionLasts(t *testing.T) {
+	t.Parallel()
+	a := serveNode(t, "a", nil)
+	serveNode(t, "b", a)
+	change := api.RaftChange{Node: string(serveNode(t, "c", a).Identity().ID)}
+	a.awaitVoters(t, 3)
+	nodes := admin.Backend{Ready: func() (*admin.Parts, error) { return a.p.AdminParts(), nil }}
+
+	demoted, err := nodes.DemotePeer(t.Context(), change)
+	if want := (api.RaftQuorum{Voters: 2, Answering: 2}); err != nil || demoted.Voter || *demoted.Quorum != want {
+		t.Fatalf("demote: %+v, %v", demoted, err)
+	}
+	time.Sleep(2 * raftstore.DefaultConfig().StabilizeTime)
+	if voters := a.p.Store.Stats().Voters; voters != 2 {
+		t.Errorf("%d voters after the demotion", voters)
+	}
+
+	promoted, err := nodes.PromotePeer(t.Context(), change)
+	if want := (api.RaftQuorum{Voters: 3, Answering: 3, Tolerates: 1}); err != nil || promoted.Demoted || *promoted.Quorum != want {
+		t.Errorf("promote: %+v, %v", promoted, err)
 	}
 }

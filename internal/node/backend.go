@@ -214,7 +214,13 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 	if err := n.requireKernel(0); err != nil {
 		return api.Joined{}, err
 	}
+	member := n.current()
 	out, err := n.local.Join(ctx, s)
+	if err == nil && member != nil {
+		if err := member.CompleteJoin(ctx, &out); err != nil {
+			return api.Joined{}, err
+		}
+	}
 	if err == nil {
 		n.joins.restart()
 		err = n.awaitParts(ctx)

@@ -237,7 +237,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	}
 	p.followExits()
 	p.Serve(ctx, g, n.server.Relay(), n.serveHosts, n.catalog.ServeReports)
-	n.reg.MustRegister(metrics.Raft(p.Store))
+	n.reg.MustRegister(metrics.Raft(p.Store, p.Tolerates))
 	n.setPhase("waiting for the cluster to confirm this node's subnet")
 	h, later, err := p.AwaitSubnet(ctx)
 	if err != nil {
@@ -305,6 +305,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return n.awaitMode(ctx, p) })
 	p.Watcher.ReclaimAlso(p.Networks.Unclaimed)
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
+	g.Go(func() error { return p.WatchRaft(ctx, p.Agent.Record) })
 	p.Networks.OnChange(func() {
 		p.Agent.NetworksChanged()
 		p.External.Changed()

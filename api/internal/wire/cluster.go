@@ -35,12 +35,12 @@ func ToJoined(m *stellarv1.ClusterJoinResponse) api.Joined {
 
 // FromRemoval makes the message of what became of a node.
 func FromRemoval(r api.Removal) *stellarv1.Removal {
-	return &stellarv1.Removal{Node: r.Node, Id: r.ID, Subnet: prefixText(r.Subnet), SubnetState: r.SubnetState, Warnings: Each(r.Warnings, text)}
+	return &stellarv1.Removal{Node: r.Node, Id: r.ID, Subnet: prefixText(r.Subnet), SubnetState: r.SubnetState, Warnings: Each(r.Warnings, text), Quorum: fromQuorum(r.Quorum)}
 }
 
 // ToRemoval reads what became of a node.
 func ToRemoval(m *stellarv1.Removal) api.Removal {
-	return api.Removal{Node: m.GetNode(), ID: m.GetId(), Subnet: prefix(m.GetSubnet()), SubnetState: m.GetSubnetState(), Warnings: m.GetWarnings()}
+	return api.Removal{Node: m.GetNode(), ID: m.GetId(), Subnet: prefix(m.GetSubnet()), SubnetState: m.GetSubnetState(), Warnings: m.GetWarnings(), Quorum: toQuorum(m.GetQuorum())}
 }
 
 // FromNodeRemoval makes the message of a wish to remove a node.

@@ -9,18 +9,42 @@ import (
 
 // FromPeer makes the message of a Raft peer.
 func FromPeer(p api.RaftPeer) *stellarv1.RaftPeer {
-	return &stellarv1.RaftPeer{
+	m := &stellarv1.RaftPeer{
 		Node: p.Node, Id: p.ID, Address: p.Address, State: p.State, Voter: p.Voter,
-		CommitIndex: p.CommitIndex, TrailsLeaderBy: p.TrailsLeaderBy,
+		CommitIndex: p.CommitIndex, TrailsLeaderBy: p.TrailsLeaderBy, Term: p.Term, Demoted: p.Demoted,
+		Quorum: fromQuorum(p.Quorum), Warning: text(p.Warning),
 	}
+	if p.LastContact >= 0 {
+		m.LastContact = durationpb.New(p.LastContact)
+	}
+	return m
 }
 
 // ToPeer reads a Raft peer.
 func ToPeer(m *stellarv1.RaftPeer) api.RaftPeer {
-	return api.RaftPeer{
+	p := api.RaftPeer{
 		Node: m.GetNode(), ID: m.GetId(), Address: m.GetAddress(), State: m.GetState(), Voter: m.GetVoter(),
-		CommitIndex: m.GetCommitIndex(), TrailsLeaderBy: m.GetTrailsLeaderBy(),
+		CommitIndex: m.GetCommitIndex(), TrailsLeaderBy: m.GetTrailsLeaderBy(), Term: m.GetTerm(), Demoted: m.GetDemoted(),
+		Quorum: toQuorum(m.GetQuorum()), Warning: m.GetWarning(), LastContact: -1,
 	}
+	if m.GetLastContact() != nil {
+		p.LastContact = m.GetLastContact().AsDuration()
+	}
+	return p
+}
+
+func fromQuorum(q *api.RaftQuorum) *stellarv1.RaftQuorum {
+	if q == nil {
+		return nil
+	}
+	return &stellarv1.RaftQuorum{Voters: int32(q.Voters), Answering: int32(q.Answering), Tolerates: int32(q.Tolerates)}
+}
+
+func toQuorum(m *stellarv1.RaftQuorum) *api.RaftQuorum {
+	if m == nil {
+		return nil
+	}
+	return &api.RaftQuorum{Voters: int(m.GetVoters()), Answering: int(m.GetAnswering()), Tolerates: int(m.GetTolerates())}
 }
 
 // FromRaftStats makes the message of a condition.

@@ -289,7 +289,9 @@ type Removal struct {
 	// free or quarantined; empty without a subnet.
 	SubnetState string `protobuf:"bytes,4,opt,name=subnet_state,json=subnetState,proto3" json:"subnet_state,omitempty"`
 	// What is left to do, each in one line.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Absent if the node had no vote, and with an older agent.
+	Quorum        *RaftQuorum `protobuf:"bytes,6,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -355,6 +357,13 @@ func (x *Removal) GetSubnetState() string {
 func (x *Removal) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Removal) GetQuorum() *RaftQuorum {
+	if x != nil {
+		return x.Quorum
 	}
 	return nil
 }
@@ -983,7 +992,7 @@ var File_stellar_v1_cluster_proto protoreflect.FileDescriptor
 const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18stellar/v1/cluster.proto\x12\n" +
-	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\"v\n" +
+	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x15stellar/v1/raft.proto\"v\n" +
 	"\x12ClusterJoinRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
@@ -1000,13 +1009,14 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\x13ClusterLeaveRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"E\n" +
 	"\x14ClusterLeaveResponse\x12-\n" +
-	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"\x84\x01\n" +
+	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"\xb4\x01\n" +
 	"\aRemoval\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06subnet\x18\x03 \x01(\tR\x06subnet\x12!\n" +
 	"\fsubnet_state\x18\x04 \x01(\tR\vsubnetState\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"v\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12.\n" +
+	"\x06quorum\x18\x06 \x01(\v2\x16.stellar.v1.RaftQuorumR\x06quorum\"v\n" +
 	"\x19ClusterCreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12+\n" +
 	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x18\n" +
@@ -1085,39 +1095,41 @@ var file_stellar_v1_cluster_proto_goTypes = []any{
 	(*Setting)(nil),                    // 14: stellar.v1.Setting
 	(*ClusterEndReclaimRequest)(nil),   // 15: stellar.v1.ClusterEndReclaimRequest
 	(*ClusterEndReclaimResponse)(nil),  // 16: stellar.v1.ClusterEndReclaimResponse
-	(*durationpb.Duration)(nil),        // 17: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 18: google.protobuf.Timestamp
-	(*CheckFinding)(nil),               // 19: stellar.v1.CheckFinding
+	(*RaftQuorum)(nil),                 // 17: stellar.v1.RaftQuorum
+	(*durationpb.Duration)(nil),        // 18: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 19: google.protobuf.Timestamp
+	(*CheckFinding)(nil),               // 20: stellar.v1.CheckFinding
 }
 var file_stellar_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: stellar.v1.ClusterLeaveResponse.removal:type_name -> stellar.v1.Removal
-	17, // 1: stellar.v1.ClusterCreateTokenRequest.ttl:type_name -> google.protobuf.Duration
-	11, // 2: stellar.v1.ClusterCreateTokenResponse.token:type_name -> stellar.v1.Token
-	11, // 3: stellar.v1.ClusterListTokensResponse.tokens:type_name -> stellar.v1.Token
-	11, // 4: stellar.v1.ClusterRevokeTokenResponse.token:type_name -> stellar.v1.Token
-	18, // 5: stellar.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	14, // 6: stellar.v1.ClusterSettingsRequest.change:type_name -> stellar.v1.Setting
-	14, // 7: stellar.v1.ClusterSettingsResponse.settings:type_name -> stellar.v1.Setting
-	19, // 8: stellar.v1.Setting.warning:type_name -> stellar.v1.CheckFinding
-	0,  // 9: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
-	2,  // 10: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
-	5,  // 11: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
-	7,  // 12: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
-	9,  // 13: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
-	15, // 14: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
-	12, // 15: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
-	1,  // 16: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
-	3,  // 17: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
-	6,  // 18: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
-	8,  // 19: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
-	10, // 20: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
-	16, // 21: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
-	13, // 22: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
-	16, // [16:23] is the sub-list for method output_type
-	9,  // [9:16] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	17, // 1: stellar.v1.Removal.quorum:type_name -> stellar.v1.RaftQuorum
+	18, // 2: stellar.v1.ClusterCreateTokenRequest.ttl:type_name -> google.protobuf.Duration
+	11, // 3: stellar.v1.ClusterCreateTokenResponse.token:type_name -> stellar.v1.Token
+	11, // 4: stellar.v1.ClusterListTokensResponse.tokens:type_name -> stellar.v1.Token
+	11, // 5: stellar.v1.ClusterRevokeTokenResponse.token:type_name -> stellar.v1.Token
+	19, // 6: stellar.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	14, // 7: stellar.v1.ClusterSettingsRequest.change:type_name -> stellar.v1.Setting
+	14, // 8: stellar.v1.ClusterSettingsResponse.settings:type_name -> stellar.v1.Setting
+	20, // 9: stellar.v1.Setting.warning:type_name -> stellar.v1.CheckFinding
+	0,  // 10: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
+	2,  // 11: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
+	5,  // 12: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
+	7,  // 13: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
+	9,  // 14: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
+	15, // 15: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
+	12, // 16: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
+	1,  // 17: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
+	3,  // 18: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
+	6,  // 19: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
+	8,  // 20: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
+	10, // 21: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
+	16, // 22: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
+	13, // 23: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_cluster_proto_init() }
@@ -1126,6 +1138,7 @@ func file_stellar_v1_cluster_proto_init() {
 		return
 	}
 	file_stellar_v1_check_proto_init()
+	file_stellar_v1_raft_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -116,8 +116,17 @@ type RaftPeer struct {
 	CommitIndex uint64 `protobuf:"varint,6,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
 	// Entries; negative: not known.
 	TrailsLeaderBy int64 `protobuf:"varint,7,opt,name=trails_leader_by,json=trailsLeaderBy,proto3" json:"trails_leader_by,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// 0: not known, as with an older agent.
+	Term uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
+	// Since the member and a leader last heard each other. Absent: not known.
+	LastContact *durationpb.Duration `protobuf:"bytes,9,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
+	// An operator has demoted the member, so the leader gives it no vote.
+	Demoted bool `protobuf:"varint,10,opt,name=demoted,proto3" json:"demoted,omitempty"`
+	// Only in the answer to a change. An older agent sets neither field.
+	Quorum        *RaftQuorum `protobuf:"bytes,11,opt,name=quorum,proto3" json:"quorum,omitempty"`
+	Warning       string      `protobuf:"bytes,12,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftPeer) Reset() {
@@ -199,6 +208,102 @@ func (x *RaftPeer) GetTrailsLeaderBy() int64 {
 	return 0
 }
 
+func (x *RaftPeer) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *RaftPeer) GetLastContact() *durationpb.Duration {
+	if x != nil {
+		return x.LastContact
+	}
+	return nil
+}
+
+func (x *RaftPeer) GetDemoted() bool {
+	if x != nil {
+		return x.Demoted
+	}
+	return false
+}
+
+func (x *RaftPeer) GetQuorum() *RaftQuorum {
+	if x != nil {
+		return x.Quorum
+	}
+	return nil
+}
+
+func (x *RaftPeer) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+// RaftQuorum counts the voters after a change.
+type RaftQuorum struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Voters        int32                  `protobuf:"varint,1,opt,name=voters,proto3" json:"voters,omitempty"`
+	Answering     int32                  `protobuf:"varint,2,opt,name=answering,proto3" json:"answering,omitempty"`
+	Tolerates     int32                  `protobuf:"varint,3,opt,name=tolerates,proto3" json:"tolerates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaftQuorum) Reset() {
+	*x = RaftQuorum{}
+	mi := &file_stellar_v1_raft_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaftQuorum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaftQuorum) ProtoMessage() {}
+
+func (x *RaftQuorum) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_raft_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaftQuorum.ProtoReflect.Descriptor instead.
+func (*RaftQuorum) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RaftQuorum) GetVoters() int32 {
+	if x != nil {
+		return x.Voters
+	}
+	return 0
+}
+
+func (x *RaftQuorum) GetAnswering() int32 {
+	if x != nil {
+		return x.Answering
+	}
+	return 0
+}
+
+func (x *RaftQuorum) GetTolerates() int32 {
+	if x != nil {
+		return x.Tolerates
+	}
+	return 0
+}
+
 type RaftStatsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -207,7 +312,7 @@ type RaftStatsRequest struct {
 
 func (x *RaftStatsRequest) Reset() {
 	*x = RaftStatsRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[3]
+	mi := &file_stellar_v1_raft_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -219,7 +324,7 @@ func (x *RaftStatsRequest) String() string {
 func (*RaftStatsRequest) ProtoMessage() {}
 
 func (x *RaftStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[3]
+	mi := &file_stellar_v1_raft_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -232,7 +337,7 @@ func (x *RaftStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftStatsRequest.ProtoReflect.Descriptor instead.
 func (*RaftStatsRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{3}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{4}
 }
 
 type RaftStatsResponse struct {
@@ -252,7 +357,7 @@ type RaftStatsResponse struct {
 	Servers     int32                `protobuf:"varint,11,opt,name=servers,proto3" json:"servers,omitempty"`
 	LogBytes    int64                `protobuf:"varint,12,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
 	Generation  uint64               `protobuf:"varint,13,opt,name=generation,proto3" json:"generation,omitempty"`
-	// How many voters may fail before the cluster cannot decide any more.
+	// How many more voters may fail now before the cluster loses its quorum.
 	Tolerates int32 `protobuf:"varint,14,opt,name=tolerates,proto3" json:"tolerates,omitempty"`
 	// Why Raft was stopped on this node; empty: it was not.
 	Error string `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`
@@ -271,7 +376,7 @@ type RaftStatsResponse struct {
 
 func (x *RaftStatsResponse) Reset() {
 	*x = RaftStatsResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[4]
+	mi := &file_stellar_v1_raft_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +388,7 @@ func (x *RaftStatsResponse) String() string {
 func (*RaftStatsResponse) ProtoMessage() {}
 
 func (x *RaftStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[4]
+	mi := &file_stellar_v1_raft_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +401,7 @@ func (x *RaftStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftStatsResponse.ProtoReflect.Descriptor instead.
 func (*RaftStatsResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{4}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RaftStatsResponse) GetNode() string {
@@ -445,7 +550,7 @@ type RaftFollowers struct {
 
 func (x *RaftFollowers) Reset() {
 	*x = RaftFollowers{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[5]
+	mi := &file_stellar_v1_raft_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -457,7 +562,7 @@ func (x *RaftFollowers) String() string {
 func (*RaftFollowers) ProtoMessage() {}
 
 func (x *RaftFollowers) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[5]
+	mi := &file_stellar_v1_raft_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -470,7 +575,7 @@ func (x *RaftFollowers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftFollowers.ProtoReflect.Descriptor instead.
 func (*RaftFollowers) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{5}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RaftFollowers) GetCount() int32 {
@@ -511,7 +616,7 @@ type RaftFollowing struct {
 
 func (x *RaftFollowing) Reset() {
 	*x = RaftFollowing{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[6]
+	mi := &file_stellar_v1_raft_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +628,7 @@ func (x *RaftFollowing) String() string {
 func (*RaftFollowing) ProtoMessage() {}
 
 func (x *RaftFollowing) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[6]
+	mi := &file_stellar_v1_raft_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +641,7 @@ func (x *RaftFollowing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftFollowing.ProtoReflect.Descriptor instead.
 func (*RaftFollowing) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{6}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaftFollowing) GetServer() string {
@@ -584,7 +689,7 @@ type RaftTransferLeaderRequest struct {
 
 func (x *RaftTransferLeaderRequest) Reset() {
 	*x = RaftTransferLeaderRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[7]
+	mi := &file_stellar_v1_raft_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +701,7 @@ func (x *RaftTransferLeaderRequest) String() string {
 func (*RaftTransferLeaderRequest) ProtoMessage() {}
 
 func (x *RaftTransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[7]
+	mi := &file_stellar_v1_raft_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +714,7 @@ func (x *RaftTransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftTransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*RaftTransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RaftTransferLeaderRequest) GetNode() string {
@@ -629,7 +734,7 @@ type RaftTransferLeaderResponse struct {
 
 func (x *RaftTransferLeaderResponse) Reset() {
 	*x = RaftTransferLeaderResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[8]
+	mi := &file_stellar_v1_raft_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +746,7 @@ func (x *RaftTransferLeaderResponse) String() string {
 func (*RaftTransferLeaderResponse) ProtoMessage() {}
 
 func (x *RaftTransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[8]
+	mi := &file_stellar_v1_raft_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +759,7 @@ func (x *RaftTransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftTransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*RaftTransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RaftTransferLeaderResponse) GetLeader() string {
@@ -675,7 +780,7 @@ type RaftPromoteRequest struct {
 
 func (x *RaftPromoteRequest) Reset() {
 	*x = RaftPromoteRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[9]
+	mi := &file_stellar_v1_raft_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +792,7 @@ func (x *RaftPromoteRequest) String() string {
 func (*RaftPromoteRequest) ProtoMessage() {}
 
 func (x *RaftPromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[9]
+	mi := &file_stellar_v1_raft_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +805,7 @@ func (x *RaftPromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPromoteRequest.ProtoReflect.Descriptor instead.
 func (*RaftPromoteRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{9}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RaftPromoteRequest) GetNode() string {
@@ -726,7 +831,7 @@ type RaftPromoteResponse struct {
 
 func (x *RaftPromoteResponse) Reset() {
 	*x = RaftPromoteResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[10]
+	mi := &file_stellar_v1_raft_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -738,7 +843,7 @@ func (x *RaftPromoteResponse) String() string {
 func (*RaftPromoteResponse) ProtoMessage() {}
 
 func (x *RaftPromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[10]
+	mi := &file_stellar_v1_raft_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -751,7 +856,7 @@ func (x *RaftPromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPromoteResponse.ProtoReflect.Descriptor instead.
 func (*RaftPromoteResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{10}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftPromoteResponse) GetPeer() *RaftPeer {
@@ -771,7 +876,7 @@ type RaftDemoteRequest struct {
 
 func (x *RaftDemoteRequest) Reset() {
 	*x = RaftDemoteRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[11]
+	mi := &file_stellar_v1_raft_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +888,7 @@ func (x *RaftDemoteRequest) String() string {
 func (*RaftDemoteRequest) ProtoMessage() {}
 
 func (x *RaftDemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[11]
+	mi := &file_stellar_v1_raft_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +901,7 @@ func (x *RaftDemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDemoteRequest.ProtoReflect.Descriptor instead.
 func (*RaftDemoteRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{11}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftDemoteRequest) GetNode() string {
@@ -822,7 +927,7 @@ type RaftDemoteResponse struct {
 
 func (x *RaftDemoteResponse) Reset() {
 	*x = RaftDemoteResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[12]
+	mi := &file_stellar_v1_raft_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +939,7 @@ func (x *RaftDemoteResponse) String() string {
 func (*RaftDemoteResponse) ProtoMessage() {}
 
 func (x *RaftDemoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[12]
+	mi := &file_stellar_v1_raft_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +952,7 @@ func (x *RaftDemoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDemoteResponse.ProtoReflect.Descriptor instead.
 func (*RaftDemoteResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{12}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftDemoteResponse) GetPeer() *RaftPeer {
@@ -867,7 +972,7 @@ type RaftRemoveRequest struct {
 
 func (x *RaftRemoveRequest) Reset() {
 	*x = RaftRemoveRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[13]
+	mi := &file_stellar_v1_raft_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +984,7 @@ func (x *RaftRemoveRequest) String() string {
 func (*RaftRemoveRequest) ProtoMessage() {}
 
 func (x *RaftRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[13]
+	mi := &file_stellar_v1_raft_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +997,7 @@ func (x *RaftRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftRemoveRequest.ProtoReflect.Descriptor instead.
 func (*RaftRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{13}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RaftRemoveRequest) GetNode() string {
@@ -918,7 +1023,7 @@ type RaftRemoveResponse struct {
 
 func (x *RaftRemoveResponse) Reset() {
 	*x = RaftRemoveResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[14]
+	mi := &file_stellar_v1_raft_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1035,7 @@ func (x *RaftRemoveResponse) String() string {
 func (*RaftRemoveResponse) ProtoMessage() {}
 
 func (x *RaftRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[14]
+	mi := &file_stellar_v1_raft_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1048,7 @@ func (x *RaftRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftRemoveResponse.ProtoReflect.Descriptor instead.
 func (*RaftRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{14}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RaftRemoveResponse) GetPeer() *RaftPeer {
@@ -963,7 +1068,7 @@ type RaftHashRequest struct {
 
 func (x *RaftHashRequest) Reset() {
 	*x = RaftHashRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[15]
+	mi := &file_stellar_v1_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1080,7 @@ func (x *RaftHashRequest) String() string {
 func (*RaftHashRequest) ProtoMessage() {}
 
 func (x *RaftHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[15]
+	mi := &file_stellar_v1_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1093,7 @@ func (x *RaftHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftHashRequest.ProtoReflect.Descriptor instead.
 func (*RaftHashRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{15}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RaftHashRequest) GetAt() uint64 {
@@ -1010,7 +1115,7 @@ type RaftHashResponse struct {
 
 func (x *RaftHashResponse) Reset() {
 	*x = RaftHashResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[16]
+	mi := &file_stellar_v1_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1127,7 @@ func (x *RaftHashResponse) String() string {
 func (*RaftHashResponse) ProtoMessage() {}
 
 func (x *RaftHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[16]
+	mi := &file_stellar_v1_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1140,7 @@ func (x *RaftHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftHashResponse.ProtoReflect.Descriptor instead.
 func (*RaftHashResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{16}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RaftHashResponse) GetNode() string {
@@ -1076,7 +1181,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[17]
+	mi := &file_stellar_v1_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1088,7 +1193,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[17]
+	mi := &file_stellar_v1_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1101,7 +1206,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{17}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Snapshot) GetCluster() string {
@@ -1165,7 +1270,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[18]
+	mi := &file_stellar_v1_raft_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1282,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[18]
+	mi := &file_stellar_v1_raft_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1295,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{18}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SnapshotEnd) GetSnapshot() *Snapshot {
@@ -1215,7 +1320,7 @@ type RaftSnapshotSaveRequest struct {
 
 func (x *RaftSnapshotSaveRequest) Reset() {
 	*x = RaftSnapshotSaveRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[19]
+	mi := &file_stellar_v1_raft_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1332,7 @@ func (x *RaftSnapshotSaveRequest) String() string {
 func (*RaftSnapshotSaveRequest) ProtoMessage() {}
 
 func (x *RaftSnapshotSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[19]
+	mi := &file_stellar_v1_raft_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1345,7 @@ func (x *RaftSnapshotSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotSaveRequest.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotSaveRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{19}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{20}
 }
 
 type RaftSnapshotSaveResponse struct {
@@ -1256,7 +1361,7 @@ type RaftSnapshotSaveResponse struct {
 
 func (x *RaftSnapshotSaveResponse) Reset() {
 	*x = RaftSnapshotSaveResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[20]
+	mi := &file_stellar_v1_raft_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1373,7 @@ func (x *RaftSnapshotSaveResponse) String() string {
 func (*RaftSnapshotSaveResponse) ProtoMessage() {}
 
 func (x *RaftSnapshotSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[20]
+	mi := &file_stellar_v1_raft_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1386,7 @@ func (x *RaftSnapshotSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotSaveResponse.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotSaveResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{20}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RaftSnapshotSaveResponse) GetPart() isRaftSnapshotSaveResponse_Part {
@@ -1339,7 +1444,7 @@ type RaftSnapshotRestoreRequest struct {
 
 func (x *RaftSnapshotRestoreRequest) Reset() {
 	*x = RaftSnapshotRestoreRequest{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[21]
+	mi := &file_stellar_v1_raft_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1456,7 @@ func (x *RaftSnapshotRestoreRequest) String() string {
 func (*RaftSnapshotRestoreRequest) ProtoMessage() {}
 
 func (x *RaftSnapshotRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[21]
+	mi := &file_stellar_v1_raft_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1469,7 @@ func (x *RaftSnapshotRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotRestoreRequest.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{21}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RaftSnapshotRestoreRequest) GetPart() isRaftSnapshotRestoreRequest_Part {
@@ -1437,7 +1542,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	mi := &file_stellar_v1_raft_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1554,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	mi := &file_stellar_v1_raft_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1567,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{22}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RestoreOptions) GetDryRun() bool {
@@ -1494,7 +1599,7 @@ type RestoreDifference struct {
 
 func (x *RestoreDifference) Reset() {
 	*x = RestoreDifference{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[23]
+	mi := &file_stellar_v1_raft_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1611,7 @@ func (x *RestoreDifference) String() string {
 func (*RestoreDifference) ProtoMessage() {}
 
 func (x *RestoreDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[23]
+	mi := &file_stellar_v1_raft_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1624,7 @@ func (x *RestoreDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreDifference.ProtoReflect.Descriptor instead.
 func (*RestoreDifference) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{23}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RestoreDifference) GetKind() string {
@@ -1576,7 +1681,7 @@ type RaftSnapshotRestoreResponse struct {
 
 func (x *RaftSnapshotRestoreResponse) Reset() {
 	*x = RaftSnapshotRestoreResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[24]
+	mi := &file_stellar_v1_raft_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1693,7 @@ func (x *RaftSnapshotRestoreResponse) String() string {
 func (*RaftSnapshotRestoreResponse) ProtoMessage() {}
 
 func (x *RaftSnapshotRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[24]
+	mi := &file_stellar_v1_raft_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1706,7 @@ func (x *RaftSnapshotRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotRestoreResponse.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{24}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RaftSnapshotRestoreResponse) GetSnapshot() *Snapshot {
@@ -1661,7 +1766,7 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\"\x12\n" +
 	"\x10RaftPeersRequest\"?\n" +
 	"\x11RaftPeersResponse\x12*\n" +
-	"\x05peers\x18\x01 \x03(\v2\x14.stellar.v1.RaftPeerR\x05peers\"\xc1\x01\n" +
+	"\x05peers\x18\x01 \x03(\v2\x14.stellar.v1.RaftPeerR\x05peers\"\xf7\x02\n" +
 	"\bRaftPeer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1669,7 +1774,18 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x14\n" +
 	"\x05voter\x18\x05 \x01(\bR\x05voter\x12!\n" +
 	"\fcommit_index\x18\x06 \x01(\x04R\vcommitIndex\x12(\n" +
-	"\x10trails_leader_by\x18\a \x01(\x03R\x0etrailsLeaderBy\"\x12\n" +
+	"\x10trails_leader_by\x18\a \x01(\x03R\x0etrailsLeaderBy\x12\x12\n" +
+	"\x04term\x18\b \x01(\x04R\x04term\x12<\n" +
+	"\flast_contact\x18\t \x01(\v2\x19.google.protobuf.DurationR\vlastContact\x12\x18\n" +
+	"\ademoted\x18\n" +
+	" \x01(\bR\ademoted\x12.\n" +
+	"\x06quorum\x18\v \x01(\v2\x16.stellar.v1.RaftQuorumR\x06quorum\x12\x18\n" +
+	"\awarning\x18\f \x01(\tR\awarning\"`\n" +
+	"\n" +
+	"RaftQuorum\x12\x16\n" +
+	"\x06voters\x18\x01 \x01(\x05R\x06voters\x12\x1c\n" +
+	"\tanswering\x18\x02 \x01(\x05R\tanswering\x12\x1c\n" +
+	"\ttolerates\x18\x03 \x01(\x05R\ttolerates\"\x12\n" +
 	"\x10RaftStatsRequest\"\xfa\x04\n" +
 	"\x11RaftStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
@@ -1796,73 +1912,76 @@ func file_stellar_v1_raft_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_raft_proto_rawDescData
 }
 
-var file_stellar_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_stellar_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_stellar_v1_raft_proto_goTypes = []any{
 	(*RaftPeersRequest)(nil),            // 0: stellar.v1.RaftPeersRequest
 	(*RaftPeersResponse)(nil),           // 1: stellar.v1.RaftPeersResponse
 	(*RaftPeer)(nil),                    // 2: stellar.v1.RaftPeer
-	(*RaftStatsRequest)(nil),            // 3: stellar.v1.RaftStatsRequest
-	(*RaftStatsResponse)(nil),           // 4: stellar.v1.RaftStatsResponse
-	(*RaftFollowers)(nil),               // 5: stellar.v1.RaftFollowers
-	(*RaftFollowing)(nil),               // 6: stellar.v1.RaftFollowing
-	(*RaftTransferLeaderRequest)(nil),   // 7: stellar.v1.RaftTransferLeaderRequest
-	(*RaftTransferLeaderResponse)(nil),  // 8: stellar.v1.RaftTransferLeaderResponse
-	(*RaftPromoteRequest)(nil),          // 9: stellar.v1.RaftPromoteRequest
-	(*RaftPromoteResponse)(nil),         // 10: stellar.v1.RaftPromoteResponse
-	(*RaftDemoteRequest)(nil),           // 11: stellar.v1.RaftDemoteRequest
-	(*RaftDemoteResponse)(nil),          // 12: stellar.v1.RaftDemoteResponse
-	(*RaftRemoveRequest)(nil),           // 13: stellar.v1.RaftRemoveRequest
-	(*RaftRemoveResponse)(nil),          // 14: stellar.v1.RaftRemoveResponse
-	(*RaftHashRequest)(nil),             // 15: stellar.v1.RaftHashRequest
-	(*RaftHashResponse)(nil),            // 16: stellar.v1.RaftHashResponse
-	(*Snapshot)(nil),                    // 17: stellar.v1.Snapshot
-	(*SnapshotEnd)(nil),                 // 18: stellar.v1.SnapshotEnd
-	(*RaftSnapshotSaveRequest)(nil),     // 19: stellar.v1.RaftSnapshotSaveRequest
-	(*RaftSnapshotSaveResponse)(nil),    // 20: stellar.v1.RaftSnapshotSaveResponse
-	(*RaftSnapshotRestoreRequest)(nil),  // 21: stellar.v1.RaftSnapshotRestoreRequest
-	(*RestoreOptions)(nil),              // 22: stellar.v1.RestoreOptions
-	(*RestoreDifference)(nil),           // 23: stellar.v1.RestoreDifference
-	(*RaftSnapshotRestoreResponse)(nil), // 24: stellar.v1.RaftSnapshotRestoreResponse
-	(*durationpb.Duration)(nil),         // 25: google.protobuf.Duration
+	(*RaftQuorum)(nil),                  // 3: stellar.v1.RaftQuorum
+	(*RaftStatsRequest)(nil),            // 4: stellar.v1.RaftStatsRequest
+	(*RaftStatsResponse)(nil),           // 5: stellar.v1.RaftStatsResponse
+	(*RaftFollowers)(nil),               // 6: stellar.v1.RaftFollowers
+	(*RaftFollowing)(nil),               // 7: stellar.v1.RaftFollowing
+	(*RaftTransferLeaderRequest)(nil),   // 8: stellar.v1.RaftTransferLeaderRequest
+	(*RaftTransferLeaderResponse)(nil),  // 9: stellar.v1.RaftTransferLeaderResponse
+	(*RaftPromoteRequest)(nil),          // 10: stellar.v1.RaftPromoteRequest
+	(*RaftPromoteResponse)(nil),         // 11: stellar.v1.RaftPromoteResponse
+	(*RaftDemoteRequest)(nil),           // 12: stellar.v1.RaftDemoteRequest
+	(*RaftDemoteResponse)(nil),          // 13: stellar.v1.RaftDemoteResponse
+	(*RaftRemoveRequest)(nil),           // 14: stellar.v1.RaftRemoveRequest
+	(*RaftRemoveResponse)(nil),          // 15: stellar.v1.RaftRemoveResponse
+	(*RaftHashRequest)(nil),             // 16: stellar.v1.RaftHashRequest
+	(*RaftHashResponse)(nil),            // 17: stellar.v1.RaftHashResponse
+	(*Snapshot)(nil),                    // 18: stellar.v1.Snapshot
+	(*SnapshotEnd)(nil),                 // 19: stellar.v1.SnapshotEnd
+	(*RaftSnapshotSaveRequest)(nil),     // 20: stellar.v1.RaftSnapshotSaveRequest
+	(*RaftSnapshotSaveResponse)(nil),    // 21: stellar.v1.RaftSnapshotSaveResponse
+	(*RaftSnapshotRestoreRequest)(nil),  // 22: stellar.v1.RaftSnapshotRestoreRequest
+	(*RestoreOptions)(nil),              // 23: stellar.v1.RestoreOptions
+	(*RestoreDifference)(nil),           // 24: stellar.v1.RestoreDifference
+	(*RaftSnapshotRestoreResponse)(nil), // 25: stellar.v1.RaftSnapshotRestoreResponse
+	(*durationpb.Duration)(nil),         // 26: google.protobuf.Duration
 }
 var file_stellar_v1_raft_proto_depIdxs = []int32{
 	2,  // 0: stellar.v1.RaftPeersResponse.peers:type_name -> stellar.v1.RaftPeer
-	25, // 1: stellar.v1.RaftStatsResponse.last_contact:type_name -> google.protobuf.Duration
-	5,  // 2: stellar.v1.RaftStatsResponse.followers:type_name -> stellar.v1.RaftFollowers
-	6,  // 3: stellar.v1.RaftStatsResponse.following:type_name -> stellar.v1.RaftFollowing
-	25, // 4: stellar.v1.RaftFollowing.last_beat:type_name -> google.protobuf.Duration
-	2,  // 5: stellar.v1.RaftPromoteResponse.peer:type_name -> stellar.v1.RaftPeer
-	2,  // 6: stellar.v1.RaftDemoteResponse.peer:type_name -> stellar.v1.RaftPeer
-	2,  // 7: stellar.v1.RaftRemoveResponse.peer:type_name -> stellar.v1.RaftPeer
-	17, // 8: stellar.v1.SnapshotEnd.snapshot:type_name -> stellar.v1.Snapshot
-	18, // 9: stellar.v1.RaftSnapshotSaveResponse.end:type_name -> stellar.v1.SnapshotEnd
-	22, // 10: stellar.v1.RaftSnapshotRestoreRequest.options:type_name -> stellar.v1.RestoreOptions
-	17, // 11: stellar.v1.RaftSnapshotRestoreResponse.snapshot:type_name -> stellar.v1.Snapshot
-	23, // 12: stellar.v1.RaftSnapshotRestoreResponse.differences:type_name -> stellar.v1.RestoreDifference
-	22, // 13: stellar.v1.RaftSnapshotRestoreResponse.options:type_name -> stellar.v1.RestoreOptions
-	0,  // 14: stellar.v1.Raft.Peers:input_type -> stellar.v1.RaftPeersRequest
-	3,  // 15: stellar.v1.Raft.Stats:input_type -> stellar.v1.RaftStatsRequest
-	7,  // 16: stellar.v1.Raft.TransferLeader:input_type -> stellar.v1.RaftTransferLeaderRequest
-	9,  // 17: stellar.v1.Raft.Promote:input_type -> stellar.v1.RaftPromoteRequest
-	11, // 18: stellar.v1.Raft.Demote:input_type -> stellar.v1.RaftDemoteRequest
-	13, // 19: stellar.v1.Raft.Remove:input_type -> stellar.v1.RaftRemoveRequest
-	15, // 20: stellar.v1.Raft.Hash:input_type -> stellar.v1.RaftHashRequest
-	19, // 21: stellar.v1.Raft.SnapshotSave:input_type -> stellar.v1.RaftSnapshotSaveRequest
-	21, // 22: stellar.v1.Raft.SnapshotRestore:input_type -> stellar.v1.RaftSnapshotRestoreRequest
-	1,  // 23: stellar.v1.Raft.Peers:output_type -> stellar.v1.RaftPeersResponse
-	4,  // 24: stellar.v1.Raft.Stats:output_type -> stellar.v1.RaftStatsResponse
-	8,  // 25: stellar.v1.Raft.TransferLeader:output_type -> stellar.v1.RaftTransferLeaderResponse
-	10, // 26: stellar.v1.Raft.Promote:output_type -> stellar.v1.RaftPromoteResponse
-	12, // 27: stellar.v1.Raft.Demote:output_type -> stellar.v1.RaftDemoteResponse
-	14, // 28: stellar.v1.Raft.Remove:output_type -> stellar.v1.RaftRemoveResponse
-	16, // 29: stellar.v1.Raft.Hash:output_type -> stellar.v1.RaftHashResponse
-	20, // 30: stellar.v1.Raft.SnapshotSave:output_type -> stellar.v1.RaftSnapshotSaveResponse
-	24, // 31: stellar.v1.Raft.SnapshotRestore:output_type -> stellar.v1.RaftSnapshotRestoreResponse
-	23, // [23:32] is the sub-list for method output_type
-	14, // [14:23] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	26, // 1: stellar.v1.RaftPeer.last_contact:type_name -> google.protobuf.Duration
+	3,  // 2: stellar.v1.RaftPeer.quorum:type_name -> stellar.v1.RaftQuorum
+	26, // 3: stellar.v1.RaftStatsResponse.last_contact:type_name -> google.protobuf.Duration
+	6,  // 4: stellar.v1.RaftStatsResponse.followers:type_name -> stellar.v1.RaftFollowers
+	7,  // 5: stellar.v1.RaftStatsResponse.following:type_name -> stellar.v1.RaftFollowing
+	26, // 6: stellar.v1.RaftFollowing.last_beat:type_name -> google.protobuf.Duration
+	2,  // 7: stellar.v1.RaftPromoteResponse.peer:type_name -> stellar.v1.RaftPeer
+	2,  // 8: stellar.v1.RaftDemoteResponse.peer:type_name -> stellar.v1.RaftPeer
+	2,  // 9: stellar.v1.RaftRemoveResponse.peer:type_name -> stellar.v1.RaftPeer
+	18, // 10: stellar.v1.SnapshotEnd.snapshot:type_name -> stellar.v1.Snapshot
+	19, // 11: stellar.v1.RaftSnapshotSaveResponse.end:type_name -> stellar.v1.SnapshotEnd
+	23, // 12: stellar.v1.RaftSnapshotRestoreRequest.options:type_name -> stellar.v1.RestoreOptions
+	18, // 13: stellar.v1.RaftSnapshotRestoreResponse.snapshot:type_name -> stellar.v1.Snapshot
+	24, // 14: stellar.v1.RaftSnapshotRestoreResponse.differences:type_name -> stellar.v1.RestoreDifference
+	23, // 15: stellar.v1.RaftSnapshotRestoreResponse.options:type_name -> stellar.v1.RestoreOptions
+	0,  // 16: stellar.v1.Raft.Peers:input_type -> stellar.v1.RaftPeersRequest
+	4,  // 17: stellar.v1.Raft.Stats:input_type -> stellar.v1.RaftStatsRequest
+	8,  // 18: stellar.v1.Raft.TransferLeader:input_type -> stellar.v1.RaftTransferLeaderRequest
+	10, // 19: stellar.v1.Raft.Promote:input_type -> stellar.v1.RaftPromoteRequest
+	12, // 20: stellar.v1.Raft.Demote:input_type -> stellar.v1.RaftDemoteRequest
+	14, // 21: stellar.v1.Raft.Remove:input_type -> stellar.v1.RaftRemoveRequest
+	16, // 22: stellar.v1.Raft.Hash:input_type -> stellar.v1.RaftHashRequest
+	20, // 23: stellar.v1.Raft.SnapshotSave:input_type -> stellar.v1.RaftSnapshotSaveRequest
+	22, // 24: stellar.v1.Raft.SnapshotRestore:input_type -> stellar.v1.RaftSnapshotRestoreRequest
+	1,  // 25: stellar.v1.Raft.Peers:output_type -> stellar.v1.RaftPeersResponse
+	5,  // 26: stellar.v1.Raft.Stats:output_type -> stellar.v1.RaftStatsResponse
+	9,  // 27: stellar.v1.Raft.TransferLeader:output_type -> stellar.v1.RaftTransferLeaderResponse
+	11, // 28: stellar.v1.Raft.Promote:output_type -> stellar.v1.RaftPromoteResponse
+	13, // 29: stellar.v1.Raft.Demote:output_type -> stellar.v1.RaftDemoteResponse
+	15, // 30: stellar.v1.Raft.Remove:output_type -> stellar.v1.RaftRemoveResponse
+	17, // 31: stellar.v1.Raft.Hash:output_type -> stellar.v1.RaftHashResponse
+	21, // 32: stellar.v1.Raft.SnapshotSave:output_type -> stellar.v1.RaftSnapshotSaveResponse
+	25, // 33: stellar.v1.Raft.SnapshotRestore:output_type -> stellar.v1.RaftSnapshotRestoreResponse
+	25, // [25:34] is the sub-list for method output_type
+	16, // [16:25] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_raft_proto_init() }
@@ -1870,11 +1989,11 @@ func file_stellar_v1_raft_proto_init() {
 	if File_stellar_v1_raft_proto != nil {
 		return
 	}
-	file_stellar_v1_raft_proto_msgTypes[20].OneofWrappers = []any{
+	file_stellar_v1_raft_proto_msgTypes[21].OneofWrappers = []any{
 		(*RaftSnapshotSaveResponse_Chunk)(nil),
 		(*RaftSnapshotSaveResponse_End)(nil),
 	}
-	file_stellar_v1_raft_proto_msgTypes[21].OneofWrappers = []any{
+	file_stellar_v1_raft_proto_msgTypes[22].OneofWrappers = []any{
 		(*RaftSnapshotRestoreRequest_Chunk)(nil),
 		(*RaftSnapshotRestoreRequest_End)(nil),
 		(*RaftSnapshotRestoreRequest_Options)(nil),
@@ -1885,7 +2004,7 @@ func file_stellar_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_raft_proto_rawDesc), len(file_stellar_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

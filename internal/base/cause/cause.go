@@ -11,6 +11,7 @@ import (
 const (
 	AgentDown          = "agent-down"
 	NoLeader           = "no-leader"
+	Quorum             = "quorum"
 	ContainerdDown     = "containerd-down"
 	ContainerdVersion  = "containerd-version"
 	NoRuntime          = "runtime"
@@ -160,6 +161,7 @@ var Order = []string{
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
 	DockerUnreadable, DockerHealth, DockerNetwork, DockerPort, DockerRange, ComposeOverride, ComposeSplit, ServiceCopies, MiddlewareMissing, Discovery, NetworkOverlap, Ptrace, FastPath, Endpoint, NotProbed,
+	Quorum,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 // Backend answers an operator's requests about nodes and Raft. Each request calls Ready, which returns an error until
@@ -27,6 +26,8 @@ type Parts struct {
 	SecureCAKey func(ctx context.Context, leaving ipam.NodeID) error
 	// EnterRaft restarts this follower as a member of Raft.
 	EnterRaft func(context.Context) error
+	// ReenterRaft returns this node to Raft after `stellar raft remove`.
+	ReenterRaft func(context.Context) error
 	// DockerAdvice says which commands, typed on the node, release the leases of Docker's containers and external services.
 	// The advice is "" if they hold none. others is the number of the remaining leases. DockerAdvice may be nil.
 	DockerAdvice func(ctx context.Context, node ipam.Node, leases []ipam.Lease) (advice string, others int)
@@ -45,11 +46,11 @@ func (a Backend) RaftPeers(ctx context.Context) ([]api.RaftPeer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n.RaftPeers(ctx), nil
+	return n.SurveyRaft(ctx), nil
 }
 
 // RaftStats implements server.RaftStatus.
-func (a Backend) RaftStats(context.Context) (api.RaftStats, error) {
+func (a Backend) RaftStats(ctx context.Context) (api.RaftStats, error) {
 	n, err := a.Ready()
 	if err != nil {
 		return api.RaftStats{}, err
@@ -58,8 +59,11 @@ func (a Backend) RaftStats(context.Context) (api.RaftStats, error) {
 	out := api.RaftStats{
 		Node: n.Identity().Name, State: s.State, Term: s.Term, LastIndex: s.LastIndex, CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		SnapshotIndex: s.SnapshotIndex, LastContact: s.LastContact, Voters: s.Voters, Servers: s.Servers, LogBytes: s.LogBytes,
-		Generation: n.Generation(), Tolerates: max(0, (s.Voters-1)/2),
-		Ahead: s.Ahead,
+		Generation: n.Generation(), Ahead: s.Ahead,
+	}
+	// A node that surveys the members must not wait for each of them to ask a leader that may be dead.
+	if _, forwarded := server.Forwarded(ctx); !forwarded || s.State == "leader" {
+		out.Tolerates = n.Tolerates(ctx)
 	}
 	out.Replica = n.ReplicaState()
 	if n.Follows() {
@@ -96,41 +100,4 @@ func (a Backend) Linearize(ctx context.Context) error {
 		return err
 	}
 	return membership.Outcome(n.Store.LinearizableRead(ctx))
-}
-
-// TransferLeader implements server.RaftAdmin.
-func (a Backend) TransferLeader(ctx context.Context, id string) (string, error) {
-	n, err := a.Ready()
-	if err != nil {
-		return "", err
-	}
-	if err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeTransfer, Node: ipam.NodeID(id)}); err != nil {
-		return "", membership.Outcome(err)
-	}
-	return n.NameOf(n.Store.Stats().Leader), nil
-}
-
-// DemotePeer implements server.RaftAdmin.
-func (a Backend) DemotePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
-	return a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangeDemote, Node: ipam.NodeID(c.Node), Force: c.Force})
-}
-
-// RemovePeer implements server.RaftAdmin.
-func (a Backend) RemovePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
-	return a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangeRemove, Node: ipam.NodeID(c.Node), Force: c.Force})
-}
-
-func (a Backend) changePeer(ctx context.Context, c raftstore.Change) (api.RaftPeer, error) {
-	n, err := a.Ready()
-	if err != nil {
-		return api.RaftPeer{}, err
-	}
-	before := n.RaftPeer(c.Node)
-	if err := n.ChangeRaft(ctx, c); err != nil {
-		return api.RaftPeer{}, membership.Outcome(err)
-	}
-	if after := n.RaftPeer(c.Node); after.ID != "" {
-		return membership.DescribePeer(after), nil
-	}
-	return membership.DescribePeer(before), nil
 }

@@ -20,38 +20,120 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	if err != nil {
 		return api.RaftPeer{}, err
 	}
+	id := ipam.NodeID(c.Node)
+	isSelf := id == n.Identity().ID
 	_, forwarded := server.Forwarded(ctx)
-	switch id := ipam.NodeID(c.Node); {
-	case id == n.Identity().ID && n.Follows() && forwarded:
-		// The server that forwarded the request may run an earlier release, which does not check for a NAT.
-		if n.Hidden() {
-			return api.RaftPeer{}, api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
-		}
-		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.EnterRaft(ctx)
-	case !n.Follows() && !n.InRaft(id):
-		if err := n.promoteFollower(ctx, c); err != nil {
-			return api.RaftPeer{}, err
-		}
-		return membership.DescribePeer(n.RaftPeer(id)), nil
-	}
-	m := n.Node(ipam.NodeID(c.Node))
-	if n.Follows() && !n.InRaft(m.ID) {
+	outsideRaft := n.Follows() || n.OutOfRaft() || n.Store.QuickStats().Leader == ""
+	switch {
+	case isSelf && forwarded && outsideRaft:
+		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.enterRaft(ctx)
+	case n.Follows() && !n.InRaft(id):
 		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a server and cannot promote").
-			WithHint("run it on a server: stellar raft promote " + m.Name)
+			WithHint("run it on a server: stellar raft promote " + n.Node(id).Name)
 	}
-	if err := n.refuseHidden(m); err != nil && !n.Votes(m.ID) {
+	if err := n.refuseWorker(); err != nil {
 		return api.RaftPeer{}, err
 	}
-	// A member with the role "node" could never act as leader, because its certificate does not permit Raft calls.
-	if m.Role == ipam.RoleNode {
-		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "%s has the role node and never votes", m.Name).
-			WithHint("on " + m.Name + ": `stellar cluster leave`, then join again with a token from `stellar cluster token create --role server`")
+	if isSelf && n.OutOfRaft() {
+		if err := n.enterRaft(ctx); err != nil {
+			return api.RaftPeer{}, err
+		}
 	}
-	peer, err := a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: ipam.NodeID(c.Node), Force: c.Force})
-	if errors.Is(err, raftstore.ErrQuorum) && len(n.Voters()) == 1 {
-		err = api.Errorf(api.CodeConflict, "%w", err).WithHint(secondVoterHint)
+	return n.promote(ctx, c)
+}
+
+// enterRaft does this node's part of its own promotion, while it is a follower or was removed from Raft.
+func (n *Parts) enterRaft(ctx context.Context) error {
+	// The server that forwarded the request may run an earlier release, which does not check for a NAT.
+	if n.Hidden() {
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
 	}
-	return peer, err
+	if n.Follows() {
+		return n.EnterRaft(ctx)
+	}
+	if certificate, _ := n.TLS.Identity(); certificate.Role == ipam.RoleNode {
+		return errNeverVotes(n.Identity().Name)
+	}
+	return n.ReenterRaft(ctx)
+}
+
+// errNeverVotes refuses a Raft member with the role "node". It could never act as leader, because its certificate does
+// not permit Raft calls.
+func errNeverVotes(name string) error {
+	return api.Errorf(api.CodeDenied, "%s has the role node and never votes", name).
+		WithHint("on " + name + ": `stellar cluster leave`, then join again with a token from `stellar cluster token create --role server`")
+}
+
+// errAwaitsPair is returned when a node has become eligible, but cannot be the second voter.
+var errAwaitsPair = errors.New("has no vote yet")
+
+// promote ends a node's demotion, gives it a vote, and raises the target number of voters once that many vote.
+func (n *Parts) promote(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
+	id := ipam.NodeID(c.Node)
+	before, err := n.currentQuorum(ctx)
+	if err != nil {
+		return api.RaftPeer{}, err
+	}
+	if err := n.refusePromotion(before, n.Node(id)); err != nil {
+		return api.RaftPeer{}, err
+	}
+	wasDemoted := n.Demoted(id)
+	if wasDemoted {
+		if err := n.Ensure(ctx, ipam.SetVoters{Node: id}); err != nil {
+			return api.RaftPeer{}, err
+		}
+	}
+	if before.Member(id).ID == "" {
+		err = n.promoteFollower(ctx, c)
+	} else {
+		err = n.promoteMember(ctx, c, before, wasDemoted)
+	}
+	if err != nil {
+		if wasDemoted && !errors.Is(err, errAwaitsPair) {
+			n.undoDecision(ctx, err, ipam.SetVoters{Node: id, Demoted: true})
+		}
+		return api.RaftPeer{}, err
+	}
+	after := n.awaitSettled(ctx, before.WithVote(id, true))
+	var warning string
+	if target := after.ReachedTarget(); target > after.Target {
+		warning, err = n.storeDecision(ctx, ipam.SetVoters{Target: target}, "voters that are off for a minute may lose their votes for good")
+	}
+	return describeChange(after, id, warning), err
+}
+
+// refusePromotion refuses a node that cannot vote, or whose vote the leader would take back.
+func (n *Parts) refusePromotion(q membership.Quorum, m ipam.Node) error {
+	member := q.Member(m.ID)
+	if member.Voter {
+		return nil
+	}
+	if err := n.refuseHidden(m); err != nil {
+		return err
+	}
+	if member.ID != "" && m.Role == ipam.RoleNode {
+		return errNeverVotes(m.Name)
+	}
+	if m.Draining && !q.WithVote(m.ID, true).Settled().Member(m.ID).Voter {
+		return api.Errorf(api.CodeConflict, "%s is draining, so the leader would take its vote back", m.Name).WithHint("stellar node drain " + m.Name + " --off")
+	}
+	return nil
+}
+
+// promoteMember gives a member of Raft a vote. A single voter adds voters only in pairs, so promoteMember then waits for
+// the leader to promote two.
+func (n *Parts) promoteMember(ctx context.Context, c api.RaftChange, before membership.Quorum, wasDemoted bool) error {
+	id := ipam.NodeID(c.Node)
+	err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: id, Force: c.Force})
+	switch {
+	case !errors.Is(err, raftstore.ErrQuorum) || before.Count().Voters > 1:
+		return membership.Outcome(err)
+	case n.awaitSettled(ctx, before).Member(id).Voter:
+		return nil
+	case wasDemoted:
+		return api.Errorf(api.CodeConflict, "%s is no longer demoted, but %w: %w", n.NameOf(id), errAwaitsPair, err).WithHint(pairHint)
+	}
+	return api.Errorf(api.CodeConflict, "%w", err).WithHint(secondVoterHint)
 }
 
 const (
@@ -61,7 +143,8 @@ const (
 )
 
 // promoteFollower turns a follower into a voting server. It changes the follower's role, tells the follower to join
-// Raft, and grants the vote once the follower has caught up. The call is idempotent.
+// Raft, and grants the vote once the follower has caught up. The call is idempotent. It also brings back a server that
+// was removed from Raft.
 //
 // If the cluster has a single voter, the leader adds new voters only in pairs. In that case, the call for the second
 // follower waits until the leader has promoted both.
@@ -84,8 +167,7 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 		case errors.Is(err, raftstore.ErrNotMember), errors.Is(err, raftstore.ErrNotReady):
 		case errors.Is(err, raftstore.ErrQuorum) && n.pairAwaitsPromotion():
 		case errors.Is(err, raftstore.ErrQuorum):
-			return api.Errorf(api.CodeConflict, "%s is a server now, but has no vote yet: %w", m.Name, err).
-				WithHint("with a single voter, promote a second node too and both get a vote: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force"))
+			return api.Errorf(api.CodeConflict, "%s is a server now, but %w: %w", m.Name, errAwaitsPair, err).WithHint(pairHint)
 		default:
 			return membership.Outcome(err)
 		}
@@ -125,6 +207,7 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 
 var (
 	dialHint        = "choose another node, or forward the node-to-node port (TCP and UDP) to this one; then, " + hint.SetConfig("advertise", "ADDRESS").On("that node").Quoted()
+	pairHint        = "with a single voter, promote a second node too and both get a vote: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force")
 	secondVoterHint = "a server needs no vote to take over, and a third server makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
 )
 
@@ -141,10 +224,10 @@ func (n *Parts) refuseHidden(m ipam.Node) error {
 func (n *Parts) pairAwaitsPromotion() bool {
 	voters, waiting := 0, 0
 	for _, o := range n.Store.Peers() {
-		switch m := n.Node(o.ID); {
+		switch {
 		case o.Voter:
 			voters++
-		case m.Role == ipam.RoleServer && !m.Removed:
+		case n.Eligible(o.ID):
 			waiting++
 		}
 	}

@@ -52,10 +52,8 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	if id == n.Identity().ID && errors.Is(n.CutOff(), membership.ErrRemoved) {
 		return out, nil // This node has already left, so its replica is stale.
 	}
-	if r.Dead {
-		if err := n.refuseRunningSuccessor(ctx, m); err != nil {
-			return out, err
-		}
+	if err := n.refuseRequest(ctx, r); err != nil {
+		return out, err
 	}
 	if id == n.Identity().ID && n.Alone() {
 		out.Subnet, out.SubnetState = held.Prefix, ipam.SubnetFree.String()
@@ -67,6 +65,10 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	// A forced removal of another node ignores a failure to fetch the CA key, because that node may be dead. A node
 	// that removes itself is alive, so it must pass the key on even with Force.
 	if err := n.SecureCAKey(ctx, id); err != nil && (!r.Force || id == n.Identity().ID) {
+		return out, err
+	}
+	before := n.QuorumOf(n.RaftPeers(ctx))
+	if err := n.lowerTarget(ctx, before, id); err != nil {
 		return out, err
 	}
 	failpoint.Hit(failpoint.LeaveHandOver)
@@ -93,6 +95,9 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 			out.Subnet, out.SubnetState = sub.Prefix, sub.State.String()
 		}
 	})
+	if before.Member(id).Voter {
+		out.Quorum = n.quorumAfterRemoval(ctx, before, id)
+	}
 	return out, nil
 }
 
@@ -107,10 +112,8 @@ func (a Backend) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
 	if isSelf && errors.Is(n.CutOff(), membership.ErrRemoved) {
 		return nil
 	}
-	if r.Dead {
-		if err := n.refuseRunningSuccessor(ctx, n.Node(id)); err != nil {
-			return err
-		}
+	if err := n.refuseRequest(ctx, r); err != nil {
+		return err
 	}
 	switch endsCluster := isSelf && n.Alone(); {
 	case !endsCluster:
@@ -119,6 +122,24 @@ func (a Backend) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
 		return nil
 	}
 	return n.refuseInUse(ctx, id)
+}
+
+// refuseRequest refuses a removal that no flag makes possible here, or that names the wrong node.
+func (n *Parts) refuseRequest(ctx context.Context, r api.NodeRemoval) error {
+	id := ipam.NodeID(r.Node)
+	if id != n.Identity().ID {
+		if err := n.refuseWorker(); err != nil {
+			return err
+		}
+	}
+	if n.OutOfRaft() {
+		return api.Errorf(api.CodeConflict, "this %w, so it cannot change the cluster", membership.ErrOutOfRaft).
+			WithHint("on another server: `stellar node rm " + n.NameOf(id) + "`")
+	}
+	if r.Dead {
+		return n.refuseRunningSuccessor(ctx, n.Node(id))
+	}
+	return nil
 }
 
 // exposedSecrets returns warnings about the secrets that a removed server may still hold: the CA key and the unused

@@ -49,7 +49,7 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 	if !onlyVoter {
 		return nil
 	}
-	for _, m := range n.Standbys() {
+	for _, m := range n.Successors() {
 		// Adding a second voter requires Force, but Force also skips the check that the standby is up to date. So try
 		// without Force first. The leader returns ErrNotReady for a lagging standby. It returns ErrQuorum only for an
 		// up-to-date standby, which is then safe to promote with Force.
@@ -72,7 +72,7 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 // standby server can take its place.
 func (n *Parts) refuseRemoval(ctx context.Context, id ipam.NodeID, force bool) error {
 	onlyVoter := n.Votes(id) && len(n.Voters()) == 1
-	if !onlyVoter || len(n.Standbys()) == 0 {
+	if !onlyVoter || len(n.Successors()) == 0 {
 		if err := n.CheckQuorumWithout(ctx, id, force); err != nil {
 			return err
 		}

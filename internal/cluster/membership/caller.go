@@ -160,8 +160,10 @@ func (n *Member) membersChanged(deltas []ipam.Delta) {
 // enforceMembership closes open connections that Admit no longer allows. It checks them after each membership change.
 // It also checks periodically, because a node can gain or lose its vote without a change to the replicated state.
 //
-// On the leader, each check first drops removed nodes from Raft, so that they do not count towards the quorum.
+// On the leader, each check first drops removed nodes from Raft, so that they do not count towards the quorum. It
+// ends by reviewing the target number of voters.
 func (n *Member) enforceMembership(ctx context.Context) error {
+	adopter := targetAdopter{member: n}
 	for {
 		changed := false
 		select {
@@ -178,6 +180,7 @@ func (n *Member) enforceMembership(ctx context.Context) error {
 			return nil
 		}
 		n.Port.Review()
+		adopter.review(ctx)
 	}
 }
 

@@ -44,8 +44,13 @@ func (n *Member) CutOff() error {
 	if err := n.checkOwnRecord(); errors.Is(err, ErrRemoved) {
 		return err
 	}
-	if n.Store.QuickStats().State == "removed" {
+	stats := n.Store.QuickStats()
+	unlisted, unlistedElsewhere := stats.State == "removed", stats.Leader == "" && n.outOfRaftBy.Load() != nil
+	switch {
+	case unlisted && n.Follows():
 		return ErrRemoved
+	case unlisted, unlistedElsewhere:
+		return ErrOutOfRaft
 	}
 	return nil
 }
@@ -78,6 +83,9 @@ func (n *Member) checkMembership(add AddCheck) {
 	const name = CheckName
 	if err := n.CutOff(); err != nil {
 		outlook, fix := n.fenceHint(err)
+		if errors.Is(err, ErrOutOfRaft) {
+			fix = n.reenterFix()
+		}
 		add(name, api.Err, err.Error()+": no new endpoints, running containers keep their networks"+outlook, fix)
 		return
 	}
@@ -108,6 +116,7 @@ func (n *Member) NoteLeaderContact() (led, leads bool) {
 	hearsLeader := follows && s.Leader != "" && recentContact
 	led = leads || hearsLeader
 	if led {
+		n.outOfRaftBy.Store(nil)
 		n.contact.heard(max(0, s.LastContact))
 		n.rememberPeers()
 	}

@@ -33,6 +33,8 @@ type Member struct {
 	recheck   chan struct{} // signalled when the members have changed
 
 	savedStandby atomic.Pointer[standbyRecord] // the content of standbyFile; nil before it is read
+	outOfRaftBy  atomic.Pointer[string]        // the address of a member that no longer lists this node in Raft; see NoteOutOfRaft
+	raftEvents   raftEventLog
 }
 
 // Hooks are the callbacks from a Member to the packages that build on it. All are required.

@@ -84,10 +84,7 @@ func (n *Member) connect(c *raftstore.Config) {
 		}
 		return servers
 	}
-	c.Eligible = func(id ipam.NodeID) bool {
-		m := n.Node(id)
-		return !m.Removed && !m.Draining && m.Role == ipam.RoleServer
-	}
+	c.Eligible = n.Eligible
 	c.Answers = func(ctx context.Context, m ipam.Node) bool {
 		there, err := n.Alive(ctx, m)
 		return there || err != nil

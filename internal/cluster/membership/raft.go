@@ -44,10 +44,7 @@ const leaderTimeout = time.Second
 // RaftPeers returns the members of Raft as the leader sees them, or as this node does if the leader
 // does not answer.
 func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
-	var own []api.RaftPeer
-	for _, other := range n.Store.Peers() {
-		own = append(own, DescribePeer(other))
-	}
+	own := n.localPeers()
 	all, ok := AskLeader(ctx, n, (*client.Client).RaftPeers)
 	if !ok || len(all) == 0 {
 		return own
@@ -67,7 +64,7 @@ func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
 func DescribePeer(o raftstore.Peer) api.RaftPeer {
 	return api.RaftPeer{
 		Node: o.Node, ID: string(o.ID), Address: o.Address, State: o.State, Voter: o.Voter,
-		CommitIndex: o.CommitIndex, TrailsLeaderBy: o.TrailsLeaderBy,
+		CommitIndex: o.CommitIndex, TrailsLeaderBy: o.TrailsLeaderBy, LastContact: o.LastContact,
 	}
 }
 

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,9 +43,12 @@ func (n *Member) checkRaft(add AddCheck) {
 	default:
 		add("raft", api.OK, fmt.Sprintf("%s, term %d, index %d", s.State, s.Term, s.AppliedIndex))
 	}
-	if s.Leader == "" {
+	switch {
+	case n.OutOfRaft():
+		add(api.CheckLeader, api.Warn, "no leader contacts this node, because it was removed from Raft")
+	case s.Leader == "":
 		add(api.CheckLeader, api.Warn, n.leaderless()+n.leaderHint())
-	} else {
+	default:
 		add(api.CheckLeader, api.OK, "")
 	}
 }
@@ -129,8 +133,9 @@ func (n *Self) Report(add AddCheck) {
 }
 
 // Report adds the checks of Raft, the disk and the fence to `stellar status`.
-func (n *Member) Report(add AddCheck) {
+func (n *Member) Report(ctx context.Context, add AddCheck) {
 	n.checkRaft(add)
+	n.checkQuorum(ctx, add)
 	n.checkDisk(add)
 	n.checkMembership(add)
 }

@@ -33,6 +33,11 @@ func (n *Member) Standbys() (standbys []ipam.Node) {
 	return standbys
 }
 
+// Successors returns the standbys that may get the vote when the only voter leaves: those that are not demoted.
+func (n *Member) Successors() []ipam.Node {
+	return slices.DeleteFunc(n.Standbys(), func(m ipam.Node) bool { return n.Demoted(m.ID) })
+}
+
 // standbyFile is the file in the data directory that stores a standbyRecord, so that the standby is known even if the
 // store is damaged.
 const standbyFile = "standby.json"
@@ -106,6 +111,9 @@ func (n *Member) outcome(err error) error {
 }
 
 func (n *Member) noLeaderHint() string {
+	if n.OutOfRaft() {
+		return "this node was removed from Raft; to bring it back: `" + n.reenterFix() + "`"
+	}
 	return strings.TrimSuffix("`stellar check` names the cause; "+n.TakeoverHint(), "; ")
 }
 
@@ -113,8 +121,11 @@ func (n *Member) noLeaderHint() string {
 func (n *Member) errLastVoter(id ipam.NodeID) error {
 	name := n.NameOf(id)
 	refusal := api.Errorf(api.CodeConflict, "cannot remove %s, the last voter", name)
-	if standbys := n.Standbys(); len(standbys) > 0 {
-		return refusal.WithHint("once " + standbys[0].Name + " answers, it can take over; on " + name + ": `stellar cluster leave`")
+	if successors := n.Successors(); len(successors) > 0 {
+		return refusal.WithHint("once " + successors[0].Name + " answers, it can take over; on " + name + ": `stellar cluster leave`")
+	}
+	if demoted := n.Standbys(); len(demoted) > 0 {
+		return refusal.WithHint("make another node a voter first: `stellar raft promote " + demoted[0].Name + " --force`")
 	}
 	var hints []string
 	others := slices.DeleteFunc(append(n.otherNodes(), n.Node(n.id.ID)), func(m ipam.Node) bool { return m.ID == id })

@@ -146,6 +146,9 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 			if err == nil && s.Membership != peerapi.Removed {
 				w.announce(ctx, c)
 			}
+			if err == nil {
+				w.noteIfOutOfRaft(ctx, id, address, s)
+			}
 			since, verdict := evaluateAnswer(s, err, own)
 			if errors.Is(verdict, membership.ErrLeftBehind) && w.noteRival(since) {
 				return

@@ -43,6 +43,7 @@ type Facts struct {
 	Listen     netip.AddrPort // of the agent; zero: not known
 	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
 	Server     bool           // this node is a member of Raft
+	OutOfRaft  bool           // this node was removed from Raft, which explains why it has no leader
 	Takeover   string         // what to do if the missing voters never return; "": unknown
 	TunnelPort uint16         // UDP; 0: not known
 	Peers      []Peer

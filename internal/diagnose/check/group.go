@@ -110,7 +110,7 @@ func affectedBy(f api.CheckFinding) []string {
 }
 
 // clusterWideCauses are problems of the cluster's state, which is the same on every node.
-var clusterWideCauses = []string{cause.NameShared, cause.NameShadowed, cause.ServiceCopies}
+var clusterWideCauses = []string{cause.NameShared, cause.NameShadowed, cause.ServiceCopies, cause.Quorum}
 
 // sharedCauses are problems of one node, port or network that several nodes can notice.
 var sharedCauses = []string{

@@ -133,6 +133,10 @@ func (j *judgement) agent() {
 	for _, c := range j.f.Status {
 		switch {
 		case badDisk && storeFails && (c.Name == statusStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
+		case c.Name == api.CheckLeader && j.f.OutOfRaft: // The check "membership" has the cause.
+		case c.Name == cause.Quorum && c.State != api.OK && !j.f.leaderless():
+			problem, fix := partsOf(c)
+			j.warn(c.Name, "raft", problem, fix)
 		case c.Name == api.CheckLeader && c.State != api.OK:
 			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes", j.f.leaderMend())
 		case c.Name == "addresses" && c.State == api.Err:

@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"stellar.io/stellar/api"
@@ -10,11 +12,13 @@ import (
 // raftStates are those of raftstore.Stats.State.
 var raftStates = []string{"leader", "follower", "candidate", "shutdown", "stopped", "starting", "joining", "removed", "following"}
 
-// Raft is about the replicated log, and about followers on both sides.
-func Raft(store *raftstore.Store) prometheus.Collector {
+// Raft is about the replicated log, and about followers on both sides. tolerates may ask the leader, and must limit its
+// own wait.
+func Raft(store *raftstore.Store, tolerates func(context.Context) int) prometheus.Collector {
 	return collector(func(s scrape) {
 		stats := store.Stats()
 		raft(s, store, stats)
+		s.gauge("stellar_raft_failure_tolerance", "Voters that may still fail before the quorum is lost; 0 while no leader answers.", float64(tolerates(context.Background())))
 		if store.Follows() {
 			following(s, stats)
 		} else {

@@ -41,6 +41,7 @@ func (b *Backend) Events(ctx context.Context, q api.EventQuery, send func(api.Ev
 	if err != nil {
 		return err
 	}
+	p.ObserveRaft()
 	nodes := q.Nodes
 	q.Nodes, q.AllNodes = nil, false
 	if len(nodes) == 0 {

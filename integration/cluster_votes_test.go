@@ -1,0 +1,153 @@
+//go:build release
+
+package integration
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/raftstore"
+)
+
+// TestVotesStayAsSet: a demotion lasts until a promotion, and each command says what the cluster then tolerates.
+func TestVotesStayAsSet(t *testing.T) {
+	t.Parallel()
+	const none, one = "; the cluster tolerates no failure", "; the cluster tolerates 1 failure"
+	nodes := newNodes(t, 4, nodeOptions{})
+	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
+	form(nodes[:3])
+	awaitVoters(t, nodes[:3])
+	d.startAgent()
+	d.join(a, a.token())
+
+	for range 12 { // b is the old leader, the new leader, or neither.
+		before := b.raftStats().Leader
+		printed := strings.TrimSpace(b.cli("raft", "transfer-leader", "-o", "name"))
+		if now := b.raftStats().Leader; printed == before || printed != now {
+			t.Errorf("printed %q; the leader was %q, and is %q", printed, before, now)
+		}
+	}
+	a.cli("raft", "transfer-leader", "c")
+	c.changesVotes(c, "3 voters"+one, "abd", "raft", "demote", "c")
+	a.changesVotes(a, "2 voters"+none, "ab", "raft", "demote", "d")
+	if advice := strings.Join(b.checkReport().Advice, "\n"); !strings.Contains(advice, "stellar raft promote c") {
+		t.Errorf("check with two voters: %q", advice)
+	}
+	a.changesVotes(a, "1 voter"+none, "a", "raft", "demote", "b")
+	a.refuses(7, "last voter", "raft", "demote", "a")
+	a.refuses(7, "stellar raft promote b --force", "cluster", "leave", "-y")
+	a.refuses(7, "b is no longer demoted, but has no vote yet", "raft", "promote", "b")
+	a.changesVotes(a, "3 voters"+one, "abc", "raft", "promote", "c")
+
+	a.cli("node", "drain", "d")
+	a.refuses(7, "stellar node drain d --off", "raft", "promote", "d")
+	a.cli("node", "drain", "d", "--off")
+	a.cli("node", "drain", "c")
+	a.refuses(7, "stellar node drain c --off", "raft", "transfer-leader", "c")
+	a.cli("node", "drain", "c", "--off")
+
+	a.changesVotes(a, "4 voters"+one, "abcd", "raft", "promote", "d")
+	a.changesVotes(a, "3 voters"+one, "abc", "node", "rm", "-y", "d")
+	c.changesVotes(a, "2 voters"+none, "ab", "cluster", "leave", "-y")
+}
+
+// TestReturnAfterRaftRemove: the fix that check prints brings a node back with its addresses, whether the node has seen
+// its removal or not.
+func TestReturnAfterRaftRemove(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t, 4, nodeOptions{})
+	a, c, worker := nodes[0], nodes[2], nodes[3]
+	form(nodes[:3])
+	worker.startAgent()
+	worker.join(a, a.token("--role", "node"))
+	awaitVoters(t, nodes[:3])
+	kept := map[*node]endpoint{c: c.start("kept-c"), worker: worker.start("kept-worker")}
+	returnsByFix := func(n *node) {
+		t.Helper()
+		n.awaitStatus("membership ERR node was removed from Raft")
+		n.refuses(7, "stellar node rm "+n.name, "cluster", "leave", "-y")
+		n.refuses(6, "stellar cluster join", "ipam", "reserve", "172.30.0.0/22")
+		findings := n.checkReport().Items
+		if len(findings) == 0 || findings[0].Code != "membership" || slices.ContainsFunc(findings, func(f api.CheckFinding) bool { return f.Code == "no-leader" }) {
+			t.Fatalf("findings: %+v", findings)
+		}
+		_, command, _ := strings.Cut(findings[0].Mend, "stellar ")
+		n.cli(strings.Fields(command)...)
+		n.cli("status")
+		n.committed(time.Now(), unique("new"))
+		if got := n.replicated(kept[n].Container); got != kept[n].Address {
+			t.Errorf("%s has the address %s, and had %s", kept[n].Container, got, kept[n].Address)
+		}
+		awaitVoters(t, nodes[:3])
+	}
+
+	c.changesVotes(a, "2 voters", "ab", "raft", "remove", "-y", "c")
+	returnsByFix(c)
+
+	_ = c.stopAgent(syscall.SIGKILL) // A killed agent ends with an error.
+	a.cli("raft", "remove", "-y", "c")
+	a.cli("raft", "transfer-leader") // The old leader would still send the removal to c.
+	c.startAgent()
+	returnsByFix(c)
+
+	a.cli("raft", "remove", "-y", worker.name)
+	a.refuses(8, "never votes", "raft", "promote", worker.name)
+	returnsByFix(worker)
+	sameState(t, nodes)
+}
+
+// TestFiveVotersAfterUpgrade: a cluster that had five voters before it could store that number keeps five through an
+// outage of two. A spare still replaces a dead voter, which then returns without a vote.
+func TestFiveVotersAfterUpgrade(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	need.Programs(t, "go")
+	deadTime := raftstore.DefaultConfig().DeadTime
+	nodes := newNodes(t, 6, nodeOptions{build: release{"02bc79ec", 7}.build(t)})
+	five, a, spare := nodes[:5], nodes[0], nodes[5]
+	form(five)
+	allVote(t, five)
+	for i, n := range five {
+		if err := n.stopAgent(syscall.SIGTERM); err != nil {
+			t.Errorf("%s: %v", n.name, err)
+		}
+		n.build = ""
+		n.returns()
+		awaitVoters(t, five)
+		if i > 0 {
+			continue
+		}
+		for _, verb := range []string{"demote", "promote"} {
+			if p := decodeOutput[listedPeer](t, a.cli("raft", verb, "e", "-o", "json")); !strings.Contains(p.Warning, "not kept") {
+				t.Errorf("%s beside older members: %+v", verb, p)
+			}
+		}
+	}
+
+	outage := time.After(2 * deadTime)
+	for _, n := range five[3:] {
+		_ = n.stopAgent(syscall.SIGKILL) // A killed agent ends with an error.
+	}
+	a.awaitVoterNames(deadTime, "abc")
+	a.awaitStatus("quorum WARN", "5 nodes should vote, but there is no answer from d, e")
+	<-outage
+	for _, n := range five[3:] {
+		n.returns()
+	}
+	a.awaitVoterNames(0, "abcde")
+
+	spare.build = ""
+	spare.startAgent()
+	spare.join(a, a.token())
+	_ = five[4].stopAgent(syscall.SIGKILL)
+	a.awaitVoterNames(deadTime, "abcdf")
+	five[4].returns()
+	a.changesVotes(a, "5 voters; the cluster tolerates 2 failures", "abcdf", "raft", "promote", "f")
+	a.changesVotes(a, "4 voters", "abcd", "raft", "demote", "f")
+	a.changesVotes(a, "3 voters", "abc", "raft", "demote", "d")
+}
