@@ -62,8 +62,9 @@ var noTrouble = map[string][]string{
 	"failed to get log": {raft.ErrLogNotFound.Error()},
 	"failed to take snapshot": {
 		raft.ErrRaftShutdown.Error(),
-		raft.ErrNothingNewToSnapshot.Error(), // nothing was applied since the start
-		"cannot take snapshot now",           // a change of members is not applied yet
+		raft.ErrNothingNewToSnapshot.Error(),         // nothing was applied since the start
+		raft.ErrLeadershipTransferInProgress.Error(), // the snapshot is tried again
+		"cannot take snapshot now",                   // a change of members is not applied yet
 	},
 }
 

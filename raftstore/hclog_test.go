@@ -21,6 +21,7 @@ func TestLibraryLogLevels(t *testing.T) {
 		{"failed to take snapshot", []any{"error", errors.New("no space left on device")}, slog.LevelError},
 		{"failed to take snapshot", []any{"error", raft.ErrNothingNewToSnapshot}, slog.LevelDebug},
 		{"failed to take snapshot", []any{"error", errors.New("cannot take snapshot now, wait until the configuration entry at 9 has been applied (have applied 8)")}, slog.LevelDebug},
+		{"failed to take snapshot", []any{"error", raft.ErrLeadershipTransferInProgress}, slog.LevelDebug},
 		{"failed to get log", []any{"index", 3, "error", raft.ErrLogNotFound}, slog.LevelDebug},
 		{"failed to get log", []any{"index", 3, "error", ErrCorrupt}, slog.LevelError},
 		{"failed to make preVote RPC", []any{"error", errors.New("EOF")}, slog.LevelDebug},
