@@ -24,6 +24,12 @@ func (c *Client) RaftStats(ctx context.Context) (api.RaftStats, error) {
 	return wire.ToRaftStats(m), c.fail(ctx, err)
 }
 
+// ReplicaState returns how current the node's replica is, or "" if the agent is too old to tell. It needs no leader.
+func (c *Client) ReplicaState(ctx context.Context) (api.ReplicaState, error) {
+	m, err := c.raft.Stats(ctx, &stellarv1.RaftStatsRequest{ReplicaOnly: true})
+	return api.ReplicaState(m.GetReplica()), c.fail(ctx, err)
+}
+
 // RaftHash returns the hash of the node's replicated state, at 0 of the present
 // one, else once it is at that index.
 func (c *Client) RaftHash(ctx context.Context, at uint64) (api.RaftHash, error) {

@@ -24,7 +24,16 @@ func (h raftHandler) Peers(ctx context.Context, _ *stellarv1.RaftPeersRequest) (
 	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, rpc.Error(err)
 }
 
-func (h raftHandler) Stats(ctx context.Context, _ *stellarv1.RaftStatsRequest) (*stellarv1.RaftStatsResponse, error) {
+// replicaReporter is an optional interface of a Backend. Unlike RaftStats, ReplicaState never waits for the leader.
+type replicaReporter interface {
+	ReplicaState() (api.ReplicaState, error)
+}
+
+func (h raftHandler) Stats(ctx context.Context, m *stellarv1.RaftStatsRequest) (*stellarv1.RaftStatsResponse, error) {
+	if reporter, ok := h.backend.(replicaReporter); ok && m.GetReplicaOnly() {
+		state, err := reporter.ReplicaState()
+		return &stellarv1.RaftStatsResponse{Replica: string(state)}, rpc.Error(err)
+	}
 	s, err := h.backend.RaftStats(ctx)
 	return wire.FromRaftStats(s), rpc.Error(err)
 }

@@ -103,12 +103,12 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 func (a *app) stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
 	var err error
 	if need == stageNode {
-		// RaftStats works without a leader, so CodeNoLeader here means that the node is still starting.
-		var stats api.RaftStats
-		if stats, err = cl.RaftStats(ctx); api.CodeOf(err) == api.CodeNoLeader {
+		// ReplicaState works without a leader, so CodeNoLeader here means that the node is still starting.
+		var state api.ReplicaState
+		if state, err = cl.ReplicaState(ctx); api.CodeOf(err) == api.CodeNoLeader {
 			return err
 		}
-		a.replica.Store(&stats.Replica)
+		a.replica.Store(&state)
 	}
 	mayLackSocket := need == stageSocket || api.CodeOf(err) == api.CodeUnreachable
 	if mayLackSocket && socketPending(socket) {

@@ -95,8 +95,8 @@ func (a *app) askReplicaState(ctx context.Context) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if stats, err := cl.RaftStats(ctx); err == nil {
-		a.replica.Store(&stats.Replica)
+	if state, err := cl.ReplicaState(ctx); err == nil {
+		a.replica.Store(&state)
 	}
 }
 

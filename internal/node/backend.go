@@ -258,6 +258,9 @@ func (n *Node) awaitParts(ctx context.Context) error {
 // backends had a field or method of the same name.
 var _ server.DockerConnector = (*Node)(nil)
 
+// The same holds for this method, whose interface the server does not export.
+var _ func(*Node) (api.ReplicaState, error) = (*Node).ReplicaState
+
 // observedNames returns the names of this node's containers, or nil while they are unknown.
 func (n *Node) observedNames() *zone.Local {
 	p, err := n.ready()

@@ -305,7 +305,9 @@ func (x *RaftQuorum) GetTolerates() int32 {
 }
 
 type RaftStatsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The answer needs only the field replica, so the agent asks no other node. An older agent ignores this field.
+	ReplicaOnly   bool `protobuf:"varint,1,opt,name=replica_only,json=replicaOnly,proto3" json:"replica_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -338,6 +340,13 @@ func (x *RaftStatsRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RaftStatsRequest.ProtoReflect.Descriptor instead.
 func (*RaftStatsRequest) Descriptor() ([]byte, []int) {
 	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RaftStatsRequest) GetReplicaOnly() bool {
+	if x != nil {
+		return x.ReplicaOnly
+	}
+	return false
 }
 
 type RaftStatsResponse struct {
@@ -1785,8 +1794,9 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"RaftQuorum\x12\x16\n" +
 	"\x06voters\x18\x01 \x01(\x05R\x06voters\x12\x1c\n" +
 	"\tanswering\x18\x02 \x01(\x05R\tanswering\x12\x1c\n" +
-	"\ttolerates\x18\x03 \x01(\x05R\ttolerates\"\x12\n" +
-	"\x10RaftStatsRequest\"\xfa\x04\n" +
+	"\ttolerates\x18\x03 \x01(\x05R\ttolerates\"5\n" +
+	"\x10RaftStatsRequest\x12!\n" +
+	"\freplica_only\x18\x01 \x01(\bR\vreplicaOnly\"\xfa\x04\n" +
 	"\x11RaftStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +

@@ -83,6 +83,15 @@ func (a Backend) RaftStats(ctx context.Context) (api.RaftStats, error) {
 	return out, nil
 }
 
+// ReplicaState reports how current this node's replica is, without asking another node.
+func (a Backend) ReplicaState() (api.ReplicaState, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return "", err
+	}
+	return n.ReplicaState(), nil
+}
+
 // RaftHash implements server.RaftStatus.
 func (a Backend) RaftHash(ctx context.Context, at uint64) (api.RaftHash, error) {
 	n, err := a.Ready()
