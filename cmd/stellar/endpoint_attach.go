@@ -35,8 +35,8 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 			"the node's defaults. With --network, the container keeps its other networks. The endpoint\n" +
 			"lasts until `stellar endpoint detach`, or until the container is deleted. If the network has\n" +
 			"discovery, the command says so first, and on a terminal it asks.\n\n" +
-			"A repeated attach changes only the options that you give; without any option, it drops the\n" +
-			"earlier ones. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
+			"If you repeat the command with options, it changes those and keeps the others. If you repeat\n" +
+			"it without any option, it resets all of them. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
 		Example: "  stellar endpoint attach web\n" +
 			"  stellar endpoint attach web --network staging -p 8080:80",
 	}

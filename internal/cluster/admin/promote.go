@@ -207,7 +207,7 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 
 var (
 	dialHint        = "choose another node, or forward the node-to-node port (TCP and UDP) to this one; then, " + hint.SetConfig("advertise", "ADDRESS").On("that node").Quoted()
-	pairHint        = "with a single voter, promote a second node too and both get a vote: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force")
+	pairHint        = "the cluster goes from one voter straight to three, so promote one more node: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force")
 	secondVoterHint = "a server needs no vote to take over, and a third server makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
 )
 
