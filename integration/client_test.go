@@ -19,6 +19,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
@@ -377,6 +378,7 @@ func clientsAreDiagnosed(t *testing.T, l *laptop, a, b *node) {
 		return token.Warning
 	}
 	_, fix, warned := strings.Cut(warning(), "; on node a: ")
+	fix, _ = cause.CutCaveat(fix)
 	if a.host.Run(t, "sh", "-ec", fix); !warned || warning() != "" {
 		t.Errorf("the fix %q leaves the warning %q", fix, warning())
 	}

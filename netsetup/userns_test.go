@@ -143,7 +143,7 @@ func TestUnprivilegedDNSFirewallFix(t *testing.T) {
 		t.Fatal(err)
 	}
 	query := firewall.Packet{In: b.n.cfg.Bridge, Src: c.spec.Addr, Dst: b.n.cfg.Gateway, Protocol: "udp", Port: dnsPort, DNS: true, Cluster: []netip.Prefix{b.cfg.Network}}
-	b.host.Run(t, "sh", "-ec", listed.Fix(firewall.Hook{Family: "ip", Name: "input"}, []firewall.Packet{query}))
+	b.host.Run(t, "sh", "-ec", listed.Fix(firewall.Hook{Family: "ip", Name: "input"}, []firewall.Packet{query}).Text)
 	expectServers(t, c, map[string]string{"172.16.0.1:53": "stellar"})
 }
 
