@@ -26,9 +26,9 @@ case "$what" in
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client [curl]=curl [wget]=wget
     [/usr/bin/python3]=python3 [openssl]=openssl
+    [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
-  ci | all) needs+=([git]=git [nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql
-    [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
+  ci | all) needs+=([git]=git [nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
