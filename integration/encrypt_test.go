@@ -75,7 +75,8 @@ func TestEncryptFailsClosed(t *testing.T) {
 	b.host.Run(t, "ip", "route", "del", subnetA)
 	b.host.Run(t, "nft", "delete table ip stellar")
 	b.host.Run(t, "ip", "route", "add", subnetA, "via", "192.0.2.1")
-	b.returns()
+	b.startAgent()
+	b.awaitStatus("ERR", "does not answer through the tunnel") // It still knows the other node.
 	b.dropsPlainFrom(subnetA, true)
 	noPlain("without a leader", b, "cb", ea.Address)
 	b.host.Run(t, "ip", "route", "del", subnetA, "proto", "boot")
