@@ -163,13 +163,13 @@ func TestStalledConversion(t *testing.T) {
 				}
 			}
 			if k.Await(t.Context(), ""); len(k.Problems()) != 1 || !strings.Contains(k.Problems()[0].Problem, "no chain") {
-				t.Errorf("the problems are %q", k.Problems())
+				t.Errorf("the problems are %+v", k.Problems())
 			}
 
 			b.locked(func() { b.refused = "" })
 			wait.Until(t, "the conversion ends", func() error {
 				if _, err := os.Stat(filepath.Join(b.dir, ConversionFile)); err == nil || len(k.Problems()) > 0 {
-					return fmt.Errorf("it is still saved or reported: %q", k.Problems())
+					return fmt.Errorf("it is still saved or reported: %+v", k.Problems())
 				}
 				return nil
 			})

@@ -46,15 +46,15 @@ func TestNamesakesWithDifferentRoutes(t *testing.T) {
 		}
 		placements := func() []api.Placement { return tt.placements }
 		if got := in.namesakeProblems(placements); len(got) != tt.want {
-			t.Errorf("%s: got %q", tt.name, got)
+			t.Errorf("%s: got %+v", tt.name, got)
 		}
 		in.isConnected = true
 		if got := in.namesakeProblems(placements); len(got) > 0 {
-			t.Errorf("%s: a connected network keeps unrelated projects apart, but got %q", tt.name, got)
+			t.Errorf("%s: a connected network keeps unrelated projects apart, but got %+v", tt.name, got)
 		}
 		in.network.Splits = project.Splits{"tools": {"home"}}
 		if got := in.namesakeProblems(placements); len(got) != tt.want {
-			t.Errorf("%s: in a split project, got %q", tt.name, got)
+			t.Errorf("%s: in a split project, got %+v", tt.name, got)
 		}
 	}
 }
