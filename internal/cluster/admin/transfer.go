@@ -62,7 +62,8 @@ func (n *Parts) transferOnce(ctx context.Context, id string) (leader string, err
 func refuseBriefLeader(q membership.Quorum, id string) error {
 	available := func(m membership.RaftMember) bool { return m.Voter && m.Answers() }
 	targets := q.Select(func(m membership.RaftMember) bool {
-		return available(m) && m.State != api.RaftLeader && (id == "" || m.ID == id)
+		isRequested := id == "" || m.ID == id
+		return isRequested && available(m) && m.State != api.RaftLeader
 	})
 	for _, m := range targets {
 		if m.Eligible {

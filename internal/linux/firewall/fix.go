@@ -54,8 +54,8 @@ func (r Ruleset) fix(h Hook, d dropRule) cause.Fix {
 
 // except returns the plain commands that add the exceptions to the kernel's rules.
 //
-// No command saves the rules. That would save those of Docker, Stellar and the ban programs too, which would be stale at the
-// next boot. The caveat names the lines for the user's own file instead.
+// The fix does not save the ruleset. A saved ruleset would include the rules of Docker, Stellar and the ban programs, and those
+// rules would be stale at the next boot. The caveat names the lines for the user's own file instead.
 func (r Ruleset) except(d dropRule) cause.Fix {
 	fix := cause.Fix{Text: asRoot(d.chain.except(d.rule, d.exceptions)...), Caveat: r.volatility(d)}
 	for _, e := range d.exceptions {

@@ -98,7 +98,8 @@ func (d Directory) Returned(f ipam.PortForward) (present, former Choice, found b
 	i := slices.IndexFunc(running, func(c Container) bool {
 		return d.areInterchangeable(f, h.Former, c.Target) && d.AreNamesakes(f, h.Present, c.Target)
 	})
-	if f.PinChosen || h.Former.Node == "" || !runs || i < 0 {
+	formerRuns := h.Former.Node != "" && i >= 0
+	if f.PinChosen || !runs || !formerRuns {
 		return present, former, false
 	}
 	return d.choiceOf(f, serving), d.choiceOf(f, running[i]), true

@@ -47,7 +47,9 @@ func withChosenPin(s *ipam.State, d forwards.Directory, hosts []zone.Host, f ipa
 	}
 	selected := slices.DeleteFunc(slices.Clone(hosts), func(h zone.Host) bool { return !h.IsCalled(f.Target) || !d.Matches(selector, h) })
 	runsOnlyElsewhere := len(selected) > 0 && !slices.ContainsFunc(selected, func(h zone.Host) bool { return h.Network == stored.Network })
-	if _, exists := s.Network(stored.Network); exists && network == "" && stored.Target == f.Target && !runsOnlyElsewhere {
+	_, storedNetworkExists := s.Network(stored.Network)
+	storedNetworkFits := storedNetworkExists && stored.Target == f.Target && !runsOnlyElsewhere
+	if network == "" && storedNetworkFits {
 		network = stored.Network
 	}
 	if len(selected) == 0 { // The refusal below then names the targets that the user can choose.

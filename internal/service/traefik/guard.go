@@ -157,7 +157,8 @@ func (r servedRouter) canRaisePriority(routers []servedRouter) bool {
 	}
 	return !slices.ContainsFunc(routers, func(other servedRouter) bool {
 		isAdjacent := raised-1 <= other.priority() && other.priority() <= raised+1
-		return other.group != r.group && other.name.protocol() == httpProtocol && isAdjacent && r.mayShareHostWith(other)
+		isOtherHTTPRouter := other.group != r.group && other.name.protocol() == httpProtocol
+		return isOtherHTTPRouter && isAdjacent && r.mayShareHostWith(other)
 	})
 }
 
