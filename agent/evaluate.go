@@ -30,7 +30,8 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	}
 	config, err := in.c.requested.parse(c, trust, in.agent.cfg.Networks.Names())
 	list := in.agent.memberships(c.Namespace, config, in.c.requested)
-	if useDockerLinks(list, in.c.dockerLinks, c); len(list) == 0 {
+	useDockerLinks(list, in.c.dockerLinks, c)
+	if len(list) == 0 {
 		config = nil
 	}
 	cniUnknown := first && config != nil && !c.CNI

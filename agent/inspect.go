@@ -205,7 +205,8 @@ func (in *inspector) inspectAttachment(ctx context.Context, rec *record) (facts,
 	}
 	in.assigner.applyRequest(rec, r)
 	f.rejected = rec.refused != nil
-	if f.idle = r.idle(); f.idle != "" {
+	f.idle = r.idle()
+	if f.idle != "" {
 		return f, in.inspectEndpoint(ctx, rec, &f)
 	}
 	ns, err := in.agent.cfg.Network.OpenPath(r.NetNS)
@@ -228,7 +229,8 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 		return nil
 	}
 	f.endpoint = placeOther
-	if f.inhabited = rec.alive(); !f.inhabited {
+	f.inhabited = rec.alive()
+	if !f.inhabited {
 		f.inhabited, err = in.agent.cfg.Network.Inhabited(ctx, rec.owner)
 	}
 	return err

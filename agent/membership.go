@@ -116,7 +116,8 @@ func (a *Agent) memberships(namespace string, config *labels.Wish, requests requ
 		case config.Source == SourceCNI || config.Source == SourceManual:
 			m.config.Source = "label"
 		}
-		if m.refused = cmp.Or(a.admit(network, namespace), m.refused); m.refused != nil {
+		m.refused = cmp.Or(a.admit(network, namespace), m.refused)
+		if m.refused != nil {
 			m.refused.Strict = m.config.Strict
 		}
 		list = append(list, m)

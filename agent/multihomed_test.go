@@ -235,7 +235,8 @@ func (b *bed) failSecondAttach() {
 		if op != "attach" {
 			return nil
 		}
-		if attaches++; attaches == 2 {
+		attaches++
+		if attaches == 2 {
 			return errors.New("injected failure")
 		}
 		return nil

@@ -121,7 +121,8 @@ func TestLostMachinesAddresses(t *testing.T) {
 					b.c.remove(x)
 				}
 				b.wait(time.Second)
-				if b.c.id = "another"; leasesLeft == 0 {
+				b.c.id = "another"
+				if leasesLeft == 0 {
 					if err := os.Remove(filepath.Join(dir, serverFile)); err != nil {
 						t.Fatal(err)
 					}

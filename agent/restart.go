@@ -87,7 +87,8 @@ func (r *restarter) update(ctx context.Context) {
 		r.agent.queue.addAfter(r.c.subject, max(s.due.Sub(now), restartDelay/4))
 		return
 	}
-	if s.due, s.last, s.attempts = (time.Time{}), now, s.attempts+1; pid == 0 {
+	s.due, s.last, s.attempts = time.Time{}, now, s.attempts+1
+	if pid == 0 {
 		s.failures++
 	}
 	r.start(ctx, runtime, events.SidecarRestart{

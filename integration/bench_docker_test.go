@@ -121,7 +121,8 @@ func dockerLookups(b *testing.B, t *table, with, without *dockerBed) {
 				for range 200 {
 					start := time.Now()
 					reply, err := dns.Exchange(new(dns.Msg).SetQuestion("near.", dns.TypeA), "127.0.0.11:53")
-					if took.add(time.Since(start)); err != nil || len(reply.Answer) != 1 || netip.MustParseAddr(dns.Field(reply.Answer[0], 1)).String() != want {
+					took.add(time.Since(start))
+					if err != nil || len(reply.Answer) != 1 || netip.MustParseAddr(dns.Field(reply.Answer[0], 1)).String() != want {
 						return fmt.Errorf("got %v: %w", reply, err)
 					}
 				}

@@ -119,7 +119,8 @@ func onCore(n int, ns *testx.NetNS, fn func() error) (err error) {
 		}
 		for cpu, skip := 0, min(n, runtime.NumCPU()-1); one.Count() == 0; cpu++ {
 			if allowed.IsSet(cpu) {
-				if skip--; skip < 0 {
+				skip--
+				if skip < 0 {
 					one.Set(cpu)
 				}
 			}

@@ -44,7 +44,8 @@ func TestCNISameIDOnTwoNodes(t *testing.T) {
 		pods[n] = testx.NewNetNS(t)
 		call(n, "ADD")
 		n.start(id)
-		if had[n] = addresses(n); len(strings.Fields(had[n])) != 2 {
+		had[n] = addresses(n)
+		if len(strings.Fields(had[n])) != 2 {
 			t.Fatalf("%s has the addresses %q, want two", n.name, had[n])
 		}
 	}

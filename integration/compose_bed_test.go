@@ -113,7 +113,8 @@ func (r composeResult) String() string {
 func (b *composeBed) output(cmd *exec.Cmd) composeResult {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); cmd.ProcessState == nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
 		return composeResult{code: -1, stderr: err.Error()}
 	}
 	return composeResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}

@@ -50,7 +50,8 @@ func differential(t *testing.T, file string, images []testx.Image, steps func(*e
 				s := newEngineSide(t, name == "docker", file)
 				s.load(images...)
 				defer func() {
-					if transcripts[i] = s.transcript; t.Failed() {
+					transcripts[i] = s.transcript
+					if t.Failed() {
 						t.Logf("commands:\n%s\nlogs: %v", strings.Join(s.transcript, "\n"), s.run("", "logs", "--tail", "10"))
 					}
 				}()
@@ -210,7 +211,8 @@ func (s *engineSide) is(what, got, want string) {
 // listed returns the side's own of two expected values. The table of differences must have a row that begins with row.
 func (s *engineSide) listed(row, docker, stellar string) string {
 	s.t.Helper()
-	if wantListed(s.t, "docs/compose-nerdctl.md", differencesHeading, row); s.docker != nil {
+	wantListed(s.t, "docs/compose-nerdctl.md", differencesHeading, row)
+	if s.docker != nil {
 		return docker
 	}
 	return stellar
@@ -221,7 +223,8 @@ func wantListed(t *testing.T, page, heading, row string) {
 	t.Helper()
 	manual, err := os.ReadFile("../" + page)
 	_, table, _ := strings.Cut(string(manual), heading)
-	if table, _, _ = strings.Cut(table, "\n#"); err != nil || !strings.Contains(table, "\n| "+row) {
+	table, _, _ = strings.Cut(table, "\n#")
+	if err != nil || !strings.Contains(table, "\n| "+row) {
 		t.Errorf("%s lists no difference %q: %v", page, row, err)
 	}
 }

@@ -68,7 +68,8 @@ func splitDifferential(t *testing.T, packages string, setups []splitSetup, file 
 				s := newSplitSide(t, packages, machines, setup, file, image)
 				s.draw(setup.seed, groups)
 				defer func() {
-					if transcripts[i] = s.transcript; t.Failed() {
+					transcripts[i] = s.transcript
+					if t.Failed() {
 						t.Logf("%+v: %v\n%s", setup, s.place, strings.Join(s.transcript, "\n"))
 						for _, m := range s.machines {
 							t.Logf("logs on %s: %v", m.name, m.run("", "logs", "--tail", "5"))
@@ -137,7 +138,8 @@ func newSplitSide(t *testing.T, packages string, machines int, setup splitSetup,
 func (s *splitSide) wantFastPathUsed(machines int) {
 	for _, m := range s.machines[:machines] {
 		check, packets := m.machine.fastPath()
-		if s.t.Logf("fast path of %s: %s", m.name, check.Reason); check.State != api.OK || packets == 0 || strings.Contains(check.Reason, " 0 subnets") {
+		s.t.Logf("fast path of %s: %s", m.name, check.Reason)
+		if check.State != api.OK || packets == 0 || strings.Contains(check.Reason, " 0 subnets") {
 			s.t.Errorf("the fast path of %s is %s: %s", m.name, check.State, check.Reason)
 		}
 	}
@@ -259,7 +261,8 @@ func (s *splitSide) shows(service, portAndPath, want string) {
 // listed returns what two services on one machine see, or what those on different ones do. The manual must list that difference.
 func (s *splitSide) listed(row string, apart bool, together, split string) string {
 	s.t.Helper()
-	if wantListed(s.t, "docs/docker-networks.md", splitDifferencesHeading, row); apart {
+	wantListed(s.t, "docs/docker-networks.md", splitDifferencesHeading, row)
+	if apart {
 		return split
 	}
 	return together
@@ -301,7 +304,8 @@ func serveResolvers(t *testing.T, in *internet) *queryLog {
 			log.mu.Lock()
 			log.seen[address+" "+dns.TypeToString[q.Qtype]+" "+q.Name] = true
 			log.mu.Unlock()
-			switch reply.RecursionAvailable = true; {
+			reply.RecursionAvailable = true
+			switch {
 			case !strings.HasSuffix(q.Name, ".test."):
 				reply.Rcode = dns.RcodeNameError
 			case q.Qtype == dns.TypeA:

@@ -159,7 +159,8 @@ func siteRestarts(s *splitSide) {
 	s.record("up -d --force-recreate --no-deps cache", s.at("cache"))
 	siteWorks(s, "second")
 
-	if m := s.at("app"); len(s.machines) > 1 {
+	m := s.at("app")
+	if len(s.machines) > 1 {
 		m.docker.powerOff()
 		m.docker.powerOn(s.place["db"] == 0)
 	} else {

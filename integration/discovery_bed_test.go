@@ -153,11 +153,13 @@ func (b *discoveryBed) serves(url string, want ...string) {
 	b.server.eventually(url+" answers", func() error {
 		var got []string
 		for range 3 * len(want) {
-			if got = append(got, b.visit(url)); !slices.Contains(want, got[len(got)-1]) {
+			got = append(got, b.visit(url))
+			if !slices.Contains(want, got[len(got)-1]) {
 				break
 			}
 		}
-		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
+		slices.Sort(got)
+		if !slices.Equal(slices.Compact(got), want) {
 			return fmt.Errorf("got %q, want %q", got, want)
 		}
 		return nil
@@ -175,7 +177,8 @@ func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
 		visitors.Go(func() {
 			count := 0
 			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-				if count++; !b.answers(url, want) {
+				count++
+				if !b.answers(url, want) {
 					return
 				}
 			}

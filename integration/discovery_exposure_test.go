@@ -61,7 +61,8 @@ func (b *composeBed) says(dir, script string, code int, texts ...string) (output
 	b.t.Helper()
 	r := b.output(b.command(dir, "sh", "-c", "PATH="+filepath.Dir(binary)+":$PATH; "+script))
 	output = r.stdout + r.stderr
-	if b.t.Logf("%s\n%s", script, output); r.code != code {
+	b.t.Logf("%s\n%s", script, output)
+	if r.code != code {
 		b.t.Fatalf("%s exits with %d, want %d", script, r.code, code)
 	}
 	for _, text := range texts {

@@ -149,7 +149,8 @@ func (b *discoveryBed) switchesOffAndOn() {
 	}
 	b.home.docker("rm", "-f", "after-b")
 	r := b.server.output(b.server.command("/", binary, "network", "set", "public", "--discovery"))
-	if b.t.Log(r); !strings.Contains(r.stderr, "apps-raw-1 on b (running)") {
+	b.t.Log(r)
+	if !strings.Contains(r.stderr, "apps-raw-1 on b (running)") {
 		b.t.Error("network set does not list the containers")
 	}
 	b.serves("https://after-b.example.com/", noRoute)

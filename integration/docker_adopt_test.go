@@ -73,7 +73,8 @@ func (b *adoptionBed) downKeepsExternalNetwork() {
 	project := b.project("site", composeServer+"services: {app: {<<: *server, networks: [proxy_net, default]}}\nnetworks: {proxy_net: {external: true}}")
 	wantOutput(b.t, project.try("up", "-d", "--dry-run"), 0, "Network site_default would get new addresses, which restarts no container")
 	for range 2 {
-		if project.compose("up", "-d"); !b.isManaged("proxy_net") {
+		project.compose("up", "-d")
+		if !b.isManaged("proxy_net") {
 			b.t.Error("up has not converted the external network")
 		}
 		project.compose("down")
@@ -167,12 +168,14 @@ func (b *adoptionBed) rejectionRestoresOriginal() {
 	project.plain("up", "-d")
 	project.write("compose.yaml", file) // With the address in the file, up would not attempt the conversion.
 	wantOutput(b.t, project.try("up", "-d", "--no-recreate"), 0, "is connected in place, because Docker cannot start refused-app-1")
-	if b.docker("exec", "refused-app-1", "true"); gateway() != original {
+	b.docker("exec", "refused-app-1", "true")
+	if gateway() != original {
 		b.t.Fatalf("the gateway is %s, want %s", gateway(), original)
 	}
 	project.plain("up", "-d")
 	wantOutput(b.t, project.with(nil, binary, "docker", "disconnect", "--yes", "refused_default"), 0)
-	if project.compose("up", "-d"); !b.isManaged("refused_default") {
+	project.compose("up", "-d")
+	if !b.isManaged("refused_default") {
 		b.t.Error("up does not try again after the disconnection")
 	}
 }

@@ -56,10 +56,12 @@ func TestDockerCommands(t *testing.T) {
 
 func dockerPassesThrough(b *dockerBed, p *composeDir) {
 	t := b.t
-	if p.compose("build"); b.docker("images", "-q", "tools-built") == "" {
+	p.compose("build")
+	if b.docker("images", "-q", "tools-built") == "" {
 		t.Error("build has made no image")
 	}
-	if p.compose("--dry-run", "up", "-d", "web"); len(b.projectNetworks("tools")) > 0 {
+	p.compose("--dry-run", "up", "-d", "web")
+	if len(b.projectNetworks("tools")) > 0 {
 		t.Error("--dry-run has created networks")
 	}
 	if r := p.compose("--ansi", "never", "up", "--wait", "--wait-timeout", "60"); strings.Contains(r.stderr, "warning:") {
@@ -84,14 +86,16 @@ func dockerPassesThrough(b *dockerBed, p *composeDir) {
 	if r := p.compose("exec", "-T", "sidecar", "wget", "-qO-", "http://127.0.0.1/"); r.stdout != "web\n" {
 		t.Errorf("exec: %v", r)
 	}
-	if p.compose("scale", "resolving=2"); len(b.endpointsOf("tools-resolving-2")) != 1 {
+	p.compose("scale", "resolving=2")
+	if len(b.endpointsOf("tools-resolving-2")) != 1 {
 		t.Error("scale has added a container without Stellar's network")
 	}
 	p.refuses(1, "nothing", "up", "-d", "nothing")
 
 	// A stopped container needs its networks at its next start.
 	p.compose("stop")
-	if p.compose("down", "private"); !slices.Contains(b.projectNetworks("tools"), "tools-default") {
+	p.compose("down", "private")
+	if !slices.Contains(b.projectNetworks("tools"), "tools-default") {
 		t.Error("down of one service has left the network of the stopped ones")
 	}
 	if r := b.output(b.command("/", binary, "compose", "-p", "tools", "down")); r.code != 0 || len(b.projectNetworks("tools")) > 0 {
@@ -120,7 +124,8 @@ func dockerFindsFiles(b *dockerBed, p *composeDir) {
 	p.compose("override", "-o", "compose.stellar.yaml")
 	p.write(".env", "COMPOSE_FILE=compose.yaml:compose.override.yaml:compose.stellar.yaml\n")
 	before := b.docker("ps", "-q")
-	if p.plain("up", "-d", "web"); b.docker("ps", "-q") != before {
+	p.plain("up", "-d", "web")
+	if b.docker("ps", "-q") != before {
 		t.Error("the saved override differs from that of up")
 	}
 	p.write("broken.yaml", "services: [")
@@ -192,7 +197,8 @@ func dockerBesideNerdctl(b *dockerBed, p *composeDir) {
 		t.Errorf("ps of Docker's project: %v", r)
 	}
 	fresh := b.project("fresh", composeServer+"services: {web: {<<: *server}}\n")
-	if fresh.compose("up", "-d"); b.endpointsOf("fresh-web-1")[0].Namespace != "default" {
+	fresh.compose("up", "-d")
+	if b.endpointsOf("fresh-web-1")[0].Namespace != "default" {
 		t.Error("a new project does not use nerdctl")
 	}
 	fresh.refuses(7, "--engine docker", "override")

@@ -44,7 +44,8 @@ func (c dockerConsole) followsHint(output, prefix string) {
 func (c dockerConsole) reports(text string) (output string) {
 	c.t.Helper()
 	c.eventually("check prints "+text, func() error {
-		if output = c.shop.typed("stellar check").stdout; !strings.Contains(output, text) {
+		output = c.shop.typed("stellar check").stdout
+		if !strings.Contains(output, text) {
 			return errors.New(output)
 		}
 		return nil

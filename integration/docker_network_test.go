@@ -145,11 +145,13 @@ func (p *dockerPair) firstMove() {
 	project.compose("up", "-d")
 	running := func() string { return p.home.docker("ps", "--filter", "name=whole-", "--format", "{{.Names}}") }
 	project.compose("down", "moves")
-	if project.plain("up", "-d"); running() != "whole-stays-1" {
+	project.plain("up", "-d")
+	if running() != "whole-stays-1" {
 		p.t.Errorf("after `down moves` and a plain up, the machine runs %q", running())
 	}
 	project.compose("down", "stays")
-	if project.output(project.command(project.path, "docker", "compose", "up", "-d")); running() != "" {
+	project.output(project.command(project.path, "docker", "compose", "up", "-d"))
+	if running() != "" {
 		p.t.Errorf("after `down` of the last service and a plain up, the machine runs %q", running())
 	}
 	project.compose("down")

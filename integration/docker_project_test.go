@@ -48,7 +48,8 @@ func TestComposeWithDocker(t *testing.T) {
 	}
 	b.gets("shop-web-1", map[string]string{"db": "db", "db.shop-default.stellar.internal": "db"})
 	d.downOfDeletedService()
-	if d.compose("down"); len(b.projectNetworks("shop")) > 0 {
+	d.compose("down")
+	if len(b.projectNetworks("shop")) > 0 {
 		t.Errorf("down leaves the networks %v", b.projectNetworks("shop"))
 	}
 }
@@ -154,7 +155,8 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 		t.Fatal(err)
 	}
 	started := home.startTimes()
-	if atHome.plain("up", "-d", "app"); home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
+	atHome.plain("up", "-d", "app")
+	if home.startTimes() != started || len(home.endpointsOf("shop-app-1")) != 2 {
 		t.Errorf("a plain up has recreated or detached app, which has %+v", home.endpointsOf("shop-app-1"))
 	}
 	if out := atHome.with(nil, binary, "check", "-o", "json").stdout; !strings.Contains(out, "of project shop is missing") || strings.Contains(out, "not connected to Stellar") {
@@ -167,7 +169,8 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 	atHome.plain("up", "-d", "app")
 	atServer.gets("shop-edge-1", map[string]string{"app": "app"})
 	before := home.docker("ps", "-q")
-	if atHome.compose("up", "-d", "app"); home.docker("ps", "-q") != before {
+	atHome.compose("up", "-d", "app")
+	if home.docker("ps", "-q") != before {
 		t.Error("`stellar compose up` has recreated what the saved override had started")
 	}
 }

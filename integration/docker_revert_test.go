@@ -38,13 +38,15 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 			t.Errorf("project %s has lost IPv6: %s", name, out)
 		}
 	}
-	if b.project("four", file+"networks: {default: {enable_ipv6: false}}").compose("up", "-d"); !b.isManaged("four_default") {
+	b.project("four", file+"networks: {default: {enable_ipv6: false}}").compose("up", "-d")
+	if !b.isManaged("four_default") {
 		t.Error("a network with enable_ipv6: false is not managed")
 	}
 	restartWith("{}")
 	fresh.plain("down")
 	wantOutput(t, fresh.with(nil, binary, "docker", "disconnect", "--yes", "unborn_default"), 0)
-	if fresh.compose("up", "-d"); !b.isManaged("unborn_default") {
+	fresh.compose("up", "-d")
+	if !b.isManaged("unborn_default") {
 		t.Error("up does not evaluate the network again after a change of daemon.json")
 	}
 }
@@ -189,7 +191,8 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 		b.startAgent()
 		b.awaitReady()
 		project.compose("up", "-d")
-		if p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"}); b.startTimes() != before {
+		p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"})
+		if b.startTimes() != before {
 			t.Fatalf("the upgrade has restarted a container:\n%s\n%s", before, b.startTimes())
 		}
 	}

@@ -42,7 +42,8 @@ func TestDockerUpConnects(t *testing.T) {
 	if got := b.endpointsOf("closed-app-1"); len(got) > 0 {
 		t.Errorf("a container in a network with enable_icc=false has %+v", got)
 	}
-	if b.project("dollar", oneService+"networks: {default: {name: a$$b}}").compose("up", "-d"); !b.isManaged("a$b") {
+	b.project("dollar", oneService+"networks: {default: {name: a$$b}}").compose("up", "-d")
+	if !b.isManaged("a$b") {
 		t.Error("the network a$b is not managed")
 	}
 }
@@ -76,7 +77,8 @@ func (b *adoptionBed) connectsOwnSubnet() {
 	project.plain("up", "-d")
 	b.upConnects(project, "mail-app-1", "the compose file sets its subnet")
 	before := b.startTimes()
-	if project.plain("up", "-d"); b.startTimes() != before {
+	project.plain("up", "-d")
+	if b.startTimes() != before {
 		b.t.Error("a plain up has recreated the container")
 	}
 	project.compose("down")
@@ -92,7 +94,8 @@ func (b *adoptionBed) connectsBesideOtherProject() {
 	wiki.plain("up", "-d")
 	b.upConnects(front, "front-app-1", "wiki-app-1")
 	wiki.plain("down")
-	if front.compose("up", "-d"); b.isManaged("proxy") {
+	front.compose("up", "-d")
+	if b.isManaged("proxy") {
 		b.t.Error("up has converted a connected network")
 	}
 }
@@ -121,7 +124,8 @@ func (b *adoptionBed) dropsOldLabels() {
 	}
 	project.plain("up", "-d")
 	before := b.startTimes()
-	if project.compose("up", "-d"); b.startTimes() != before {
+	project.compose("up", "-d")
+	if b.startTimes() != before {
 		b.t.Error("up has dropped the labels without the agent")
 	}
 	b.startAgent()
@@ -162,7 +166,8 @@ func (b *adoptionBed) revertsCopiedMAC() {
 	b.recreateAsUpdater("late-app-1")
 	b.project("licensed", composeServer+`services: {app: {<<: *server, networks: {default: {mac_address: "02:11:22:33:44:55"}}}}`).compose("up", "-d")
 	wantOutput(b.t, early.with(nil, binary, "docker", "revert"), 7, "late-app-1 loses the MAC address", "licensed-app-1 has a fixed MAC address")
-	if b.docker("exec", "late-app-1", "true"); b.isManaged("late_default") || !b.isManaged("licensed_default") {
+	b.docker("exec", "late-app-1", "true")
+	if b.isManaged("late_default") || !b.isManaged("licensed_default") {
 		b.t.Error("only the chosen MAC address must block the revert")
 	}
 }

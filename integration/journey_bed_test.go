@@ -45,7 +45,8 @@ func newJourney(t *testing.T) *journey {
 func (j *journey) add(site *lanSite) *machine {
 	j.t.Helper()
 	m := j.newMachine(nodeOptions{})
-	if host := len(j.machines) + 1; site == nil {
+	host := len(j.machines) + 1
+	if site == nil {
 		m.atPublic(host)
 	} else {
 		m.atSite(site, 10+host)
@@ -129,7 +130,8 @@ func (j *journey) followsStatus(m *machine, check string) {
 // choose returns the command of a hint that applies, and where to type it.
 func (j *journey) choose(m *machine, hint string) (*machine, string) {
 	j.t.Helper()
-	if j.hints++; j.hints > maxHints {
+	j.hints++
+	if j.hints > maxHints {
 		j.t.Fatalf("more than %d hints; the next: %s", maxHints, hint)
 	}
 	clauses := slices.DeleteFunc(strings.Split(withSystemctl(hint), "; "), func(c string) bool { return !quotedCommand.MatchString(c) })

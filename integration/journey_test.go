@@ -107,7 +107,8 @@ func (j *journey) loseOnlyServer() {
 	a.reinstall()
 	j.knows = "lost for good"
 	home.eventually("check names the restore", func() error {
-		if out, _ = home.run("check"); !strings.Contains(out, j.knows) {
+		out, _ = home.run("check")
+		if !strings.Contains(out, j.knows) {
 			return errors.New(out)
 		}
 		return nil

@@ -36,7 +36,8 @@ func (n *node) awaitNetworks(id, want string) (all []endpoint) {
 			if d.State != "attached" {
 				return fmt.Errorf("%+v", d)
 			}
-			if all = append(all, d.endpoint); d.DefaultRoute {
+			all = append(all, d.endpoint)
+			if d.DefaultRoute {
 				d.Network += "*"
 			}
 			got = append(got, d.Network)
@@ -85,7 +86,8 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 		var all []endpoint
 		// inspect makes one call per endpoint, and the hold may end between them.
 		b.eventually(id+" has one grade in both networks", func() error {
-			if all = b.awaitNetworks(id, "back front*"); all[0].Ready != all[1].Ready {
+			all = b.awaitNetworks(id, "back front*")
+			if all[0].Ready != all[1].Ready {
 				return fmt.Errorf("%+v", all)
 			}
 			return nil

@@ -190,7 +190,8 @@ func (b *nerdctlBed) awaitNamed(name string) (address string) {
 	b.t.Helper()
 	b.eventually(name+" is attached", func() error {
 		d, err := b.inspect(name)
-		if address = d.Address; err == nil && d.State != "attached" {
+		address = d.Address
+		if err == nil && d.State != "attached" {
 			err = errors.New("it is " + d.State)
 		}
 		return err

@@ -134,7 +134,8 @@ func (b *namesakeBed) await(step string, want wantedReaches) {
 			return want[r].isSettled(last[r])
 		}
 		_ = wait.Poll(func() error { // The requests that remain are reported below.
-			if own = slices.DeleteFunc(own, isDone); len(own) > 0 {
+			own = slices.DeleteFunc(own, isDone)
+			if len(own) > 0 {
 				return errors.New("requests remain")
 			}
 			return nil

@@ -212,7 +212,8 @@ func (o *namesakeOracle) resultIn(record plainRecord, r namesakeRequest) (result
 	}
 	isRemote := r.host != owner
 	r.host = owner
-	if result, recorded = record[r]; isRemote {
+	result, recorded = record[r]
+	if isRemote {
 		result = o.atOtherTraefik(r, result)
 	}
 	return result, recorded

@@ -263,7 +263,8 @@ func (d namespaceDialer) callHTTP(address, hostName, path string) (o reachResult
 			o.add(arrival{container: id, password: password})
 		}
 	}
-	if try(""); !refused {
+	try("")
+	if !refused {
 		return o
 	}
 	for _, password := range passwordPool {

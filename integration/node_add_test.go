@@ -72,7 +72,8 @@ func (c *sshCommand) ends(code int, want ...string) {
 func (c *sshCommand) fails() {
 	c.t.Helper()
 	err := c.Wait()
-	if c.t.Logf("%s%s", &c.stderr, &c.stdout); err == nil {
+	c.t.Logf("%s%s", &c.stderr, &c.stdout)
+	if err == nil {
 		c.t.Error("the command has succeeded")
 	}
 }

@@ -261,7 +261,8 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 	for id, m := range map[string]*machine{"far": home, "near": peer} {
 		var got string
 		m.eventually("the genuine datagram arrives", func() error {
-			if got += m.received(id); !strings.Contains(got, "198.51.100.9") {
+			got += m.received(id)
+			if !strings.Contains(got, "198.51.100.9") {
 				return fmt.Errorf("%s has %q", id, got)
 			}
 			return nil

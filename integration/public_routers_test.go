@@ -28,7 +28,8 @@ func (m *dockerBed) publicListHasRoutersOf(container string) {
 				if port.Target != container || !leadsToEntryPoint(port, r) {
 					continue
 				}
-				if compared++; port.Proxy == nil || !r.IsIn(port.Proxy.Routes) {
+				compared++
+				if port.Proxy == nil || !r.IsIn(port.Proxy.Routes) {
 					return fmt.Errorf("port %s lacks the router %+v:\n%s", port.Listen(), r, text)
 				}
 			}

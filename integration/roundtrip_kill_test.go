@@ -111,7 +111,8 @@ func killAtEachStep(t *testing.T, l *homelab) {
 			// different call.
 			release := make(chan struct{})
 			held := proxy.holdAt(max(1, step), l.oneIn(2), release)
-			if killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release); killed {
+			killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release)
+			if killed {
 				kills++
 			}
 			b.awaitConversion(into)
@@ -141,7 +142,8 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 	go func() { ended <- cmd.Wait() }()
 	select {
 	case err := <-ended:
-		if close(release); err != nil {
+		close(release)
+		if err != nil {
 			b.t.Fatalf("%v: %s", err, &output)
 		}
 		return false

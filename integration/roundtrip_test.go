@@ -70,7 +70,8 @@ func (h *homelabTrip) populate() {
 	}
 	for _, p := range h.projects {
 		h.t.Logf("project %s, %s:\n%s", p.name, p.state, strings.TrimPrefix(p.file(), composeServer))
-		if p.dir = h.project(p.name, p.file()); p.state == "created" {
+		p.dir = h.project(p.name, p.file())
+		if p.state == "created" {
 			p.dir.plain("create")
 		} else {
 			p.dir.plain("up", "-d", "--wait")

@@ -225,7 +225,8 @@ func (c *scenarioCluster) findContainer(w *scenario.World, i int) {
 		}
 		found.addresses = map[int]netip.Addr{}
 		for _, network := range container.Networks {
-			if found.addresses[network] = addresses[network]; !addresses[network].IsValid() {
+			found.addresses[network] = addresses[network]
+			if !addresses[network].IsValid() {
 				found.addresses[network], added = added[0], added[1:]
 			}
 		}

@@ -32,7 +32,8 @@ func (m *scenarioNode) stopDocker() {
 
 // startGuest starts the guest of a node that has one, in place of an earlier one.
 func (c *scenarioCluster) startGuest(node int) {
-	if m := c.nodes[node]; c.world.HasBridges(node) {
+	if c.world.HasBridges(node) {
+		m := c.nodes[node]
 		m.docker.docker("rm", "--force", guestName)
 		m.docker.docker(append([]string{"run", "-d", "--log-driver", "none", "--name", guestName, testx.ProbeName, "/bin/probe"}, respondArgs(guestName)...)...)
 		m.guest = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", m.pid(guestName)))

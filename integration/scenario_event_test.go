@@ -45,7 +45,8 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 		c.startExternal(next, e.Container)
 	case scenario.Attach, scenario.Detach:
 		verb, _, _ := strings.Cut(string(e.Kind), " ")
-		if name, network := next.Containers[e.Container].Name, next.Networks[e.Network].Name; next.Containers[e.Container].Client == scenario.DockerBridge {
+		name, network := next.Containers[e.Container].Name, next.Networks[e.Network].Name
+		if next.Containers[e.Container].Client == scenario.DockerBridge {
 			m.docker.docker("network", map[string]string{"attach": "connect", "detach": "disconnect"}[verb], network, name)
 		} else {
 			m.cli("endpoint", verb, name, "--network", network, "--yes", "--timeout", wait.Timeout.String())
@@ -170,7 +171,8 @@ func (c *scenarioCluster) promote(server *scenarioNode, node int) {
 
 func (c *scenarioCluster) powerOff(node int) {
 	c.nodes[node].powerOff()
-	if m := c.nodes[node]; c.world.HasBridges(node) {
+	if c.world.HasBridges(node) {
+		m := c.nodes[node]
 		// A real reboot resets this sysctl, which Docker has set. Otherwise the host would forward its neighbor's probes
 		// to the internet until the agent runs.
 		m.host.Run(c.t, "sysctl", "-qw", "net.ipv4.ip_forward=0")
@@ -250,7 +252,8 @@ func (c *scenarioCluster) changeAddress(e scenario.Event, next *scenario.World) 
 	case scenario.Move:
 		c.connect(next, e.Node)
 	case scenario.NewPublicAddress:
-		if site.public = c.newHost(); len(site.switches) == 0 {
+		site.public = c.newHost()
+		if len(site.switches) == 0 {
 			c.connect(next, e.Node)
 		} else {
 			c.renumberRouter(next.Nodes[e.Node].Site)
@@ -277,7 +280,8 @@ func (c *scenarioCluster) nextAddress(node int) (hostNumber int) {
 	if kind != scenario.Public && kind != scenario.Cloud {
 		return c.newHost()
 	}
-	if site.public = c.newHost(); kind == scenario.Cloud {
+	site.public = c.newHost()
+	if kind == scenario.Cloud {
 		c.renumberRouter(c.world.Nodes[node].Site)
 	}
 	return c.nodes[node].hostNumber
@@ -318,7 +322,8 @@ func (c *scenarioCluster) upgrade(first int) {
 		m := c.nodes[node]
 		c.must(m.stopAgent(syscall.SIGTERM))
 		m.build = ""
-		if m.startAgent(); c.world.Nodes[node].Member {
+		m.startAgent()
+		if c.world.Nodes[node].Member {
 			m.awaitReady()
 		}
 	}

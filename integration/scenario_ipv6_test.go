@@ -96,7 +96,8 @@ func (c *scenarioCluster) addressesIPv6() (out []expectation) {
 		slices.SortFunc(want, netip.Addr.Compare)
 		out = append(out, expectation{text: "IPv6 addresses of " + container.Name, probe: func() error {
 			got, err := found.netns.addresses(netip.Addr.Is6)
-			if slices.SortFunc(got, netip.Addr.Compare); err == nil && !slices.Equal(got, want) {
+			slices.SortFunc(got, netip.Addr.Compare)
+			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("got %v, want %v", got, want)
 			}
 			return err

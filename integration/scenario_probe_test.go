@@ -236,7 +236,8 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 	case p.At == scenario.AtInternet:
 		want = internetReply(p) + o.seenByInternet(p)
 	case p.At == scenario.AtContainer:
-		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer && !o.world.SeesGateway(p) {
+		want = container.Name + " " + strconv.Itoa(p.Port) + " "
+		if p.From.Kind == scenario.FromContainer && !o.world.SeesGateway(p) {
 			want += hostOf(o.address(scenario.Source{Kind: scenario.FromContainer, Index: p.To}, scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))
 		}
 	}

@@ -326,7 +326,8 @@ func (c *scenarioCluster) plainText() (err error) {
 	read("the internet", "inet plain seen", c.internet.lan.Outside)
 	read("the internet", "inet plain seen6", c.internet.lan.Outside)
 	for _, router := range c.siteRouters() {
-		if read("a switch", "bridge plain seen6", router); !c.world.MayBePlain() {
+		read("a switch", "bridge plain seen6", router)
+		if !c.world.MayBePlain() {
 			read("a switch", "bridge plain seen", router)
 		}
 	}

@@ -44,7 +44,8 @@ func (c AddPortForward) apply(t *tx) Result {
 		}
 		return Result{Err: fmt.Errorf("%w: port %d of node %s is forwarded to %s already", ErrInvalid, max(f.Port, all[i].Port), f.Node, all[i].Target)}
 	}
-	if f.TransitPort = freeTransitPort(all, f.ListenPort, f.Port); f.TransitPort == 0 {
+	f.TransitPort = freeTransitPort(all, f.ListenPort, f.Port)
+	if f.TransitPort == 0 {
 		return Result{Err: fmt.Errorf("%w: too many forwarded ports of one protocol (maximum %d)", ErrInvalid, math.MaxUint16)}
 	}
 	t.putSetting(f.key(), f.value())

@@ -37,7 +37,8 @@ func (r Revocation) validate() error {
 		one.Member, one.Name = r.Member, r.Name
 	}
 	if named := one != (Revocation{}); named && r.At.Generation != 0 {
-		if one.At = r.At; one == r {
+		one.At = r.At
+		if one == r {
 			return nil
 		}
 	}

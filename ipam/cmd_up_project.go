@@ -156,7 +156,8 @@ func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if steps, taken = append(steps, s), append(taken, d.Subnet); s.create {
+		steps, taken = append(steps, s), append(taken, d.Subnet)
+		if s.create {
 			replaced = append(replaced, s.Name)
 		}
 	}

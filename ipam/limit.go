@@ -126,7 +126,8 @@ func (s *State) admitProjects(commands []Command) error {
 	for _, c := range commands {
 		if set, ok := c.(SetPlacement); ok && !set.empty() {
 			if _, exists := s.placements.get(set.key()); !exists {
-				if placed[set.Node]++; len(s.placementsOf(set.Node))+placed[set.Node] > MaxPlacements {
+				placed[set.Node]++
+				if len(s.placementsOf(set.Node))+placed[set.Node] > MaxPlacements {
 					return fmt.Errorf("%w: too many compose projects on one node (maximum %d)", ErrLimit, MaxPlacements)
 				}
 			}

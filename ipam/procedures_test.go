@@ -86,7 +86,8 @@ func reclaim(t *testing.T, s, former *State, nodes ...int) *State {
 		}
 		for sub := range former.SubnetsOf(nodeID(n)) {
 			for l := range former.Leases(sub.SubnetKey) {
-				if f := sub.Fence(); l.Owner.Kind == OwnerContainer {
+				if l.Owner.Kind == OwnerContainer {
+					f := sub.Fence()
 					ok(t, s, BindLease{Fence: f, Addr: l.Addr, Owner: l.Owner, Hostname: l.Hostname},
 						SetService{f, l.Addr, l.Owner, former.Service(l)}, SetLeaseNames{f, l.Addr, l.Owner, former.LeaseNames(l)})
 				}

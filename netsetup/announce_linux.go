@@ -32,7 +32,8 @@ func (t *table) noteMAC(a netip.Addr, mac net.HardwareAddr) (changed bool) {
 	if !ok {
 		last = MACFor(a)
 	}
-	if t.ownMACs[a] = mac; bytes.Equal(mac, MACFor(a)) {
+	t.ownMACs[a] = mac
+	if bytes.Equal(mac, MACFor(a)) {
 		delete(t.ownMACs, a)
 	}
 	return !bytes.Equal(last, mac)

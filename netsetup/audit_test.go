@@ -36,7 +36,8 @@ func TestQuickAudit(t *testing.T) {
 		},
 	} {
 		b.host.Run(t, "ip", "route", "del", "172.16.0.2")
-		if audit(); b.attached(c) == nil {
+		audit()
+		if b.attached(c) == nil {
 			t.Fatalf("%s: the audit before it has read the routes", name)
 		}
 		cause()

@@ -141,7 +141,8 @@ func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err e
 		docker = nil
 	}
 	err = d.filters.rules.Update(func(node *noderules.Node) { node.Docker, node.Lookalikes = docker, s.lookalikes })
-	if d.failed.Store(err != nil); err != nil {
+	d.failed.Store(err != nil)
+	if err != nil {
 		return err
 	}
 	ended := map[netip.Addr]bool{}
@@ -177,7 +178,8 @@ func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
 func syncLeaseRoutes(c *nlx.Conn, s *dockerState) error {
 	wanted := map[netip.Prefix]nlx.Route{}
 	for _, p := range s.ports {
-		if b, _ := s.bridge(p.Owner.Interface); p.bridge != 0 {
+		if p.bridge != 0 {
+			b, _ := s.bridge(p.Owner.Interface)
 			wanted[single(p.Addr)] = hostRoute(loIndex, p.Addr, b.gateway())
 		}
 	}

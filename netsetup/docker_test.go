@@ -264,7 +264,8 @@ func TestExceptionBehindReturn(t *testing.T) {
 		{"ahead of the user's rules", early + "-A FORWARD JUMP|-A FORWARD BRIDGES|" + docker, "-D FORWARD JUMP|-A FORWARD JUMP|-D FORWARD BRIDGES|-I FORWARD 2 BRIDGES"},
 	} {
 		got := planForward(parseRuleset(expand(chains+tt.rules)), exception{Forward: []string{"-j ACCEPT"}, Docker: []string{"-j ACCEPT"}}, false)
-		if got = strings.TrimSuffix(strings.TrimPrefix(got, "*filter\n"), "\nCOMMIT\n"); got != expand(tt.want) {
+		got = strings.TrimSuffix(strings.TrimPrefix(got, "*filter\n"), "\nCOMMIT\n")
+		if got != expand(tt.want) {
 			t.Errorf("%s: got\n%s\nwant\n%s", tt.name, got, expand(tt.want))
 		}
 	}

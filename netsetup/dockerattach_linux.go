@@ -64,7 +64,8 @@ func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpo
 		if err != nil {
 			return err
 		}
-		if t.Adopted = link.host.Alias == alias; !t.Adopted {
+		t.Adopted = link.host.Alias == alias
+		if !t.Adopted {
 			if err := errors.Join(n.docker.clearAliases(host, spec.Owner), nlx.Sequence(setAlias(host, link.host.Index, alias))); err != nil {
 				return err
 			}

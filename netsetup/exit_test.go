@@ -97,7 +97,8 @@ func TestExitFailsClosed(t *testing.T) {
 	e.leaks()
 	for _, address := range []string{remoteAddress, remoteAddress6} {
 		wait.Until(t, "without an exit, the router sees a datagram to "+address, func() error {
-			if sendDatagram(mail.Do, address); e.leaks() == "0" {
+			sendDatagram(mail.Do, address)
+			if e.leaks() == "0" {
 				return errors.New("no packet")
 			}
 			return nil

@@ -99,7 +99,8 @@ func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	same := slices.Equal(*list, subnets)
-	if *list = slices.Clone(subnets); !same && f.path != nil {
+	*list = slices.Clone(subnets)
+	if !same && f.path != nil {
 		f.note(f.fill())
 	}
 }
@@ -197,7 +198,8 @@ func (f *fastPath) attachEndpoints(c *nlx.Conn, attached map[int]fastpath.Progra
 	}
 	for _, ep := range f.table.all() {
 		refused := f.path.AttachEndpoint(c, ep.HostIndex, attached[ep.HostIndex])
-		switch f.filtered[ep.HostIndex] = refused == nil; {
+		f.filtered[ep.HostIndex] = refused == nil
+		switch {
 		case refused == nil && had[ep.HostIndex] && attached[ep.HostIndex] == 0:
 			f.repaired("fast path", ep.HostIfname)
 		case refused != nil && !errors.Is(refused, unix.ENODEV) && !ep.leaving:
@@ -217,7 +219,8 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 			continue
 		}
 		route, err := c.LookupRoute(nlx.Query{Dst: s.Via})
-		if errs = errors.Join(errs, err); err != nil || route.Err != nil || route.Via.IsValid() { // not adjacent
+		errs = errors.Join(errs, err)
+		if err != nil || route.Err != nil || route.Via.IsValid() { // not adjacent
 			continue
 		}
 		link, known := links[route.Index]
@@ -225,7 +228,8 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 			link, err = f.attachUplink(c, route.Index, excluded[route.Index] != "")
 			links[route.Index], errs = link, errors.Join(errs, err)
 		}
-		if f.nextHops[s.Via] = link; !known && (link.Index != 0 || f.foreign.uplinks[route.Index] != "") {
+		f.nextHops[s.Via] = link
+		if !known && (link.Index != 0 || f.foreign.uplinks[route.Index] != "") {
 			indexes = append(indexes, route.Index)
 		}
 	}
@@ -317,7 +321,8 @@ func (f *fastPath) close() error {
 
 func (f *fastPath) closeLocked() error {
 	path := f.path
-	if f.path = nil; path == nil {
+	f.path = nil
+	if path == nil {
 		return nil
 	}
 	return path.Close()

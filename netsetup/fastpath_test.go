@@ -204,7 +204,8 @@ func TestFastPathSources(t *testing.T) {
 		}
 		var got int64
 		wait.Until(t, "the legal frame arrives", func() error {
-			if got += seen.take(); got == 0 {
+			got += seen.take()
+			if got == 0 {
 				return errors.New("none")
 			}
 			return nil
@@ -328,7 +329,8 @@ func (b *bed) hasFastPath(name string) (has bool) {
 func (b *bed) awaitPackets() (packets uint64) {
 	b.t.Helper()
 	wait.Until(b.t, "the fast path carries packets", func() error {
-		if packets = b.n.FastPath().Packets; packets == 0 {
+		packets = b.n.FastPath().Packets
+		if packets == 0 {
 			return errors.New("none")
 		}
 		return nil

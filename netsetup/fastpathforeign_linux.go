@@ -70,7 +70,8 @@ func (f *fastPath) noteForeignLinks(c *nlx.Conn, names map[int]string) error {
 	qdiscs, err := fastpath.ListQdiscs(c)
 	for index, name := range names {
 		what, unread := qdiscs.Foreign(c, index, false)
-		if err = errors.Join(err, unread); what != "" {
+		err = errors.Join(err, unread)
+		if what != "" {
 			f.foreign.links[index] = name + " has " + what
 		}
 	}

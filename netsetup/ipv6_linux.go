@@ -120,7 +120,8 @@ func (sw *ipv6Switch) sync(ctx context.Context) error {
 	var status IPv6Status
 	want := loadOrZero(&sw.v6.wanted)
 	if want.IsValid() {
-		if status.Reason = sw.disabledReason(); status.Reason != "" {
+		status.Reason = sw.disabledReason()
+		if status.Reason != "" {
 			want, status.Disabled = ula.Prefix{}, true
 		}
 	}
@@ -135,7 +136,8 @@ func (sw *ipv6Switch) sync(ctx context.Context) error {
 	if err == nil && want.IsValid() {
 		err = sw.start(ctx, want)
 	}
-	if status.Prefix = sw.v6.current().Prefix; status.Prefix.IsValid() {
+	status.Prefix = sw.v6.current().Prefix
+	if status.Prefix.IsValid() {
 		status.Forwarding = loadOrZero(&sw.v6.host).forwarding
 	}
 	if err != nil && want.IsValid() {

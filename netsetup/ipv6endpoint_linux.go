@@ -85,7 +85,8 @@ func (e *endpoint6) sync() endpointIPv6 {
 		if err == nil {
 			return endpointIPv6{addr: want}
 		}
-		if obstacle.reason = err.Error(); errors.Is(err, unix.EACCES) || !e.fresh {
+		obstacle.reason = err.Error()
+		if errors.Is(err, unix.EACCES) || !e.fresh {
 			obstacle = e.explain(err)
 		}
 		e.fresh = false
@@ -283,7 +284,8 @@ func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 // to store in the endpoint table.
 func (ls *endpointLinks) applyIPv6(ep endpoint, now endpointIPv6) endpointIPv6 {
 	err := ls.ports.publisher().SetIPv6(ep.Addr, ls.v6.current().Prefix.Contains(now.addr))
-	if now.portsStale = err != nil; now.portsStale {
+	now.portsStale = err != nil
+	if now.portsStale {
 		ls.log.Warn("published ports do not follow the IPv6 address, will retry", "owner", ep.Owner, "err", brief(err))
 	}
 	if now.reason != "" && now.reason != ep.ipv6.reason && now.reason != reasonNotAttached {

@@ -115,7 +115,8 @@ func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, er
 		}
 	}
 	opened := func(subject string, repair bool) {
-		if changed = true; repair {
+		changed = true
+		if repair {
 			fw.repaired("forwarding", subject)
 		} else {
 			fw.log.Info("IPv6 forwarding switched on", "interface", subject)
@@ -134,7 +135,8 @@ func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, er
 		var errs []error
 		for _, l := range now.opened {
 			written, err := setSysctl(sysctlConf6(l.Name, forceForwarding), "1")
-			if errs = append(errs, ignoreAbsent(err)); written {
+			errs = append(errs, ignoreAbsent(err))
+			if written {
 				opened(l.Name, before.forced(l.Index))
 			}
 		}

@@ -152,7 +152,8 @@ func TestIPv6Forwarding(t *testing.T) {
 			return nil
 		})
 		c.reaches6(lanRouter6)
-		if b.switchIPv6(ula.Prefix{}); !b.transit6(side) {
+		b.switchIPv6(ula.Prefix{})
+		if !b.transit6(side) {
 			t.Error("off has ended another program's forwarding")
 		}
 	})

@@ -180,7 +180,8 @@ func TestIPv6Untranslated(t *testing.T) {
 	h.web.reaches6(lanRouter6)
 	h.host.Run(t, "nft", "table ip6 raw { chain prerouting { type filter hook prerouting priority -300; udp dport 7 notrack; }; }")
 	arrived, f := seen{newCapture(t, h.lan.Outside.FD, "lan")}, flow{in: h.web.in, to: lanRouter6}
-	if sendMarker(t, f); arrived.count() > 0 {
+	sendMarker(t, f)
+	if arrived.count() > 0 {
 		t.Error("it leaves")
 	}
 	h.host.Run(t, "nft", "flush chain ip6 stellar uplink-out")
@@ -277,7 +278,8 @@ func TestIPv6FailsClosed(t *testing.T) {
 	arrived := watchContainers(t, h.web)
 	for _, from := range []flow{{in: h.peer.Do, from: image(peerStaged)}, {in: h.staged.in}} {
 		from.to = h.web.addrIn(prefixA)
-		if sendMarker(t, from); arrived.count() > 0 {
+		sendMarker(t, from)
+		if arrived.count() > 0 {
 			t.Errorf("a packet from %q arrives without the isolation rules", from.from)
 		}
 	}

@@ -84,7 +84,8 @@ func startManager(t *testing.T, ns *testx.NetNS, args []string) (stop func()) {
 		_ = cmd.Wait()         // it was killed
 	})
 	t.Cleanup(func() {
-		if stop(); t.Failed() {
+		stop()
+		if t.Failed() {
 			t.Log(log.String())
 		}
 	})

@@ -110,10 +110,12 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	defer e.links.v6.endpoints.Unlock()
 	var known, own bool
 	var err error
-	if e.endpoint, known = e.links.table.at(e.link.Index); !known || e.leaving {
+	e.endpoint, known = e.links.table.at(e.link.Index)
+	if !known || e.leaving {
 		return nil
 	}
-	if e.link, own, err = ownLink(e.host, e.HostIndex, e.Owner); !own {
+	e.link, own, err = ownLink(e.host, e.HostIndex, e.Owner)
+	if !own {
 		return err
 	}
 	e.endpoint.guest = guestLink{e.link.NetNsID, e.link.ParentIndex}
@@ -134,7 +136,8 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	if now.addr.IsValid() && now == e.ipv6 && e.links.v6.endpointPrefix().Prefix().Contains(now.addr) {
 		e.links.repaired("container interface", e.HostIfname)
 	}
-	if now = e.links.applyIPv6(e.endpoint, now); now != e.ipv6 {
+	now = e.links.applyIPv6(e.endpoint, now)
+	if now != e.ipv6 {
 		e.links.table.change(e.HostIndex, func(ep *endpoint) { ep.ipv6 = now })
 		e.links.cfg.OnIPv6Endpoint(e.Owner)
 	}

@@ -176,7 +176,8 @@ func widest(sorted []Grant) (out []Grant) {
 		if i > 0 && (g == sorted[i-1] || coveredByPair || coveredByProtocol) {
 			continue
 		}
-		if out = append(out, g); g == allProtocols {
+		out = append(out, g)
+		if g == allProtocols {
 			pair = g
 		} else if g == allPorts {
 			protocol = g

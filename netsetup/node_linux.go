@@ -92,7 +92,8 @@ func (nd *nodeLinks) updateMTU(c *nlx.Conn) error {
 		if err != nil {
 			return err
 		}
-		if mtu = nd.currentMTU(); mtu == 0 {
+		mtu = nd.currentMTU()
+		if mtu == 0 {
 			mtu = defaultMTU
 		}
 		if len(uplinks) > 0 {

@@ -25,7 +25,8 @@ func TestNewLinkAndUplinks(t *testing.T) {
 	defer sub.Close()
 	w, marked := &watcher{n: b.n, wake: make(chan struct{}, 1)}, make(chan string, 100)
 	classify := func(typ uint16, body []byte) {
-		if w.classify(typ, body); typ != unix.RTM_NEWLINK {
+		w.classify(typ, body)
+		if typ != unix.RTM_NEWLINK {
 			return
 		}
 		if l, err := nlx.ParseLink(body); err == nil && l.Index == loIndex {

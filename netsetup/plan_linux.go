@@ -105,7 +105,8 @@ func (w hostEntries) isFDB(e *netlink.Neigh) bool {
 // isRoute reports whether the kernel's route r matches the wanted route w.route. The caller must already have checked
 // that r leads to w.addr.
 func (w hostEntries) isRoute(r nlx.Route) bool {
-	if r.LinkDown = false; w.addr.Is6() {
+	r.LinkDown = false
+	if w.addr.Is6() {
 		return r == w.route
 	}
 	return r.Type == w.route.Type && r.Protocol == protocol && r.Index == w.route.Index && !r.Via.IsValid() && r.Src == w.route.Src

@@ -51,7 +51,8 @@ func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error
 		errs = append(errs, n.fast.refresh(t.Addr, t.Ports.Ports()))
 	}
 	same := reflect.DeepEqual(loadOrZero(&pf.wanted), s)
-	if pf.wanted.Store(&s); n.modeChecked.Load() && (!same || n.PortForwards().Err != nil) {
+	pf.wanted.Store(&s)
+	if n.modeChecked.Load() && (!same || n.PortForwards().Err != nil) {
 		errs = append(errs, n.forwarding.sync(ctx), n.iptables.sync(ctx), n.exposeForwarded(s), pf.forgetStale())
 	}
 	return errors.Join(append(errs, n.PortForwards().Err)...)
@@ -261,7 +262,8 @@ func (pf *portForwards) forgetStale() error {
 		return slices.ContainsFunc(addrs, func(own nlx.Addr) bool { return own.Prefix.Addr() == a })
 	}
 	c, dialErr := nlx.Dial(pf.hostNS(), unix.NETLINK_NETFILTER)
-	if err = errors.Join(err, dialErr); dialErr == nil {
+	err = errors.Join(err, dialErr)
+	if dialErr == nil {
 		defer c.Close()
 		_, deleteErr := c.DeleteFlowsIf(func(f nlx.Flow) bool { return state.Spec.Stale(f, state.Host.Transit, isOwn) })
 		err = errors.Join(err, deleteErr)

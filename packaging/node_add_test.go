@@ -120,7 +120,8 @@ func (b *bed) typesPassword(command string) {
 	_, err = io.WriteString(keyboard, "secret\n")
 	err = errors.Join(err, cmd.Wait())
 	text, readErr := os.ReadFile(log)
-	if b.t.Logf("$ %s\n%s", command, text); err != nil || readErr != nil || bytes.Contains(text, []byte("secret")) || bytes.Count(text, []byte("Password")) != 1 {
+	b.t.Logf("$ %s\n%s", command, text)
+	if err != nil || readErr != nil || bytes.Contains(text, []byte("secret")) || bytes.Count(text, []byte("Password")) != 1 {
 		b.t.Fatalf("it has failed, asked twice or shown the password: %v", errors.Join(err, readErr))
 	}
 }

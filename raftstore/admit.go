@@ -67,7 +67,8 @@ func (s *Store) tryAdmit(env *ipam.Envelope) (landed <-chan struct{}, err error)
 	s.View(func(st *ipam.State) {
 		// A command stays in a.inFlight for a moment after Raft has applied it. It does not count twice towards the
 		// limits, because Admit counts only the table rows that st does not have yet.
-		if fits = st.Admit(all...) == nil; !fits {
+		fits = st.Admit(all...) == nil
+		if !fits {
 			err = st.Admit(env.Commands...)
 		}
 	})

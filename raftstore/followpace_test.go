@@ -34,7 +34,8 @@ func TestFollowerPace(t *testing.T) {
 					for range 200 {
 						time.Sleep(100 * time.Millisecond)
 						st := n.Stats()
-						if longest = max(longest, st.Heard); st.Leader == "" || st.Following == "" {
+						longest = max(longest, st.Heard)
+						if st.Leader == "" || st.Following == "" {
 							t.Fatalf("between beats: %+v", st)
 						}
 					}

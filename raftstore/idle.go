@@ -73,7 +73,8 @@ func (s *Store) loneVoter(r *raft.Raft) bool {
 		if srv.Suffrage != raft.Voter {
 			continue
 		}
-		if own = srv.ID == raft.ServerID(s.cfg.NodeID); !own {
+		own = srv.ID == raft.ServerID(s.cfg.NodeID)
+		if !own {
 			return false
 		}
 	}

@@ -26,7 +26,8 @@ func (s *Store) openFiles(id identity) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.unopened = err; err == nil {
+	s.unopened = err
+	if err == nil {
 		s.files = f
 	}
 	return err
@@ -63,7 +64,8 @@ func (s *Store) showWithoutRaft(ctx context.Context) {
 	var replayed bool
 	for pause := time.Duration(0); chans.Sleep(ctx, pause); {
 		stats := s.Stats()
-		if pause = termRetry; stats.DiskError == nil {
+		pause = termRetry
+		if stats.DiskError == nil {
 			if stats.Leader != "" && stats.AppliedIndex >= stats.LastIndex {
 				return
 			}
@@ -71,7 +73,8 @@ func (s *Store) showWithoutRaft(ctx context.Context) {
 		}
 		if !replayed {
 			st, err := Peek(s.cfg)
-			if replayed = err == nil; replayed {
+			replayed = err == nil
+			if replayed {
 				s.fsm.lookAhead(st)
 			} else {
 				s.cfg.Logger.Warn("cannot read the state from the raft log, will retry", "error", err)
@@ -114,7 +117,8 @@ func (s *Store) fetchFromAny(ctx context.Context, leader ipam.NodeID) {
 	for _, id := range servers {
 		ctx, cancel := context.WithTimeout(ctx, aheadAsk)
 		err := s.fetch(ctx, id, s.cfg.addressOf(id))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return
 		}
 	}

@@ -13,7 +13,8 @@ type Link struct{ Name, Alias string }
 func (w *Wish) setLinks(value string) *RejectError {
 	w.Links = nil
 	for item := range strings.SplitSeq(value, ",") {
-		if item = strings.TrimSpace(item); item == "" {
+		item = strings.TrimSpace(item)
+		if item == "" {
 			continue
 		}
 		name, alias, aliased := strings.Cut(item, ":")

@@ -23,7 +23,8 @@ func ValidName(s string) bool { return ValidHostname(strings.ReplaceAll(s, "_", 
 func (w *Wish) setAliases(value string) *RejectError {
 	w.Aliases = nil
 	for name := range strings.SplitSeq(value, ",") {
-		switch name = strings.TrimSpace(name); {
+		name = strings.TrimSpace(name)
+		switch {
 		case name == "" || slices.Contains(w.Aliases, name):
 		case !ValidName(name):
 			return Reject("label", "%s: %q is not a host name (RFC 1123); separate names with commas", Aliases, Printable(name))
@@ -50,7 +51,8 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 		// Unlike a label, that value cannot come from the image, so it needs no trust check.
 		//
 		// In ctr, the ID serves as the container's name. Make it a DNS name too, ahead of the host name.
-		if hostname = c.Hostname; hostname != "" {
+		hostname = c.Hostname
+		if hostname != "" {
 			w.addName(c.ID)
 		}
 	}

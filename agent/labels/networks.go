@@ -57,7 +57,8 @@ func splitNetworks(value string) ([]string, *RejectError) {
 	}
 	var list []string
 	for name := range strings.SplitSeq(value, ",") {
-		switch name = strings.TrimSpace(name); {
+		name = strings.TrimSpace(name)
+		switch {
 		case name == "true":
 			name = ipam.DefaultNetwork
 		case !networkName.MatchString(name) && !strings.Contains(value, ","):

@@ -75,7 +75,8 @@ func (c *Client) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) 
 func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (result api.DockerConversionResult, err error) {
 	complete := false
 	err = receive(ctx, c, c.docker.Convert, wire.FromDockerConversion(call), func(m *stellarv1.DockerConvertResponse) error {
-		if complete = m.GetProgress() == ""; complete {
+		complete = m.GetProgress() == ""
+		if complete {
 			result = wire.ToDockerConversionResult(m)
 		} else {
 			progress(m.GetProgress())

@@ -89,7 +89,8 @@ func setConfig(path, key, value string) error {
 	mode := fs.FileMode(0o644)
 	if info, err := os.Stat(path); err == nil {
 		owner := info.Sys().(*syscall.Stat_t)
-		if mode = info.Mode().Perm(); os.Geteuid() == 0 {
+		mode = info.Mode().Perm()
+		if os.Geteuid() == 0 {
 			_ = f.Chown(int(owner.Uid), int(owner.Gid)) // The error is ignored, because some file systems do not support owners.
 		}
 	}

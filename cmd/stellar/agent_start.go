@@ -84,7 +84,8 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 		if starting == nil && (last == nil || waiting.Err() == nil) {
 			return cl, nil
 		}
-		if last = cmp.Or(starting, last); a.output != formatJSON {
+		last = cmp.Or(starting, last)
+		if a.output != formatJSON {
 			a.progress().Set("waiting for the agent to start (" + last.Error() + ")")
 		}
 		if !chans.Sleep(waiting, backoff.Delay(attempt, firstPause, lastPause)) {

@@ -35,7 +35,8 @@ func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec ap
 			break
 		}
 		last = failure
-		if note := "waiting for the server (" + err.Error() + ")"; attempt == 0 {
+		note := "waiting for the server (" + err.Error() + ")"
+		if attempt == 0 {
 			line.Announce(note)
 		} else {
 			line.Set(note)

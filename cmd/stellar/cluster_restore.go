@@ -178,7 +178,8 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 			deadline = time.Now().Add(c.wait)
 		}
 		check, waiting := report.Check(recovery.RestoreCheck)
-		if got.Generation, pending = stats.Generation, check.Reason; waiting && time.Now().Before(deadline) {
+		got.Generation, pending = stats.Generation, check.Reason
+		if waiting && time.Now().Before(deadline) {
 			return notYet{pending}
 		}
 		return nil

@@ -217,7 +217,8 @@ func questionOf(args []string) (*dns.Msg, error) {
 	}
 	if len(args) > 1 {
 		var ok bool
-		if kind, ok = dns.StringToType[strings.ToUpper(args[1])]; !ok {
+		kind, ok = dns.StringToType[strings.ToUpper(args[1])]
+		if !ok {
 			return nil, api.Errorf(api.CodeInvalid, "unknown DNS record type %q: use A, AAAA, SRV, PTR, CNAME, TXT, …", args[1])
 		}
 	}

@@ -78,7 +78,8 @@ func probePath(ctx context.Context, cl *client.Client, peer string, since time.T
 		return testedPath{}, notYet{fmt.Sprintf("the route to %s is %s: %s", n.Subnet, r.State, orNone(r.Reason))}
 	}
 	subnet := ipam.Subnet{Mode: ipam.ModeBridge}
-	if subnet.Prefix = n.Subnet; n.Mode == ipam.ModeRouted.String() {
+	subnet.Prefix = n.Subnet
+	if n.Mode == ipam.ModeRouted.String() {
 		subnet.Mode = ipam.ModeRouted
 	}
 	target := reach.HostAddress(subnet).String()

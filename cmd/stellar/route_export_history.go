@@ -71,7 +71,8 @@ func updateHistory(path string, current []exported) (outdated []exported, err er
 		if !r.Destination.IsValid() {
 			return nil, fmt.Errorf("%s has a route without a destination", path)
 		}
-		if r.Node = ""; !valid[r] {
+		r.Node = ""
+		if !valid[r] {
 			outdated = append(outdated, r)
 		}
 	}

@@ -17,7 +17,8 @@ func TestTraceSummary(t *testing.T) {
 		{Node: "alpha", What: "tunnel", Detail: "WireGuard; the peer answers"}, {Node: "beta", What: "uplink", Subject: "stellar-wg"}, {Node: "beta", What: "host end", Subject: "veth2"},
 		{Node: "beta", What: "host end", Subject: "veth2", Direction: api.TraceBack},
 	} {
-		if h.State = api.TraceOK; h.Direction == "" {
+		h.State = api.TraceOK
+		if h.Direction == "" {
 			h.Direction = api.TraceThere
 		}
 		healthy.Hops = append(healthy.Hops, h)

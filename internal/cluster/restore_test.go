@@ -89,13 +89,15 @@ func TestRestoreServer(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "raft", "store.json"), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if n = mustLoad(t, *n.Config()); n.Lost() == nil {
+	n = mustLoad(t, *n.Config())
+	if n.Lost() == nil {
 		t.Fatal("the damage was not noticed")
 	}
 	if _, err := n.RestoreServer(t.Context(), b, true); err != nil {
 		t.Fatal(err)
 	}
-	if n = mustLoad(t, *n.Config()); n.Lost() != nil || n.Identity().ID != a.Identity().ID || !n.HasCluster() {
+	n = mustLoad(t, *n.Config())
+	if n.Lost() != nil || n.Identity().ID != a.Identity().ID || !n.HasCluster() {
 		t.Errorf("restored in place: %+v, %v", n.Identity(), n.Lost())
 	}
 }

@@ -80,7 +80,8 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 	var results []check.Probe
 	var probes []api.ConnectivityProbe
 	add := func(from api.ConnectivityEndpoint, r check.Probe, listens bool) {
-		if r.Network = from.Network; r.Target.IsValid() {
+		r.Network = from.Network
+		if r.Target.IsValid() {
 			probes = append(probes, api.ConnectivityProbe{ID: len(results), From: from.Ref(), Target: r.Target, DNS: r.Peer == "", TCP: r.Peer != "", Listens: listens})
 			results = append(results, r)
 		}

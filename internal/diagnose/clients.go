@@ -65,7 +65,8 @@ func (b *Backend) placeClients(ctx context.Context, p *parts, f *trace.Facts, pl
 		}
 		place.HostIfname, f.Client = device, &trace.Client{Connected: c.Connected, Handshake: c.Contact.Handshake}
 		var host check.Facts
-		if b.knownPorts(p, &host); !c.Connected && host.CollectFilters(ctx) == nil {
+		b.knownPorts(p, &host)
+		if !c.Connected && host.CollectFilters(ctx) == nil {
 			if closed, ok := host.ClosedToClient(c); ok {
 				f.Client.Closed = closed
 			}

@@ -74,7 +74,8 @@ func (b *Backend) resolversOf(ctx context.Context, m exitMember) (servers, upstr
 	defer cancel()
 	r, err := resolvconf.ResolversOf(reading, m.endpoint.PID)
 	if !r.UpstreamsKnown && slices.Contains(r.Servers, dnsrelay.Resolver.Addr()) {
-		if r.Upstreams = m.inspect(ctx, b.cfg.Docker.Address).HostConfig.DNS; len(r.Upstreams) == 0 {
+		r.Upstreams = m.inspect(ctx, b.cfg.Docker.Address).HostConfig.DNS
+		if len(r.Upstreams) == 0 {
 			host, _ := resolvconf.Read("/etc/resolv.conf") // Without that file, Docker uses resolvers that answer everyone.
 			r.Upstreams = host.Servers
 		}

@@ -26,7 +26,8 @@ const (
 // outside the destinations that bypass the exit.
 func internetSample(spec exitroute.Spec) (sample netip.Addr) {
 	for _, text := range []string{"198.51.100.77", "203.0.113.77", "192.0.2.77"} {
-		if sample = netip.MustParseAddr(text); !spec.IsLocal(sample) {
+		sample = netip.MustParseAddr(text)
+		if !spec.IsLocal(sample) {
 			break
 		}
 	}
@@ -102,7 +103,8 @@ func expireAtNextNode(ctx context.Context, ns *netsetup.Namespace, target netip.
 	answered := false
 	options := ping.Options{Target: target, Count: exitProbes, Interval: exitProbeInterval, Wait: exitProbeWait}
 	err = socket.Run(sending, options, func(r ping.Result) error {
-		if problem = r.Problem; r.OK() || problem == ping.TTLExceeded {
+		problem = r.Problem
+		if r.OK() || problem == ping.TTLExceeded {
 			answered = true
 			stop()
 		}

@@ -187,7 +187,8 @@ func pathMTU(w routes.Wants, to netip.Addr, mtu int) int {
 			mtu = min(mtu, cmp.Or(r.IPv6.MTU, w.Tunnel.MTU))
 		}
 		if r.Subnet.Contains(to) && byTunnel(r.Path) && w.Tunnel.MTU > 0 {
-			if mtu = min(mtu, w.Tunnel.MTU); r.MTU > 0 {
+			mtu = min(mtu, w.Tunnel.MTU)
+			if r.MTU > 0 {
 				mtu = min(mtu, r.MTU)
 			}
 		}

@@ -132,7 +132,8 @@ func (pool *probePool) release(list []*probeEndpoint) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, e := range list {
-		if e.users--; e.users == 0 {
+		e.users--
+		if e.users == 0 {
 			pool.remove(e)
 			_ = e.file.Close() // Nothing was written, so a close error does not matter.
 		}

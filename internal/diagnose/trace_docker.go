@@ -29,7 +29,8 @@ func (p *parts) onDockerBridges(f *trace.Facts) {
 	own, lease := bridgeOf(&f.Local)
 	f.Lease = lease
 	remote, _ := bridgeOf(&f.Remote)
-	if f.RemoteBridge = cmp.Or(remote, f.RemoteBridge); f.Local.Kind != api.TraceContainer {
+	f.RemoteBridge = cmp.Or(remote, f.RemoteBridge)
+	if f.Local.Kind != api.TraceContainer {
 		own = remote
 	}
 	if n, ok := p.networkOf(f.Local.Address); ok {

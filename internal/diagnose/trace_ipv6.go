@@ -22,7 +22,8 @@ func (w *tracing) useIPv6() (err error) {
 			if end.Kind == api.TraceHost && (end.byName || end.Address.Is4()) {
 				end.Address = reach.SubnetAddress(s, end.id)
 			}
-			if end.Address = cmp.Or(prefix.Addr(end.Address), end.Address); !end.Address.IsValid() {
+			end.Address = cmp.Or(prefix.Addr(end.Address), end.Address)
+			if !end.Address.IsValid() {
 				err = errNoSubnet("node " + end.Node)
 			}
 		}

@@ -66,7 +66,8 @@ func (e *Env) RunChildTo(stderr io.Writer, path string, args []string, monitor f
 	for timeout := descendantTimeout; ; {
 		select {
 		case sig := <-signals:
-			if signalChild(cmd.Process, sig); sig == syscall.SIGINT {
+			signalChild(cmd.Process, sig)
+			if sig == syscall.SIGINT {
 				timeout = interruptedTimeout
 			}
 		case <-abort:

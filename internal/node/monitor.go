@@ -103,7 +103,8 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 				p.Ways.Rehandshake(t.Name)
 			}
 		}
-		if n.monitored.Store(&snapshot); !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return a.State == b.State }) {
+		n.monitored.Store(&snapshot)
+		if !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return a.State == b.State }) {
 			p.Forwards.TargetsChanged()
 		}
 		if !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return isUnreachable(a) == isUnreachable(b) }) {

@@ -100,7 +100,8 @@ func localEndpoint(e *agent.Endpoint) zone.LocalContainer {
 // dnsNames returns the valid names in lower case, sorted and without duplicates.
 func dnsNames(names []string) (valid []string) {
 	for _, name := range names {
-		if name = strings.ToLower(name); zone.ValidName(name) {
+		name = strings.ToLower(name)
+		if zone.ValidName(name) {
 			valid = append(valid, name)
 		}
 	}

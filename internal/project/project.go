@@ -95,7 +95,8 @@ func (p Project) afterJoin() Project {
 	// join a machine that is not a member yet, but uses the same project name. Prefer machines on which the project is
 	// running.
 	for _, candidates := range [][]api.Placement{p.members, filter(p.namesakes, isRunning), p.namesakes} {
-		if p.peers = filter(candidates, mayHaveServices); len(p.peers) > 0 {
+		p.peers = filter(candidates, mayHaveServices)
+		if len(p.peers) > 0 {
 			break
 		}
 	}

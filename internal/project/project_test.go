@@ -38,7 +38,8 @@ func randomMachines(t *rapid.T) (all []api.Placement) {
 	for i := range rapid.IntRange(2, 5).Draw(t, "machines") {
 		p := api.Placement{Project: "shop", Node: fmt.Sprint("node", i), Recorded: rapid.Bool().Draw(t, "recorded"), Up: rapid.Bool().Draw(t, "up")}
 		p.Joined, p.Services = p.Recorded && rapid.Bool().Draw(t, "joined"), subset(serviceNames...)
-		if p.Networks = subset("front", "back", "public"); len(p.Networks) > 0 {
+		p.Networks = subset("front", "back", "public")
+		if len(p.Networks) > 0 {
 			p.Running = p.Services
 		}
 		all = append(all, p)

@@ -49,7 +49,8 @@ func (p *Publisher) SetIPv6(to netip.Addr, hasAddr bool) error {
 	if err := p.openIPv6(to, p.v6.asked[to], hasAddr); err != nil {
 		return err
 	}
-	if p.v6.hasAddr[to] = true; !hasAddr {
+	p.v6.hasAddr[to] = true
+	if !hasAddr {
 		delete(p.v6.hasAddr, to)
 	}
 	return nil
@@ -104,7 +105,8 @@ func (p *Publisher) askIPv6(to netip.Addr, asked []publish.Port) error {
 			return err
 		}
 	}
-	if p.v6.asked[to] = asked; len(asked) == 0 {
+	p.v6.asked[to] = asked
+	if len(asked) == 0 {
 		delete(p.v6.asked, to)
 	}
 	return nil

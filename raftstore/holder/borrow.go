@@ -57,7 +57,8 @@ func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func())
 func (h *Holder) BorrowBroadcast() (a netip.Addr, giveBack func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a = lastAddr(h.cfg.Subnet.Prefix); h.borrowed[a] != nil {
+	a = lastAddr(h.cfg.Subnet.Prefix)
+	if h.borrowed[a] != nil {
 		return netip.Addr{}, nil, fmt.Errorf("%w in %s", ipam.ErrNoAvailableIP, h.cfg.Subnet.Prefix)
 	}
 	return a, h.markBorrowed(a, func() {}), nil

@@ -30,7 +30,8 @@ func TestBorrow(t *testing.T) {
 		bound := make(chan error, 1)
 		go func() { bound <- n.bindErr("fixed", highest.String()) }()
 		<-revoked
-		if synctest.Wait(); len(bound) > 0 {
+		synctest.Wait()
+		if len(bound) > 0 {
 			t.Fatal("Bind has returned a borrowed address")
 		}
 		giveBack()

@@ -80,7 +80,8 @@ func (a *attempt) update(p Peer, h has, now time.Time) {
 	} else if a.tries > 0 && len(p.At) > 0 {
 		a.next = p.At[0]
 	}
-	if a.at = p.At; a.tries > 0 || len(p.At) == 0 {
+	a.at = p.At
+	if a.tries > 0 || len(p.At) == 0 {
 		a.suspect = time.Time{}
 	}
 }

@@ -292,7 +292,8 @@ func TestApplyNamesNoKeyTwice(t *testing.T) {
 				t.Fatalf("one call names %s twice", p.PublicKey)
 			}
 			seen[p.PublicKey] = true
-			if delete(endpoints, p.PublicKey); !p.Remove {
+			delete(endpoints, p.PublicKey)
+			if !p.Remove {
 				endpoints[p.PublicKey] = p.Endpoint.AddrPort()
 			}
 		}

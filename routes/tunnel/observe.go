@@ -34,7 +34,8 @@ type reading struct {
 func (last reading) observe(k Key, h has, now time.Time) has {
 	prev := last.peers[k]
 	first := last.at.IsZero()
-	if h.Heard = prev.Heard; !first && h.Received > 0 && h.Received != prev.Received {
+	h.Heard = prev.Heard
+	if !first && h.Received > 0 && h.Received != prev.Received {
 		h.Heard = now
 	}
 	age := now.Round(0).Sub(h.stamp)

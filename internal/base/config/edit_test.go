@@ -29,7 +29,8 @@ func TestSet(t *testing.T) {
 		{"inline table", "web = { listen = \"\" }\n", "web.listen", "127.0.0.1:1", "", "the changed file"},
 	} {
 		got, err := Set(tt.in, tt.key, tt.value)
-		if got = strings.ReplaceAll(got, "\r", ""); tt.err == "" && (err != nil || got != tt.want) {
+		got = strings.ReplaceAll(got, "\r", "")
+		if tt.err == "" && (err != nil || got != tt.want) {
 			t.Errorf("%s: %q, %v; want %q", tt.name, got, err, tt.want)
 		}
 		if tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)) {

@@ -55,7 +55,8 @@ func (n *Parts) prepareRemoval(ctx context.Context, id ipam.NodeID, force bool) 
 		// up-to-date standby, which is then safe to promote with Force.
 		promote := raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID}
 		err := n.ChangeRaft(ctx, promote)
-		if promote.Force = true; errors.Is(err, raftstore.ErrQuorum) {
+		if errors.Is(err, raftstore.ErrQuorum) {
+			promote.Force = true
 			err = n.ChangeRaft(ctx, promote)
 		}
 		if errors.Is(err, raftstore.ErrNoLeader) {

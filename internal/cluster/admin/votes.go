@@ -118,7 +118,8 @@ func (n *Parts) currentQuorum(ctx context.Context) (q membership.Quorum, err err
 			return err
 		}
 		var known bool
-		if q, known = n.LeaderQuorum(ctx); !known {
+		q, known = n.LeaderQuorum(ctx)
+		if !known {
 			return raftstore.ErrNoLeader
 		}
 		return nil

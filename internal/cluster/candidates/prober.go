@@ -250,8 +250,10 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 		if now.Hidden || !mayHide {
 			break
 		}
-		if p.misses++; p.misses >= missesToHide {
-			if now.Hidden = true; now.Name == "" {
+		p.misses++
+		if p.misses >= missesToHide {
+			now.Hidden = true
+			if now.Name == "" {
 				now.At = netip.AddrPort{}
 			}
 			break
@@ -263,7 +265,8 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	p.set(now)
 	p.misses = 0
 	// Probe rarely once the NAT is confirmed, because each probe costs 8 KB of traffic.
-	if p.rounds++; now.Hidden && p.rounds > 1 {
+	p.rounds++
+	if now.Hidden && p.rounds > 1 {
 		return probeMax
 	}
 	return backoff.Delay(p.rounds-1, probeMin, probeMax)

@@ -44,7 +44,8 @@ func runProber(t *testing.T, cfg ProberConfig, role Role, answers ...netip.AddrP
 		time.Sleep(ProbeTimeout)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.probes++; len(n.answers) == 0 {
+		n.probes++
+		if len(n.answers) == 0 {
 			return nowhere, errors.New("down")
 		}
 		at := n.answers[0]
@@ -132,7 +133,8 @@ func TestProberPeriodic(t *testing.T) {
 		n.want(2*time.Minute, Status{Own: lan, Hidden: true})
 		n.want(24*time.Hour, Status{Own: lan, Hidden: true})
 		n.with(func() {
-			if n.answers = []netip.AddrPort{public}; n.probes > 110 {
+			n.answers = []netip.AddrPort{public}
+			if n.probes > 110 {
 				t.Errorf("%d probes a day", n.probes)
 			}
 		})

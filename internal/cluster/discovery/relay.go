@@ -36,7 +36,8 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 				misses = 0
 				continue
 			}
-			if misses++; misses < relayMisses {
+			misses++
+			if misses < relayMisses {
 				continue
 			}
 		}

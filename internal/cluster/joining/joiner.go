@@ -73,7 +73,8 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 		return err
 	}
 	if s.AutoNetwork && !s.Network.IsValid() {
-		if s.Network = j.freeRange(j.host.InUse(netip.Prefix{})); !s.Network.IsValid() {
+		s.Network = j.freeRange(j.host.InUse(netip.Prefix{}))
+		if !s.Network.IsValid() {
 			return api.Errorf(api.CodeConflict, "this host uses a part of each private /12").WithHint("choose a smaller range: `stellar cluster init --network PREFIX`")
 		}
 	}

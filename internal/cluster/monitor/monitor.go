@@ -203,7 +203,8 @@ func (m *Monitor) behindSilentRelay(r *record) bool {
 // immediately. If the relay has just recovered, those peers get a grace period to reconnect to it.
 func (m *Monitor) update(r *record, now time.Time, change func()) {
 	wasDead, lastAnswer := r.dead, r.lastAnswer
-	if change(); r.dead == wasDead {
+	change()
+	if r.dead == wasDead {
 		return
 	}
 	for _, other := range m.peers {
@@ -232,7 +233,8 @@ func (m *Monitor) Run(ctx context.Context) {
 		if oldest := now.Add(-stepBurst * stepInterval); next.Before(oldest) {
 			next = oldest
 		}
-		if next = next.Add(stepInterval); next.After(now) && !chans.Sleep(ctx, next.Sub(now)) {
+		next = next.Add(stepInterval)
+		if next.After(now) && !chans.Sleep(ctx, next.Sub(now)) {
 			return
 		}
 		select {
@@ -272,7 +274,8 @@ func (m *Monitor) finish(r *record, t Target, res result) {
 	defer chans.Notify(m.wake)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r.running = false; r.Addr != t.Addr {
+	r.running = false
+	if r.Addr != t.Addr {
 		return
 	}
 	now := time.Now()

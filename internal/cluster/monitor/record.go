@@ -133,7 +133,8 @@ func (r *record) noteResult(res result, now time.Time) {
 		if r.lastAnswer.After(r.started) {
 			return
 		}
-		if r.misses++; r.misses == 1 {
+		r.misses++
+		if r.misses == 1 {
 			r.firstMiss = r.started
 		}
 		if r.misses == 1 && !r.dead {

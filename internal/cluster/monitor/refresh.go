@@ -53,7 +53,8 @@ func (p Peer) after(res result) Peer {
 		p.State, p.Silence, p.Unanswered = Alive, 0, 0
 	case unanswered:
 		// Mark the peer as dead only if it has answered before, because a firewall may drop all probes.
-		if p.Unanswered += refreshProbes; p.RTT > 0 || p.Missing {
+		p.Unanswered += refreshProbes
+		if p.RTT > 0 || p.Missing {
 			p.State = Dead
 		}
 	case inconclusive:
@@ -78,7 +79,8 @@ func probeNow(ctx context.Context, t Target) result {
 	}
 	count := map[result]int{}
 	for range refreshProbes {
-		if count[<-results]++; count[answered] > 0 {
+		count[<-results]++
+		if count[answered] > 0 {
 			cancel()
 		}
 	}

@@ -16,7 +16,8 @@ func TestRefresh(t *testing.T) {
 	dead := Peer{Addr: l.Addr().(*net.TCPAddr).AddrPort(), State: Dead, Unanswered: 9}
 	s := Snapshot{"home": dead, "relay": dead, "other": dead}
 	for id, p := range s {
-		if p.Name = string(id); id == "home" {
+		p.Name = string(id)
+		if id == "home" {
 			p.Relay, p.RelayDown = "relay", true
 		}
 		s[id] = p

@@ -58,7 +58,8 @@ func (m Machine) Inspect(ctx context.Context, release string) (Facts, error) {
 	var status api.StatusReport
 	// `stellar status` exits with an error if the agent is unhealthy or stopped, and both are valid findings here. Fail
 	// only if ctx ended before a report arrived.
-	if err := m.Call(ctx, &status, "status"); status.Node == "" && ctx.Err() != nil {
+	err = m.Call(ctx, &status, "status")
+	if status.Node == "" && ctx.Err() != nil {
 		return f, err
 	}
 	check, _ := status.Check(membership.CheckName)

@@ -67,7 +67,8 @@ func TestNeedsInstall(t *testing.T) {
 		{"newer", Facts{Arch: "amd64", Version: "v3", Archive: true, Newer: true}, local, false, ""},
 	} {
 		got, err := tt.facts.NeedsInstall(tt.local)
-		if wantError(t, tt.name, err, tt.err); got != tt.want {
+		wantError(t, tt.name, err, tt.err)
+		if got != tt.want {
 			t.Errorf("%s: %t, want %t", tt.name, got, tt.want)
 		}
 	}

@@ -153,7 +153,8 @@ func parseBackup(r io.Reader) (*Backup, error) {
 	if b.ca.Cluster() != b.Info.Cluster {
 		return nil, fmt.Errorf("the backup has the state of cluster %s and the CA of %s", b.Info.Cluster, b.ca.Cluster())
 	}
-	if b.Server, _ = b.state.Node(f.Node); b.Server.ID == "" || b.Server.Removed {
+	b.Server, _ = b.state.Node(f.Node)
+	if b.Server.ID == "" || b.Server.Removed {
 		return nil, fmt.Errorf("the backup's server %s is not a member in the backup's state", f.Node.Short())
 	}
 	return b, nil

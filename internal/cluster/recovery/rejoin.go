@@ -163,7 +163,8 @@ func (w *Watcher) awaitRejoin(ctx context.Context) error {
 				address = a.LeaderAddress
 			}
 			leader := w.member.Client(a.Leader, address)
-			if failedDials++; !strings.HasPrefix(r.Aside, promotedPrefix) || !w.undialable(ctx, leader) {
+			failedDials++
+			if !strings.HasPrefix(r.Aside, promotedPrefix) || !w.undialable(ctx, leader) {
 				failedDials = 0
 			}
 			if failedDials == stepBackProbes && w.member.Incarnation() == (membership.Incarnation{}) {

@@ -164,7 +164,8 @@ func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 			if st, err = st.ForRestore(nil, newLife()); err != nil {
 				return nil, err
 			}
-			if *generation, _ = st.Generation(); *generation > floor {
+			*generation, _ = st.Generation()
+			if *generation > floor {
 				return st, nil
 			}
 		}

@@ -41,7 +41,8 @@ func (w *Watcher) fenceOriginal(ctx context.Context) error {
 			_ = w.member.Port.Reaches(dialling, w.id.ID, address) // The handshake alone tells the original the new generation.
 			cancel()
 		}
-		if interval = fenceInterval; time.Since(start) > fenceFastPeriod {
+		interval = fenceInterval
+		if time.Since(start) > fenceFastPeriod {
 			interval = fenceSlowInterval
 		}
 	}

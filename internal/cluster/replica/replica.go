@@ -71,7 +71,8 @@ const catchUpPoll = 20 * time.Millisecond
 // AwaitCatchUp blocks until the replica has caught up, and returns true. It returns false if ctx ends first.
 func AwaitCatchUp(ctx context.Context, r Reader) (caughtUp bool) {
 	for {
-		if r.Read(func(v View) { caughtUp = v.CaughtUp }); caughtUp || !chans.Sleep(ctx, catchUpPoll) {
+		r.Read(func(v View) { caughtUp = v.CaughtUp })
+		if caughtUp || !chans.Sleep(ctx, catchUpPoll) {
 			return caughtUp
 		}
 	}

@@ -68,7 +68,8 @@ func (f *Feed) count(id ipam.NodeID, by int) {
 	if f.streams == nil {
 		f.streams = map[ipam.NodeID]int{}
 	}
-	if f.streams[id] += by; f.streams[id] == 0 {
+	f.streams[id] += by
+	if f.streams[id] == 0 {
 		delete(f.streams, id)
 	}
 }

@@ -27,7 +27,8 @@ func TestFeed(t *testing.T) {
 	}
 	for _, deltas := range [][]ipam.Delta{{ipam.LeasePut{}, ipam.SubnetPut{}}, {ipam.NodePut{}}, nil} {
 		next := w.next()
-		if w.Applied(deltas); !heard(next) {
+		w.Applied(deltas)
+		if !heard(next) {
 			t.Errorf("%T wakes nobody", deltas)
 		}
 	}
@@ -37,7 +38,8 @@ func TestFeed(t *testing.T) {
 	if got := w.Routers(); len(got) != 1 || got[0].Node != "a" {
 		t.Errorf("told are %v", got)
 	}
-	if w.count("a", -1); len(w.Routers()) != 0 {
+	w.count("a", -1)
+	if len(w.Routers()) != 0 {
 		t.Errorf("told are %v still", w.Routers())
 	}
 }

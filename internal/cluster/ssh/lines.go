@@ -33,7 +33,8 @@ func (w *lineWriter) flush() {
 	if line == "" {
 		return
 	}
-	if w.last = line; w.emit != nil {
+	w.last = line
+	if w.emit != nil {
 		w.emit(line)
 	}
 }

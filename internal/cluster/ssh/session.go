@@ -268,7 +268,8 @@ func (s *Session) receive() (text string, words []string, err error) {
 		if rest, ok := strings.CutPrefix(line, s.mark+" "); ok {
 			return strings.Join(lines, "\n"), strings.Fields(rest), nil
 		}
-		if size += len(line) + 1; size > maxReply {
+		size += len(line) + 1
+		if size > maxReply {
 			return "", nil, s.protocolError()
 		}
 		lines = append(lines, line)

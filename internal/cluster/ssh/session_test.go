@@ -88,7 +88,8 @@ func testPassword(t *testing.T, server *sshd.Server) {
 	var stderr []string
 	before := server.Connections()
 	s := dial(t, Config{Destination: "prompted@remote", Stderr: func(line string) { stderr = append(stderr, line) }, Password: func(retry bool) (string, error) {
-		if retries = append(retries, retry); !retry {
+		retries = append(retries, retry)
+		if !retry {
 			return "a typo", nil
 		}
 		return sshd.Password, nil

@@ -15,7 +15,8 @@ func TestMissingTranslation(t *testing.T) {
 		var f Facts
 		f.Machine.Missing = []feature.Missing{{Feature: missing}}
 		j := judgement{f: f}
-		if j.connected(in); len(j.found) != want {
+		j.connected(in)
+		if len(j.found) != want {
 			t.Errorf("without %s: %+v, want %d findings", missing.Name, j.found, want)
 		}
 	}

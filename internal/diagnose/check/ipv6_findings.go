@@ -172,7 +172,8 @@ func (j *judgement) filters6(peers []far) {
 				packets = append(packets, f.packet(g.device, p.device, g.addr, p.addr), f.packet(p.device, g.device, p.addr, g.addr))
 			}
 		}
-		if first := guests[0]; i > 0 { // IPv6 is routed even between containers on the same bridge.
+		if i > 0 { // IPv6 is routed even between containers on the same bridge.
+			first := guests[0]
 			packets = append(packets, f.packet(first.device, g.device, first.addr, g.addr), f.packet(g.device, first.device, g.addr, first.addr))
 		}
 	}
@@ -211,7 +212,8 @@ func (j *judgement) egress6(g guest6, uplink string) {
 			}
 		}
 	}
-	if packet.In = ""; len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError(ownTable) {
+	packet.In = ""
+	if len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError(ownTable) {
 		j.error(cause.Masquerade, ownTable, "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart())
 	}
 }

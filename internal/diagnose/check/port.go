@@ -80,7 +80,8 @@ func (f Facts) fromStranger() firewall.Packet {
 		}
 		p.In = f.LinkName(a.Index)
 		if f.Advertised.Addr().IsPrivate() {
-			if p.Src = p.Dst.Next(); !a.Prefix.Contains(p.Src.Next()) {
+			p.Src = p.Dst.Next()
+			if !a.Prefix.Contains(p.Src.Next()) {
 				p.Src = p.Dst.Prev()
 			}
 		}

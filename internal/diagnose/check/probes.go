@@ -106,7 +106,8 @@ func (j *judgement) unsent() {
 		return
 	}
 	for _, u := range j.f.Unsent {
-		if node := cmp.Or(u.Peer, j.f.Node); !u.Excused && !j.has(nil, u.Peer) {
+		if !u.Excused && !j.has(nil, u.Peer) {
+			node := cmp.Or(u.Peer, j.f.Node)
 			j.warn(cause.NotProbed, node, "cannot send "+u.String(), cause.FixNotProbed(node))
 		}
 	}

@@ -56,7 +56,8 @@ func TestServiceRecordedByTwoAgents(t *testing.T) {
 			{Project: "shop", Node: "home", Local: true, Up: true, Running: jobs, Services: jobs},
 			{Project: "shop", Node: "server", Up: true, Running: jobs, Services: tt.recorded, Named: tt.named},
 		}}}
-		if j.serviceCopies(); len(j.found) != tt.want {
+		j.serviceCopies()
+		if len(j.found) != tt.want {
 			t.Errorf("%s: got %v", tt.name, j.found)
 		}
 	}

@@ -70,7 +70,8 @@ func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {
 		// A socket at :: also accepts IPv4, unless its program has switched that off.
 		acceptsFamily := addr.Is6() || target.Addr().Is4()
 		isWildcard := addr.IsUnspecified() && acceptsFamily
-		switch s = netip.AddrPortFrom(addr, s.Port()); {
+		s = netip.AddrPortFrom(addr, s.Port())
+		switch {
 		case addr == engineResolver:
 		case s.Port() != target.Port():
 			atOtherPorts = append(atOtherPorts, s)

@@ -31,7 +31,8 @@ func Port(client netip.Addr, f api.PortForward) api.Trace {
 	if p == nil || p.Node != f.Node && p.Code != cause.PortSilent {
 		add(api.TraceThere, f.TargetNode, WhatProgram, f.Container, "%s", map[bool]string{true: "answers a probe", false: "is not probed, because UDP has no handshake"}[f.Protocol == "tcp"])
 	}
-	if last := &t.Hops[len(t.Hops)-1]; p != nil {
+	if p != nil {
+		last := &t.Hops[len(t.Hops)-1]
 		last.Node, last.Code, last.Detail, last.Mend, last.Caveat = p.Node, p.Code, p.Message, p.Mend, p.Caveat
 		last.State = cmp.Or(map[string]api.TraceState{cause.AgentDown: api.TraceUnknown, cause.PortShadowed: api.TraceWarn}[p.Code], api.TraceBroken)
 	}

@@ -41,7 +41,8 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 		return
 	}
 	existing, err := c.Services(ctx)
-	if gone = without(gone, existing); err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
+	gone = without(gone, existing)
+	if err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
 		return
 	}
 	// Drop the obsolete services by saving a new service list without them. PlacementChange.Remove would also record

@@ -89,7 +89,8 @@ func (l *Line) parseFlag(args []string, table string) error {
 		full, valued := Lookup(table, name, !long)
 		f := Flag{Name: cmp.Or(full, name), Value: value, Known: full != "", Switch: !valued, Short: !long, AfterVerb: l.Verb != "", Typed: args[:1]}
 		hasAttachedValue := valued && value != ""
-		switch text = ""; {
+		text = ""
+		switch {
 		case given || hasAttachedValue:
 		case !valued:
 			text, f.Value, f.Bare = value, "true", true // More short flags may follow in the same argument.

@@ -61,7 +61,9 @@ func placement(node, list string) []api.Placement {
 	for word := range strings.FieldsSeq(list) {
 		if removed, ok := strings.CutPrefix(word, "-"); ok {
 			p.Removed = append(p.Removed, removed)
-		} else if p.Joined = p.Joined || word == "+"; word != "+" && word != "?" {
+		} else if word == "+" {
+			p.Joined = true
+		} else if word != "?" {
 			p.Services = append(p.Services, word)
 		}
 	}

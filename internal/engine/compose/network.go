@@ -88,7 +88,8 @@ func planNetworks(p *Project, translate func(*Network, NetworkConfig)) map[strin
 		n.Name = NetworkName(source)
 		switch {
 		case !c.External:
-			if n.Internal, n.IPv6 = c.Internal, c.HasIPv6(); translate != nil {
+			n.Internal, n.IPv6 = c.Internal, c.HasIPv6()
+			if translate != nil {
 				translate(n, c)
 			}
 		case source == cniNetwork || source == ipam.DefaultNetwork:

@@ -32,10 +32,12 @@ func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), ser
 	networks := planNetworks(p, network)
 	for name, config := range p.Services {
 		s := &Service{Name: name, Config: config, Labels: map[string]string{}, findings: findings{subject: "service " + name}, declared: networks}
-		if plan.services[name] = s; run != nil && run.Service == name {
+		plan.services[name] = s
+		if run != nil && run.Service == name {
 			s.Run = run
 		}
-		if service(s); len(s.Networks) == 0 {
+		service(s)
+		if len(s.Networks) == 0 {
 			continue
 		}
 		if s.Run != nil && !s.Run.UseAliases {
@@ -64,7 +66,8 @@ func (p *Plan) Services(names []string, deps bool) []string {
 		if s.Owner != "" {
 			queue = append(queue, s.Owner)
 		}
-		if found[s.Name] = true; deps {
+		found[s.Name] = true
+		if deps {
 			queue = slices.AppendSeq(queue, maps.Keys(s.Config.DependsOn))
 		}
 	}
@@ -168,7 +171,8 @@ func (p *Plan) Owner(service string) string {
 func (p *Plan) Dependencies(service string, among []string) (list []Dependency) {
 	all := p.services[service].Config.DependsOn
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if d := all[name]; slices.Contains(among, name) {
+		if slices.Contains(among, name) {
+			d := all[name]
 			d.Service = name
 			list = append(list, d)
 		}

@@ -36,7 +36,8 @@ func (s *Service) Join(addOptions func(*Network, ServiceNetwork)) bool {
 	if s.Config.NetworkMode != "" || len(s.Config.Networks) == 0 {
 		return false
 	}
-	if s.joinNetworks(s.declared, addOptions); len(s.Networks) == 0 {
+	s.joinNetworks(s.declared, addOptions)
+	if len(s.Networks) == 0 {
 		return false
 	}
 	if len(s.Config.DNS) > 0 && s.Setting(labels.DNS) == "" {
@@ -117,11 +118,13 @@ func (s *Service) joinNetworks(networks map[string]*Network, addOptions func(*Ne
 // addLabelledNetworks adds the networks that the compose file lists in the service's stellar.io/network label.
 func (s *Service) addLabelledNetworks() {
 	for name := range strings.SplitSeq(s.Setting(labels.Network), ",") {
-		if name = strings.TrimSpace(name); name == "" || name == "false" || name == "none" {
+		name = strings.TrimSpace(name)
+		if name == "" || name == "false" || name == "none" {
 			continue
 		}
 		n := &Network{Key: name, External: true}
-		if n.Name = name; name == "true" {
+		n.Name = name
+		if name == "true" {
 			n.Name = ipam.DefaultNetwork
 		}
 		s.Networks = append(s.Networks, n)

@@ -102,7 +102,8 @@ func (w *waiter) await(ctx context.Context, services []string) error {
 				remaining = append(remaining, dep)
 			}
 		}
-		if open = remaining; len(open) > 0 && !chans.Sleep(ctx, pollInterval) {
+		open = remaining
+		if len(open) > 0 && !chans.Sleep(ctx, pollInterval) {
 			return engine.ErrInterrupted
 		}
 	}

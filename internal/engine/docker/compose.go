@@ -109,7 +109,8 @@ func (c *Compose) runChild() error {
 
 // setFound stores the compose files in c.found, and passes them to Docker through the COMPOSE_FILE variable.
 func (c *Compose) setFound(files []string) error {
-	if c.found = files; len(files) == 0 {
+	c.found = files
+	if len(files) == 0 {
 		return nil
 	}
 	return errors.Join(os.Setenv("COMPOSE_FILE", strings.Join(files, fileSeparator)), os.Setenv("COMPOSE_PATH_SEPARATOR", fileSeparator))
@@ -209,7 +210,8 @@ func (c *Compose) dropSaved(ctx context.Context) (err error) {
 		}
 		return saved
 	}
-	if c.line.Files = slices.DeleteFunc(c.line.Files, drop); len(c.line.Files) > 0 {
+	c.line.Files = slices.DeleteFunc(c.line.Files, drop)
+	if len(c.line.Files) > 0 {
 		c.listed = true
 		return nil
 	}
@@ -235,7 +237,8 @@ func (c *Compose) load(ctx context.Context) (err error) {
 		args = []string{"config"}
 		c.project, err = c.config(ctx, args...)
 	}
-	if c.loadedBy = args; err == nil {
+	c.loadedBy = args
+	if err == nil {
 		c.plan = newPlan(c.project, c.line.OneOff())
 	}
 	return err

@@ -58,7 +58,8 @@ func inspectContainers(ctx context.Context, docker string, ids []string) (list [
 	}
 	// If a container has been removed meanwhile, Docker fails and still prints the others.
 	out, err := engine.Client{docker}.Output(ctx, append([]string{"container", "inspect"}, ids...)...)
-	if parseErr := json.Unmarshal(out, &list); err == nil || len(list) > 0 {
+	parseErr := json.Unmarshal(out, &list)
+	if err == nil || len(list) > 0 {
 		err = parseErr
 	}
 	return list, err

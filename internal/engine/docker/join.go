@@ -98,7 +98,8 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	for _, n := range plan.Networks {
 		mustNotRestart, loss := printsOverride && len(n.Restarts) > 0, ""
 		if c.convertsPlainNetwork(n) {
-			if loss = stakes.reasonNotToConvert(n); loss == "" && mustNotRestart {
+			loss = stakes.reasonNotToConvert(n)
+			if loss == "" && mustNotRestart {
 				loss = "`override -o -` restarts no container"
 			}
 		}

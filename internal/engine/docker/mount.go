@@ -182,7 +182,8 @@ func (c *Compose) warnOfRootHome(ctx context.Context, sources map[mountPoint]str
 			affected = append(affected, point.service+" mounts "+source)
 		}
 	}
-	if slices.Sort(affected); len(affected) > 0 {
+	slices.Sort(affected)
+	if len(affected) > 0 {
 		c.env.Warn("under sudo, ~ and $HOME mean %s, so %s; a later command without sudo would mount the directories of %s instead, so write absolute paths in the file",
 			home, strings.Join(affected, ", "), user)
 	}

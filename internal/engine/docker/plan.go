@@ -71,7 +71,8 @@ func selection(split bool, here []string) func(*compose.Service) []string {
 		}
 		var optional []string
 		for _, name := range slices.Sorted(maps.Keys(s.Config.DependsOn)) {
-			if dep := s.Config.DependsOn[name]; !slices.Contains(here, name) {
+			if !slices.Contains(here, name) {
+				dep := s.Config.DependsOn[name]
 				optional = append(optional, fmt.Sprintf("%s: {condition: %s, required: false}", compose.Key(name), compose.Value(dep.Condition)))
 			}
 		}

@@ -50,7 +50,8 @@ func (c *Compose) warnOfOldAddresses(j *joining) (breaks bool) {
 		if offered || command == "" {
 			continue
 		}
-		if offered = isShared && operatorMayCreate(j.networks, spec.Network); offered {
+		offered = isShared && operatorMayCreate(j.networks, spec.Network)
+		if offered {
 			c.env.Say("To keep the shared network %s within 172.16.0.0/12, first type this on a server: %s", spec.Name, command)
 		}
 	}
@@ -122,7 +123,8 @@ func remoteClientWarnings(settings []setting, networks []api.DockerNetworkOutcom
 				remoteRanges = append(remoteRanges, n.NewRange.String())
 			}
 		}
-		if slices.Sort(remoteRanges); len(localRanges) > 0 {
+		slices.Sort(remoteRanges)
+		if len(localRanges) > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s covers Docker's addresses of %s, but not the containers of other machines in %s",
 				s.name, strings.Join(localRanges, " and "), strings.Join(slices.Compact(remoteRanges), " and ")))
 		}

@@ -75,7 +75,8 @@ services:
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got, _ = oldAddressWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created}); len(got) != 1 || !strings.Contains(got[0], "PROXIES") {
+	got, _ = oldAddressWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created})
+	if len(got) != 1 || !strings.Contains(got[0], "PROXIES") {
 		t.Errorf("a new network: %q", got)
 	}
 }

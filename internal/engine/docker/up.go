@@ -120,7 +120,8 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 			c.env.Warn("cannot tell whether all containers have their networks: %v", err)
 			return
 		}
-		if problems = unattached(list, inCluster, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
+		problems = unattached(list, inCluster, endpoints)
+		if len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}
@@ -147,7 +148,8 @@ func unattached(list string, inCluster map[string]string, endpoints []api.Endpoi
 			if e.Container != f[0] {
 				continue
 			}
-			if reason = ""; !e.Up() {
+			reason = ""
+			if !e.Up() {
 				reason = cmp.Or(e.Reason, e.State)
 				break
 			}

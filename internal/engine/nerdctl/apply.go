@@ -50,7 +50,8 @@ func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (er
 		return nil
 	}
 	for _, s := range steps {
-		if want.Inherited = s.inherited; s.losesVolumes {
+		want.Inherited = s.inherited
+		if s.losesVolumes {
 			d.env.Warn("service %s: its replicas get new anonymous volumes; with --engine docker they would keep theirs", want.Service)
 		}
 		switch s.action {
@@ -84,7 +85,8 @@ func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (er
 // replace creates new containers for a service, replacing the old containers. The old containers must already be stopped.
 func (d *deployment) replace(ctx context.Context, recreateFlag string, want Creation, old []Container) error {
 	outsiders, err := d.stopOutsiders(ctx, old)
-	if d.stopped = append(outsiders, d.stopped...); err != nil { // Prepend them, so that recover starts them last.
+	d.stopped = append(outsiders, d.stopped...) // Prepend them, so that recover starts them last.
+	if err != nil {
 		return err
 	}
 	return d.create(ctx, recreateFlag, want)

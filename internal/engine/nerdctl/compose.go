@@ -46,7 +46,8 @@ type Compose struct {
 // NewCompose parses the arguments of `stellar compose`. path is the path of the nerdctl program. Parse errors are reported later, by Run.
 func NewCompose(env *engine.Env, path string, args []string) *Compose {
 	c := &Compose{env: env, path: path, log: composeLog{To: env.Stderr}}
-	if c.line, c.invalid = ParseCommand(args); c.invalid != nil {
+	c.line, c.invalid = ParseCommand(args)
+	if c.invalid != nil {
 		c.line = &Command{Line: &compose.Line{}}
 	}
 	return c
@@ -105,7 +106,8 @@ func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
 	switch c.line.Verb {
 	case "pull", "build", "push":
 		if c.cluster.Local.Split() && len(c.line.Args) == 0 {
-			if c.line.Args = slices.DeleteFunc(slices.Clone(c.cluster.Local.Here()), func(name string) bool { return !c.plan.Has(name) }); len(c.line.Args) == 0 {
+			c.line.Args = slices.DeleteFunc(slices.Clone(c.cluster.Local.Here()), func(name string) bool { return !c.plan.Has(name) })
+			if len(c.line.Args) == 0 {
 				return nil
 			}
 		}

@@ -107,7 +107,8 @@ func (d *deployment) awaitOtherMachines(ctx context.Context, cl *client.Client) 
 func (d *deployment) recover(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
-	if d.surplus = nil; len(d.stopped) == 0 || d.refresh(ctx) != nil {
+	d.surplus = nil
+	if len(d.stopped) == 0 || d.refresh(ctx) != nil {
 		return
 	}
 	for _, k := range slices.Backward(d.stopped) {

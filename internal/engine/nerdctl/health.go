@@ -56,7 +56,8 @@ func (h *Healthcheck) Fail(now time.Time) bool {
 func (h *Healthcheck) starting(now time.Time) bool { return now.Sub(h.started) < h.config.StartPeriod }
 
 func (h *Healthcheck) schedule(now time.Time) {
-	if h.Next = now.Add(h.config.Interval); h.starting(now) {
+	h.Next = now.Add(h.config.Interval)
+	if h.starting(now) {
 		h.Next = now.Add(min(h.config.StartInterval, h.config.Interval))
 	}
 }

@@ -157,7 +157,8 @@ func (c *Command) FindFiles(getenv func(string) string) error {
 	if len(c.Files) == 0 {
 		c.Files = compose.DefaultFiles(start, getenv("COMPOSE_FILE"), getenv("COMPOSE_PATH_SEPARATOR"))
 	}
-	if c.Files = slices.DeleteFunc(c.Files, compose.IsOverrideOrLost); len(c.Files) == 0 {
+	c.Files = slices.DeleteFunc(c.Files, compose.IsOverrideOrLost)
+	if len(c.Files) == 0 {
 		return nil
 	}
 	for _, file := range c.Files {

@@ -22,7 +22,8 @@ time="x" level=fatal msg="no newline"`
 			t.Fatal(err)
 		}
 	}
-	if log.Flush(); out.String() != want {
+	log.Flush()
+	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
 }

@@ -48,13 +48,15 @@ func readPools(n *compose.Network, pools []compose.Pool) {
 func readPool(n *compose.Network, pool compose.Pool) {
 	if pool.Gateway != "" {
 		gateway, err := netip.ParseAddr(pool.Gateway)
-		if n.Gateway = gateway; err != nil || !n.Subnet.Contains(gateway) {
+		n.Gateway = gateway
+		if err != nil || !n.Subnet.Contains(gateway) {
 			n.Fail("gateway %q is not an address in %s", pool.Gateway, n.Subnet)
 		}
 	}
 	if pool.IPRange != "" {
 		r, err := netip.ParsePrefix(pool.IPRange)
-		if n.IPRange = r.Masked(); err != nil || !n.Subnet.Contains(r.Addr()) || r.Bits() < n.Subnet.Bits() {
+		n.IPRange = r.Masked()
+		if err != nil || !n.Subnet.Contains(r.Addr()) || r.Bits() < n.Subnet.Bits() {
 			n.Fail("ip_range %q is not a prefix in %s", pool.IPRange, n.Subnet)
 		}
 	}

@@ -123,7 +123,8 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 		return err
 	}
 	err = ctx.Err()
-	if ctx = context.WithoutCancel(ctx); err == nil { // From here on, signals are forwarded to the container.
+	ctx = context.WithoutCancel(ctx) // From here on, signals are forwarded to the container.
+	if err == nil {
 		err = d.attach(ctx, id)
 	}
 	if d.line.Switch("rm") {

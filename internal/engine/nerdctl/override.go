@@ -136,7 +136,8 @@ func (p *plan) CreationOverride(creations []Creation) []byte {
 			maps.Copy(labels, run.Labels)
 			labels[serviceLabel] = s.Name + oneOffSuffix
 		}
-		if allMounts = append(allMounts, mounts...); len(mounts) > 0 {
+		allMounts = append(allMounts, mounts...)
+		if len(mounts) > 0 {
 			lines = append(lines, "volumes: "+compose.List(mounts))
 		}
 		return append(lines, compose.LabelLines(labels)...)

@@ -46,7 +46,8 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 	for _, name := range out.Services(nil, false) {
 		out.findOwner(out.services[name])
 	}
-	if out.fixed, _ = out.Select(out.Services(nil, false)); run != nil { // Errors are reported later, for the selected services only.
+	out.fixed, _ = out.Select(out.Services(nil, false)) // Errors are reported later, for the selected services only.
+	if run != nil {
 		out.fixed = newPlan(p, nil).fixed // Include the ports and addresses that the one-off container omits.
 	}
 	return out
@@ -139,7 +140,8 @@ func (s *service) shareNetwork(p *compose.Project) {
 	if deploy := s.Config.Deploy.RestartPolicy; deploy != nil {
 		policy = map[string]string{"": "always", "any": "always", "on-failure": "on-failure", "none": "no"}[deploy.Condition]
 	}
-	if s.noRestart = policy != "no"; s.noRestart {
+	s.noRestart = policy != "no"
+	if s.noRestart {
 		s.Labels[labels.SidecarRestart] = policy
 	}
 }
@@ -155,7 +157,8 @@ func (s *service) dropStdin() {
 	if s.Config.StdinOpen {
 		options = append(options, "stdin_open")
 	}
-	if s.noStdin = len(options) > 0; s.noStdin {
+	s.noStdin = len(options) > 0
+	if s.noStdin {
 		s.Ignore("%s, which nerdctl does not support in the background: a program that waits for input, such as a shell, exits", strings.Join(options, " and "))
 	}
 }

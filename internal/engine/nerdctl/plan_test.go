@@ -197,7 +197,8 @@ func FuzzOverrideKeepsText(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if text = strings.ToValidUTF8(text, "?"); text == "" || len(text) > 64 { // YAML limits the length of a key
+		text = strings.ToValidUTF8(text, "?")
+		if text == "" || len(text) > 64 { // YAML limits the length of a key
 			return
 		}
 		p := newPlan(&compose.Project{

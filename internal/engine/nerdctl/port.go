@@ -61,14 +61,16 @@ func (s *service) planPorts(run *oneOff) {
 		if p.hostPort() != 0 {
 			s.needPorts(mapping)
 		}
-		if all = append(all, mapping); needsLabel(mapping) {
+		all = append(all, mapping)
+		if needsLabel(mapping) {
 			needed = append(needed, mapping)
 		} else {
 			s.ports = append(s.ports, mapping)
 		}
 	}
 	s.Mappings = append(s.Mappings, s.Setting(labels.Publish))
-	if s.unlabelled = !fitsLabel(s.Mappings); s.unlabelled {
+	s.unlabelled = !fitsLabel(s.Mappings)
+	if s.unlabelled {
 		all = needed
 	}
 	s.Extend(labels.Publish, all)

@@ -181,7 +181,8 @@ func (c *Compose) start(ctx context.Context) error {
 	if i := slices.IndexFunc(c.namedServices(), absent); c.line.Verb == "start" && i >= 0 && mustExist {
 		return fmt.Errorf("service %s has no container to start", c.namedServices()[i])
 	}
-	if d.services = slices.DeleteFunc(slices.Clone(d.services), absent); slices.ContainsFunc(d.services, c.plan.Strict) {
+	d.services = slices.DeleteFunc(slices.Clone(d.services), absent)
+	if slices.ContainsFunc(d.services, c.plan.Strict) {
 		cl, err := c.env.Dial()
 		if err != nil {
 			return err

@@ -49,7 +49,8 @@ func planUpdate(want Creation, have []Container, o updateOptions) (steps []step)
 		return needsUpdate && !o.keep
 	})
 	if !recreate && len(current) == len(o.names) {
-		if steps = addStep(steps, actionRemove, surplus); o.createOnly {
+		steps = addStep(steps, actionRemove, surplus)
+		if o.createOnly {
 			return steps
 		}
 		return append(steps, planStart(current, o)...)
@@ -58,7 +59,8 @@ func planUpdate(want Creation, have []Container, o updateOptions) (steps []step)
 	if recreate {
 		create.action, leaving = actionRecreate, existing
 	}
-	switch create.containers = leaving; {
+	create.containers = leaving
+	switch {
 	case o.renewVolumes:
 	case len(existing) == 1 && len(o.names) == 1:
 		create.inherited = existing[0].AnonymousVolumes()

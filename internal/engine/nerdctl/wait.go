@@ -116,7 +116,8 @@ func (d *deployment) meets(ctx context.Context, service, condition string) (met 
 		if err != nil {
 			return false, &conditionError{err}
 		}
-		if met = met && ok; !ok {
+		met = met && ok
+		if !ok {
 			d.once(k.ID, func() { d.env.Say("Waiting for container %s to %s", k.Name, state) })
 		}
 	}

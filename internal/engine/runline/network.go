@@ -87,7 +87,8 @@ func (r Line) Address() netip.Addr {
 // The callback networkValues formats the engine's networks as --network values.
 func (r Line) WithNetworkLabels(networkValues func([]string) []string) (rest Line, front []Flag, theirs []string) {
 	ours, theirs := r.SplitNetworks()
-	if rest = r; len(ours) > 0 {
+	rest = r
+	if len(ours) > 0 {
 		if theirs == nil {
 			theirs = []string{"none"}
 		}

@@ -150,7 +150,8 @@ func (r Line) Global() (args []string) {
 		if !f.IsGlobal() {
 			continue
 		}
-		if arg := "--" + f.Name; f.Value == "" && slices.Contains(switches, f.Name) {
+		arg := "--" + f.Name
+		if f.Value == "" && slices.Contains(switches, f.Name) {
 			args = append(args, arg)
 		} else {
 			args = append(args, arg+"="+f.Value)

@@ -119,7 +119,8 @@ func (w *Watch) discard(ctx context.Context, id string) error {
 		return err
 	}
 	// Always stop the container first, because containerd's restart monitor would race with the removal.
-	if _, err = w.cli.Output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
+	_, err = w.cli.Output(ctx, "stop", "--time", "0", id)
+	if !list[0].Created.Before(w.since) {
 		_, err = w.cli.Output(ctx, "rm", "--force", "--volumes", id)
 	}
 	return err

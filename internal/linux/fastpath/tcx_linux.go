@@ -30,7 +30,8 @@ func queryTCX(c *nlx.Conn, index int, direction ebpf.AttachType) (hook tcxHook) 
 		found, err = link.QueryPrograms(link.QueryOptions{Target: index, Attach: direction})
 		return err
 	})
-	if hook.available = err == nil; !hook.available {
+	hook.available = err == nil
+	if !hook.available {
 		return hook
 	}
 	for _, p := range found.Programs {

@@ -43,7 +43,8 @@ func TestUplinkProgram(t *testing.T) {
 			added, err = d.AttachUplink(c, uplink.Index)
 		}
 		attached, unread := Attached(c)
-		if must(errors.Join(err, unread)); added || len(attached) != 1 || attached[uplink.Index] != d.uplink.id {
+		must(errors.Join(err, unread))
+		if added || len(attached) != 1 || attached[uplink.Index] != d.uplink.id {
 			t.Errorf("process %d has program %d; added %t, attached %v", process, d.uplink.id, added, attached)
 		}
 	}

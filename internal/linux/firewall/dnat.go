@@ -133,7 +133,8 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 	}
 	sure := true // false once a "return" rule may have matched
 	for i := range c.Rules {
-		if w.steps++; w.steps > maxSteps {
+		w.steps++
+		if w.steps > maxSteps {
 			return false
 		}
 		r := &c.Rules[i]
@@ -179,7 +180,8 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool) {
 	how = yes
 	for _, m := range r.matches {
-		if how = min(how, w.test(c, m)); how == no {
+		how = min(how, w.test(c, m))
+		if how == no {
 			return verdict{}, no, false
 		}
 		port = port || m.selectsPort()
@@ -194,7 +196,8 @@ func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool
 	for _, e := range entries {
 		m := r.lookup.match(e)
 		if hit := w.test(c, m); hit != no {
-			if v = e.verdict; r.verdict.kind != "" {
+			v = e.verdict
+			if r.verdict.kind != "" {
 				v.kind = r.verdict.kind // the map holds addresses or ports
 			}
 			return v, min(how, hit), port || m.selectsPort()

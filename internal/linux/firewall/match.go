@@ -11,7 +11,8 @@ import (
 func (w *walk) compare(c *Chain, ms []match) outcome {
 	out := yes
 	for _, m := range ms {
-		if out = min(out, w.one(c, m)); out == no {
+		out = min(out, w.one(c, m))
+		if out == no {
 			break
 		}
 	}

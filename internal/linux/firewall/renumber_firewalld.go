@@ -52,7 +52,10 @@ func (u *update) firewalldCommands() []string {
 		var options string
 		if isFirewalldDispatch(u.chain) {
 			options = fmt.Sprintf("--zone=%s --add-source=%s", firewalldSourceZone(rule), substitutions[0].address)
-		} else if options = richRuleOptions(u.chain, rule, substitutions); options == "" {
+		} else {
+			options = richRuleOptions(u.chain, rule, substitutions)
+		}
+		if options == "" {
 			return nil
 		}
 		changes = append(changes, options)

@@ -56,7 +56,8 @@ func Locate(addr netip.Addr) (place Place, bridge string, err error) {
 	case routes[0].Gw != nil:
 		return Outside, "", nil
 	}
-	if bridge, err = dockerBridgeAt(routes[0].LinkIndex); bridge == "" {
+	bridge, err = dockerBridgeAt(routes[0].LinkIndex)
+	if bridge == "" {
 		return Outside, "", err
 	}
 	return DockerBridge, bridge, nil

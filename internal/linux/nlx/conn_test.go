@@ -62,7 +62,8 @@ func TestDump(t *testing.T) {
 	} {
 		calls := 0
 		got, err := Dump(func() ([]int, error) {
-			if calls++; calls <= tt.failures {
+			calls++
+			if calls <= tt.failures {
 				return []int{1}, tt.err
 			}
 			return []int{1, 2}, nil
@@ -86,7 +87,8 @@ func TestDumpRetriesInKernel(t *testing.T) {
 	got, err := dump(c, func(b []byte) (int32, bool) {
 		index := nl.DeserializeIfInfomsg(b).Index
 		if index == 1 {
-			if starts++; starts == 1 {
+			starts++
+			if starts == 1 {
 				must(t, other.LinkAdd(bridge("late")))
 			}
 		}
@@ -138,7 +140,8 @@ func TestListUnderChurn(t *testing.T) {
 		if last && len(links) != fixed+1 {
 			t.Errorf("%d links after the group was deleted, want %d", len(links), fixed+1)
 		}
-		if links = slices.DeleteFunc(links, func(l Link) bool { return !strings.HasPrefix(l.Name, "fixed") }); len(links) != fixed {
+		links = slices.DeleteFunc(links, func(l Link) bool { return !strings.HasPrefix(l.Name, "fixed") })
+		if len(links) != fixed {
 			t.Errorf("%d of %d links in the list", len(links), fixed)
 		}
 	}

@@ -61,7 +61,8 @@ func (c *Conn) execute(req *nl.NetlinkRequest, reply func([]byte)) error {
 				}
 				return interrupted
 			}
-			if reply(m.Data); m.Header.Flags&unix.NLM_F_MULTI == 0 {
+			reply(m.Data)
+			if m.Header.Flags&unix.NLM_F_MULTI == 0 {
 				return interrupted
 			}
 		}

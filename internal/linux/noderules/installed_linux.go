@@ -73,7 +73,8 @@ func (w *Writer) Installed(h Host) (Installed, error) {
 	}
 	otherRouters, isEarly := opened["routers"]
 	installed.OpenedUnmarked = isEarly && len(otherRouters) == 0
-	if _, installed.RedirectDNS = former[rules.TableID{Family: rules.IPv4, Name: layout.FormerDNS}]; !installed.RedirectDNS {
+	_, installed.RedirectDNS = former[rules.TableID{Family: rules.IPv4, Name: layout.FormerDNS}]
+	if !installed.RedirectDNS {
 		installed.RedirectDNS, err = w.keeper.HasChain(rules.IPv4, layout.Table, layout.DNSNAT)
 	}
 	return installed, err

@@ -60,7 +60,8 @@ func TestNamesChangeNoVerdict(t *testing.T) {
 				if got[p] == want[p] || onlyMarksDiffer {
 					continue
 				}
-				if differences++; differences <= 10 {
+				differences++
+				if differences <= 10 {
 					t.Errorf("%+v: got %s, want %s", p, cmp.Or(got[p], "dropped"), cmp.Or(want[p], "dropped"))
 				}
 			}

@@ -33,7 +33,8 @@ func (b *builder) acceptUnrelated() []rules.Rule {
 	if b.Docker != nil {
 		related = append(related, b.Docker.NoGuests...)
 	}
-	if related = Outermost(related); !b.shortcuts || len(related) > maxComparisons {
+	related = Outermost(related)
+	if !b.shortcuts || len(related) > maxComparisons {
 		return nil
 	}
 	var otherAddresses rules.Expr

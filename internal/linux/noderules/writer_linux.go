@@ -59,7 +59,8 @@ func (w *Writer) Start(n Node) error {
 			break
 		}
 		before := n
-		if leaveOut(); !reflect.DeepEqual(n, before) {
+		leaveOut()
+		if !reflect.DeepEqual(n, before) {
 			err = w.write(n)
 		}
 	}
@@ -105,7 +106,8 @@ func (w *Writer) Update(change func(*Node)) error {
 		return nil
 	}
 	next := *w.node
-	if change(&next); reflect.DeepEqual(next, *w.node) {
+	change(&next)
+	if reflect.DeepEqual(next, *w.node) {
 		return w.section.Restore()
 	}
 	return w.write(next)

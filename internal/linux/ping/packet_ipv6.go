@@ -38,7 +38,8 @@ func parse6(b []byte, from, target netip.Addr, id uint16, c cookie) (answer, boo
 		isReplyFromTarget := m.Type == ipv6.ICMPTypeEchoReply && from == target
 		return a, isReplyFromTarget && body.ID == int(id) && c.matchesPayload(body.Data)
 	case *icmp.DstUnreach:
-		if quoted, a.problem = body.Data, unreachable6[m.Code]; a.problem == "" {
+		quoted, a.problem = body.Data, unreachable6[m.Code]
+		if a.problem == "" {
 			a.problem = fmt.Sprintf("destination unreachable, code %d", m.Code)
 		}
 	case *icmp.PacketTooBig:

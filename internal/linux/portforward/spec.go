@@ -144,7 +144,8 @@ func (s Spec) TunnelListener() netip.Addr {
 // hop returns the next hop towards a target's listener. ok is false if the link or a required MAC address is unknown,
 // because the rules then cannot recognise the listener's packets.
 func (h Host) hop(t Target) (hop NextHop, ok bool) {
-	if hop = h.Tunnel; t.Via.IsValid() {
+	hop = h.Tunnel
+	if t.Via.IsValid() {
 		hop = h.NextHops[t.Via]
 	}
 	return hop, hop.Index != 0 && (!hop.Ethernet || hop.MAC != nil)

@@ -44,7 +44,8 @@ func TestSockets(t *testing.T) {
 				if procfs.SocketOwner(s.Inode) == "" {
 					t.Errorf("%s: no owner for inode %s", tc.table, s.Inode)
 				}
-				if s.Inode = ""; s.Remote.Addr().IsUnspecified() {
+				s.Inode = ""
+				if s.Remote.Addr().IsUnspecified() {
 					s.Remote = netip.AddrPort{}
 				}
 				got = append(got, s)

@@ -13,7 +13,8 @@ func NerdctlDefaults(root string) Settings {
 	if slices.Equal(host.Servers, []netip.Addr{netip.MustParseAddr("127.0.0.53")}) {
 		host, _ = Read(filepath.Join(root, "run/systemd/resolve/resolv.conf"))
 	}
-	if host.Servers = slices.DeleteFunc(host.Servers, netip.Addr.IsLoopback); len(host.Servers) == 0 {
+	host.Servers = slices.DeleteFunc(host.Servers, netip.Addr.IsLoopback)
+	if len(host.Servers) == 0 {
 		host.Servers = []netip.Addr{
 			netip.MustParseAddr("8.8.8.8"), netip.MustParseAddr("8.8.4.4"),
 			netip.MustParseAddr("2001:4860:4860::8888"), netip.MustParseAddr("2001:4860:4860::8844"),

@@ -59,7 +59,8 @@ func (b *builder) run(e Expr) {
 
 // pick returns v6 if b is compiling for IPv6, and v4 otherwise. It also notes that the rule depends on the IP version.
 func pick[T any](b *builder, v4, v6 T) T {
-	if b.specific = true; b.ipv6 {
+	b.specific = true
+	if b.ipv6 {
 		return v6
 	}
 	return v4
@@ -139,14 +140,16 @@ func compileTable(t Table, family Family, prefix ula.Prefix) (Table, error) {
 		ch.Rules = nil
 		for _, r := range source {
 			b := builder{table: t, prefix: prefix, ipv6: t.Family == IPv6}
-			if b.run(r.Expr); own && !b.omit {
+			b.run(r.Expr)
+			if own && !b.omit {
 				ch.Rules = append(ch.Rules, Rule{Comment: r.Comment, code: b.code})
 			}
 			if !prefix.IsValid() || own && !b.specific {
 				continue
 			}
 			b = builder{table: t, prefix: prefix, ipv6: true}
-			if b.run(r.Expr); b.omit {
+			b.run(r.Expr)
+			if b.omit {
 				continue
 			}
 			if b.err != nil {

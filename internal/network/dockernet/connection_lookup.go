@@ -34,7 +34,8 @@ func (k *Keeper) ConnectedNetwork(ctx context.Context, dockerName, dockerNetwork
 			return "", fmt.Errorf("read the settings of Docker's network %s: %w", dockerName, err)
 		}
 		name = current.Name
-		if c, known = all[name]; !known {
+		c, known = all[name]
+		if !known {
 			return "", nil
 		}
 		if c.Seen != current.isolation() {

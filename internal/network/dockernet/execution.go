@@ -136,7 +136,8 @@ func (e *execution) save() {
 func (e *execution) awaitHealth(ctx context.Context, s step) {
 	e.count(s)
 	chans.Sleep(ctx, stepInterval)
-	if e.healthWait += stepInterval; e.healthWait >= healthTimeout {
+	e.healthWait += stepInterval
+	if e.healthWait >= healthTimeout {
 		for _, m := range e.Members {
 			m.AfterHealthy = nil
 		}
@@ -145,7 +146,8 @@ func (e *execution) awaitHealth(ctx context.Context, s step) {
 
 // count records an attempt at a step. The first attempt also produces a progress message.
 func (e *execution) count(s step) {
-	if e.attempts[s.String()]++; e.attempts[s.String()] == 1 && len(e.Members) > 0 {
+	e.attempts[s.String()]++
+	if e.attempts[s.String()] == 1 && len(e.Members) > 0 {
 		e.progress(s.String())
 	}
 }

@@ -115,7 +115,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 		case <-retry:
 			k.Changed()
 		case <-k.wake:
-			if retry = nil; !k.round(ctx) {
+			retry = nil
+			if !k.round(ctx) {
 				retry = chans.NextTick(retryInterval)
 			}
 		}

@@ -40,7 +40,8 @@ func newKeeperBed(t *testing.T) *keeperBed {
 	for i, name := range []string{"shop", "wiki", "blog"} {
 		subnet := netip.MustParsePrefix(fmt.Sprintf("10.64.%d.0/24", i))
 		b.cluster.Networks[name] = StellarNetwork{Name: name, Subnet: subnet, Prefix: subnet}
-		if n := defaultNetwork(name); name != "blog" {
+		if name != "blog" {
+			n := defaultNetwork(name)
 			n.ID, n.IPAM.Driver = fmt.Sprint("old", i), "default"
 			n.IPAM.Config = []pool{{Subnet: fmt.Sprintf("172.2%d.0.0/16", i), Gateway: fmt.Sprintf("172.2%d.0.1", i)}}
 			b.networks[name] = n
@@ -87,7 +88,8 @@ func (b *keeperBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		var list []network
 		for name, n := range b.networks {
-			if list = append(list, n); r.Method == http.MethodDelete && path == "/networks/"+n.ID {
+			list = append(list, n)
+			if r.Method == http.MethodDelete && path == "/networks/"+n.ID {
 				delete(b.networks, name)
 			}
 		}
@@ -162,7 +164,8 @@ func TestStalledConversion(t *testing.T) {
 					t.Errorf("a conversion of %s: got %v, want a conflict", name, err)
 				}
 			}
-			if k.Await(t.Context(), ""); len(k.Problems()) != 1 || !strings.Contains(k.Problems()[0].Problem, "no chain") {
+			k.Await(t.Context(), "")
+			if len(k.Problems()) != 1 || !strings.Contains(k.Problems()[0].Problem, "no chain") {
 				t.Errorf("the problems are %+v", k.Problems())
 			}
 

@@ -134,7 +134,8 @@ func (c *conversion) connectSteps(h host) (steps []step) {
 			}
 			e, connected := now.endpoints[current.Name]
 			stale := e.networkID != "" && e.networkID != current.ID
-			if key := h.endpointKey(now, r.From); !connected || stale {
+			key := h.endpointKey(now, r.From)
+			if !connected || stale {
 				steps = append(steps, step{action: connect, network: current, member: m})
 			} else if key != current.Name {
 				steps = append(steps, step{action: disconnect, network: defaultNetwork(key), member: m})

@@ -47,7 +47,8 @@ func transcript(t *testing.T, s *situation, rejected []string) string {
 	var lines []string
 	for len(lines) < 50 {
 		saved, err := json.Marshal(c)
-		if c = new(conversion); errors.Join(err, json.Unmarshal(saved, c)) != nil {
+		c = new(conversion)
+		if errors.Join(err, json.Unmarshal(saved, c)) != nil {
 			t.Fatalf("%s: %v", saved, err)
 		}
 		steps := c.next(s.host)

@@ -156,7 +156,8 @@ func (k *Keeper) SetIPv6(ctx context.Context, prefix netip.Prefix) {
 // Await blocks until a round has applied the cluster's state at index or later. It returns ctx's error if ctx ends first.
 func (k *Keeper) Await(ctx context.Context, index uint64) error {
 	for k.State().index < index {
-		if k.Changed(); !chans.Sleep(ctx, minInterval) {
+		k.Changed()
+		if !chans.Sleep(ctx, minInterval) {
 			return ctx.Err()
 		}
 	}

@@ -79,7 +79,8 @@ func (k *Keeper) readPlan(src *Sources) (next saved, known bool) {
 		}
 		position := replica.PositionOf(v.State)
 		plan := planFor(v.State, k.cfg.Self, k.cfg.Docker.Members(position.Cluster), next.Plan)
-		if known = known || v.CaughtUp || !plan.empty(); known {
+		known = known || v.CaughtUp || !plan.empty()
+		if known {
 			next.Position, next.Plan = position, plan
 		}
 	})

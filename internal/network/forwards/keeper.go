@@ -145,7 +145,8 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 		if reached {
 			return nil
 		}
-		if k.Changed(); !chans.Wait(ctx, done) {
+		k.Changed()
+		if !chans.Wait(ctx, done) {
 			return ctx.Err()
 		}
 	}
@@ -223,15 +224,18 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	next = saved{Position: last.Position, Directory: last.Directory, Boot: k.boot}
 	src.Cluster.Read(func(v replica.View) {
-		if complete = v.Overrules(last.Position); !complete {
+		complete = v.Overrules(last.Position)
+		if !complete {
 			return
 		}
-		if next.Position, next.Directory = replica.PositionOf(v.State), (Directory{}); len(v.PortForwards()) > 0 {
+		next.Position, next.Directory = replica.PositionOf(v.State), Directory{}
+		if len(v.PortForwards()) > 0 {
 			next.Directory = DirectoryOf(v)
 			next.Directory.inherit(last.Directory)
 		}
 	})
-	if k.active.Store(len(next.Directory.Ports) > 0); !k.active.Load() {
+	k.active.Store(len(next.Directory.Ports) > 0)
+	if !k.active.Load() {
 		return next, complete
 	}
 	others, fromZone := []zone.Host(nil), false
@@ -263,7 +267,8 @@ func (k *Keeper) save(next saved) error {
 		next = saved{}
 	}
 	same := next
-	if same.Position = k.stored.Position; reflect.DeepEqual(same, k.stored) {
+	same.Position = k.stored.Position
+	if reflect.DeepEqual(same, k.stored) {
 		return nil
 	}
 	var err error
@@ -310,7 +315,8 @@ func (k *Keeper) logFailure(ctx context.Context, err error) {
 //
 // Pass the state that is already applied to the kernel. The results are meant for reach.Config.Outside.
 func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []netip.Prefix) {
-	switch listener = state.Spec.TunnelListener(); {
+	listener = state.Spec.TunnelListener()
+	switch {
 	case state.Spec.Exit.Gateway.IsValid():
 		sources = portforward.ExitSources(state.Host)
 	case listener.IsValid():

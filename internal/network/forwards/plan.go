@@ -55,11 +55,12 @@ type Planner struct {
 func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	self := p.ByID(p.Self)
 	for _, f := range p.Ports {
-		if listener := p.ByName(f.Node); f.Node == self.Name {
+		if f.Node == self.Name {
 			l, r := p.planListener(f)
 			spec.Listeners, all = append(spec.Listeners, l), append(all, r)
-		} else if r, ok := p.planTarget(f, listener); ok {
-			if all = append(all, r); r.Target.Addr.IsValid() {
+		} else if r, ok := p.planTarget(f, p.ByName(f.Node)); ok {
+			all = append(all, r)
+			if r.Target.Addr.IsValid() {
 				spec.Targets = append(spec.Targets, r.Target)
 			}
 		}
@@ -138,14 +139,17 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	if m.ID != listener.ID {
 		out.Path = p.path(listener, m).Path
 		if message, fix := p.pathProblem(f, m, out.Path); message != "" {
-			if out.Standby = out.Path == routes.Tunnel && p.duplicatesActivePort(f, c); out.Standby {
+			out.Standby = out.Path == routes.Tunnel && p.duplicatesActivePort(f, c)
+			if out.Standby {
 				message, fix = p.explainStandby(f, m)
 			}
 			return fail(fix, "%s", message)
 		}
 	}
-	if out.to = netip.AddrPortFrom(m.Transit, f.TransitPort); m.ID == p.Self {
-		if out.delivery.Addr = c.Leases[0]; p.Delivery != nil {
+	out.to = netip.AddrPortFrom(m.Transit, f.TransitPort)
+	if m.ID == p.Self {
+		out.delivery.Addr = c.Leases[0]
+		if p.Delivery != nil {
 			out.delivery = p.Delivery(c.Leases, f.Protocol)
 		}
 		out.to = netip.AddrPortFrom(out.delivery.Addr, f.TargetPort)
@@ -161,7 +165,8 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	state.Draining = m.Draining
 	// DNS omits a replica that fails its readiness probe (the label stellar.io/ready). A forwarded port still uses such
 	// a replica as a last resort, because the probe may test a different port.
-	if out.rank, _ = zone.RankReplica(&c.Host, state); peer.State == monitor.Dead {
+	out.rank, _ = zone.RankReplica(&c.Host, state)
+	if peer.State == monitor.Dead {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
 	}
 	return out
@@ -282,7 +287,8 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
 	}
 	all := p.candidates(f, func(c Container) bool { return !p.mayMissPin(f, c.Node) })
-	if l.Destination = destination(Range(f), all); len(all) == 0 {
+	l.Destination = destination(Range(f), all)
+	if len(all) == 0 {
 		return l, Route{PortForward: f, Problem: p.explainInactive(f)}
 	}
 	for _, c := range all {
@@ -290,7 +296,8 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 			l.Remotes = append(l.Remotes, c.to.Addr())
 		}
 	}
-	if r = all[0].Route; r.Path == routes.Direct {
+	r = all[0].Route
+	if r.Path == routes.Direct {
 		l.Via = p.path(p.ByID(p.Self), r.Machine).Address
 	}
 	return l, r
@@ -319,7 +326,8 @@ func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok b
 	}
 	r = all[0].Route
 	r.Target = portforward.Target{Destination: destination(transitRange(f), all), From: []netip.Addr{listener.Transit}, HostOnly: f.Address.IsLoopback()}
-	if path := p.path(p.ByID(p.Self), listener); r.Path == routes.Direct {
+	path := p.path(p.ByID(p.Self), listener)
+	if r.Path == routes.Direct {
 		r.Target.Via = path.Address
 	} else {
 		r.Target.MTU = path.MTU

@@ -47,7 +47,8 @@ func TestUpgradeKeepsTheTarget(t *testing.T) {
 	b.do("+home/p", "=attic/p")
 	b.upgrade()
 	b.round()
-	if b.replicate(); b.cluster.Ports[0].Pin.Node != "home" {
+	b.replicate()
+	if b.cluster.Ports[0].Pin.Node != "home" {
 		t.Errorf("the replicated pin is %+v", b.cluster.Ports[0].Pin)
 	}
 }
@@ -73,7 +74,8 @@ func TestUpgradeAsksForTheContainer(t *testing.T) {
 	b.play("cut, >home/blue, heal, >home/blue, ?", false)
 	b.upgrade()
 	b.round()
-	if b.replicate(); b.cluster.Ports[0].Pin.Project != "blue" {
+	b.replicate()
+	if b.cluster.Ports[0].Pin.Project != "blue" {
 		t.Errorf("the replicated pin is %+v", b.cluster.Ports[0].Pin)
 	}
 }

@@ -129,7 +129,8 @@ func TestDockerAllowFrom(t *testing.T) {
 	up := func(docker bool, network string, want ipam.AllowFrom) {
 		t.Helper()
 		spec := shop(api.ProjectNetwork{Name: "of-nerdctl"}, api.ProjectNetwork{Name: network})
-		if spec.Docker = docker; !docker {
+		spec.Docker = docker
+		if !docker {
 			spec.Networks = spec.Networks[:1]
 		}
 		if _, err := backend.UpProject(t.Context(), spec); err != nil {

@@ -31,7 +31,8 @@ func wantRefusal(t *testing.T, err error, texts ...string) {
 	}
 	rest := refusal.Error() + "\n" + refusal.Hint
 	for _, text := range texts {
-		if _, rest, ok = strings.Cut(rest, text); !ok {
+		_, rest, ok = strings.Cut(rest, text)
+		if !ok {
 			t.Fatalf("%q is missing or misplaced in: %v\n%s", text, err, refusal.Hint)
 		}
 	}

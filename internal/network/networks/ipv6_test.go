@@ -20,7 +20,8 @@ func TestIPv6WithoutLeader(t *testing.T) {
 		t.Helper()
 		c.ipv6 = nil
 		_, stop := c.start(dir)
-		if stop(); !slices.Equal(c.ipv6, want) {
+		stop()
+		if !slices.Equal(c.ipv6, want) {
 			t.Errorf("%s: the kernel was told %v, want %v", what, c.ipv6, want)
 		}
 	}
@@ -66,7 +67,8 @@ func TestIPv6WhileCatchingUp(t *testing.T) {
 				m.Changed()
 				return c.CaughtUp() && m.IPv6() == prefix
 			})
-			if stop(); slices.Contains(c.ipv6, netip.Prefix{}) {
+			stop()
+			if slices.Contains(c.ipv6, netip.Prefix{}) {
 				t.Errorf("caught up after %d reads, saved plan lost: %t: the kernel was told %v", views, planLost, c.ipv6)
 			}
 		}

@@ -150,7 +150,8 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 // bindOutsideDockerRange assigns an address from the half of the subnet that is not reserved for Docker.
 func bindOutsideDockerRange(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
 	var ofDocker netip.Prefix
-	if r.Range, ofDocker = dockerstate.Halves(n.Subnet.Prefix); ofDocker.Contains(r.Want) {
+	r.Range, ofDocker = dockerstate.Halves(n.Subnet.Prefix)
+	if ofDocker.Contains(r.Want) {
 		return holder.Lease{}, fmt.Errorf("the addresses in %s are Docker's: %w", ofDocker, ipam.ErrAddressReserved)
 	}
 	if ofDocker.Contains(r.Prefer) {

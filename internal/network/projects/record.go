@@ -137,7 +137,8 @@ func (r *store) publishCommands(view View) (commands []ipam.Command) {
 		if p.Node != r.node {
 			continue
 		}
-		if published[p.Project] = p.Placement; !slices.ContainsFunc(own, func(o api.Placement) bool { return o.Project == p.Project }) {
+		published[p.Project] = p.Placement
+		if !slices.ContainsFunc(own, func(o api.Placement) bool { return o.Project == p.Project }) {
 			commands = append(commands, r.command(api.Placement{Project: p.Project}))
 		}
 	}

@@ -123,7 +123,8 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 			a.Own, a.Removed = slices.Clone(w.Own), a.removedAfter(w.Own, peers)
 		}
 		a.Encrypt, a.Router, a.Peers, a.current, a.damaged = policy.Encrypt, w.Router, peers, w.Complete, a.damaged && !w.Complete
-		if changed = changed && !a.damaged; changed {
+		changed = changed && !a.damaged
+		if changed {
 			a.Version = at
 		}
 	}
@@ -170,7 +171,8 @@ func (a *applied) step(w routes.Wants, c conditions, alive map[string]bool) map[
 		p, seen := next[peer.Node]
 		if !seen {
 			var known bool
-			if p, known = a.Peers[peer.Node]; !known && a.current {
+			p, known = a.Peers[peer.Node]
+			if !known && a.current {
 				p.since = c.now
 			}
 			p.Subnets, c.alive = nil, alive[peer.Node]
@@ -287,7 +289,8 @@ func (w *Ways) keepSaved(ctx context.Context) error {
 		case <-w.saveWake:
 		case <-retry:
 		}
-		if retry = nil; !w.save() {
+		retry = nil
+		if !w.save() {
 			retry = time.After(saveRetry)
 		}
 	}

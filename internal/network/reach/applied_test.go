@@ -134,7 +134,8 @@ func (f *fixture) want(name, want string) {
 		if slices.Contains(only.From, p.Subnet) {
 			got += " in"
 		}
-		if seen = true; got != want {
+		seen = true
+		if got != want {
 			f.t.Fatalf("%s of %s: %q, want %q", p.Subnet, name, got, want)
 		}
 	}

@@ -78,7 +78,8 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	for i, o := range candidates {
 		a := k.joins[o.ID]
 		proofs.Go(func() {
-			if passes[i] = k.tryJoin(search, o, a); passes[i] {
+			passes[i] = k.tryJoin(search, o, a)
+			if passes[i] {
 				cancel()
 			}
 		})

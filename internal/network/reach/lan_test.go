@@ -129,7 +129,8 @@ func (h *host) run(ctx context.Context) {
 			k.resetTimers()
 			interval = applyDelay
 			h.w.do(func() {
-				if h.published, h.lan, h.link = true, lan, k.link; lan != v.lan {
+				h.published, h.lan, h.link = true, lan, k.link
+				if lan != v.lan {
 					h.w.changes[h.name]++
 				}
 			})
@@ -224,7 +225,8 @@ func (w *world) expect(after time.Duration, want string) {
 	w.do(func() {
 		for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
 			if h := w.hosts[name]; !h.keyless {
-				if lans[h.lan] += name; h.lan != "" && !ipam.NodeID(h.lan).Valid() {
+				lans[h.lan] += name
+				if h.lan != "" && !ipam.NodeID(h.lan).Valid() {
 					w.t.Errorf("malformed LAN id %q", h.lan)
 				}
 			}

@@ -64,7 +64,8 @@ func (m *lanMember) failed() bool {
 
 func (m *lanMember) record(v verdict, now time.Time) {
 	m.verdict = v
-	if m.failures++; v != elsewhere && v != dropped {
+	m.failures++
+	if v != elsewhere && v != dropped {
 		m.failures = 0
 	}
 	if m.present() {
@@ -176,7 +177,8 @@ func (k *lanKeeper) syncMembers(v lanView) (ring []*lanMember) {
 	clear(k.members)
 	for _, o := range all[:min(len(all), maxMembers)] {
 		m := old[o.ID]
-		if delete(old, o.ID); m == nil || m.link != o.link {
+		delete(old, o.ID)
+		if m == nil || m.link != o.link {
 			m = &lanMember{}
 		}
 		m.neighbour, k.members[o.ID], ring = o, m, append(ring, m)

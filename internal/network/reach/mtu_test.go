@@ -23,7 +23,8 @@ type lineAnswer struct {
 }
 
 func (l *line) Send(size int) {
-	if l.bytes += size; size <= l.mtu && (l.lost == nil || !l.lost(size)) {
+	l.bytes += size
+	if size <= l.mtu && (l.lost == nil || !l.lost(size)) {
 		l.answers = append(l.answers, lineAnswer{size, time.Now().Add(l.rtt)})
 	}
 }

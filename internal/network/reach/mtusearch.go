@@ -81,7 +81,8 @@ func searchMTU(ctx context.Context, probes sizer, limit, current int) (int, erro
 			return s.best, nil
 		}
 		size := s.best
-		if answered := s.round(s.above(size), size); s.best > size {
+		answered := s.round(s.above(size), size)
+		if s.best > size {
 			passed = 0
 		} else if answered {
 			passed++
@@ -109,7 +110,8 @@ func (s *mtuSearch) round(sizes ...int) (answered bool) {
 	s.silent++
 	for deadline := time.Now().Add(roundTimeout); ; {
 		var size int
-		if size, s.err = s.probes.Receive(deadline); size == 0 {
+		size, s.err = s.probes.Receive(deadline)
+		if size == 0 {
 			return answered
 		}
 		s.best, s.silent = max(s.best, size), 0

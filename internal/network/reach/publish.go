@@ -82,7 +82,8 @@ func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err err
 	w.mu.Lock()
 	w.dropped = dropped
 	w.mu.Unlock()
-	if changed = now != was; changed {
+	changed = now != was
+	if changed {
 		k.resetTimers()
 		if err = w.cluster.Propose(ctx, ipam.SetFacts{Facts: now}); err == nil {
 			w.log.Info("published this node's tunnel key", "lan", now.LAN, "port", now.Port)

@@ -55,7 +55,8 @@ func listNames(ctx context.Context, src Source) ([]nameRow, error) {
 		if !ok {
 			i, index[key{e.Name, e.Source}] = len(rows), len(rows)
 			row := nameRow{Name: e.Name, Kind: cmp.Or(nameKinds[e.Source], e.Source)}
-			if row.Short = strings.TrimSuffix(e.Name, domainSuffix); e.Container != "" {
+			row.Short = strings.TrimSuffix(e.Name, domainSuffix)
+			if e.Container != "" {
 				row.Short = bareName(e.Name)
 			}
 			rows = append(rows, row)

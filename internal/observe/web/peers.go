@@ -70,7 +70,8 @@ func (c *peerCache) get(ctx context.Context, nodes []api.Node) map[string]peerRe
 	replies := make(map[string]peerReply, len(nodes))
 	for _, n := range nodes {
 		var reply peerReply
-		if p := c.peers[n.ID]; n.Status == api.NodeLost {
+		p := c.peers[n.ID]
+		if n.Status == api.NodeLost {
 			reply.problem = "the node is lost"
 		} else if p != nil && time.Since(p.received) < peerMaxAge {
 			reply = p.peerReply
@@ -90,7 +91,8 @@ func (c *peerCache) refresh(ctx context.Context, nodes []api.Node) (pending []<-
 		if n.Status == api.NodeLost {
 			continue
 		}
-		if current[n.ID] = c.peers[n.ID]; current[n.ID] == nil {
+		current[n.ID] = c.peers[n.ID]
+		if current[n.ID] == nil {
 			current[n.ID] = &peer{}
 		}
 	}
@@ -109,7 +111,8 @@ func (c *peerCache) refresh(ctx context.Context, nodes []api.Node) (pending []<-
 		if p.cancel != nil {
 			continue
 		}
-		if done := c.start(ctx, id, p); p.problem == "" {
+		done := c.start(ctx, id, p)
+		if p.problem == "" {
 			pending = append(pending, done)
 		}
 	}
@@ -186,7 +189,8 @@ func mergeEndpoints(replicated []api.Endpoint, replies map[string]peerReply) end
 		reply := replies[node]
 		switch {
 		case reply.problem != "":
-			if v.SilentCount++; v.SilentCount <= maxSilentListed {
+			v.SilentCount++
+			if v.SilentCount <= maxSilentListed {
 				v.Silent = append(v.Silent, api.SilentNode{Node: node, Error: reply.problem})
 			}
 		case reply.received.IsZero():

@@ -54,7 +54,8 @@ func (s *Server) services(ctx context.Context, query url.Values) (servicePage, e
 		if instance.Problem == nil {
 			continue
 		}
-		if out.ProblemCount++; out.ProblemCount <= maxProblemsListed {
+		out.ProblemCount++
+		if out.ProblemCount <= maxProblemsListed {
 			out.Problems = append(out.Problems, *instance.Problem)
 		}
 	}

@@ -167,7 +167,8 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 		s.stop()
 	}
 	k.followInventory(ctx, nil, false)
-	if k.file.flush(k.state); k.file.err != nil {
+	k.file.flush(k.state)
+	if k.file.err != nil {
 		k.cfg.Logger.Warn("cannot save the reports of discovery", "err", k.file.err)
 	}
 	k.sockets.stop()

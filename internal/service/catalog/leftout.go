@@ -90,7 +90,8 @@ func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.Nod
 	total := 0
 	for i, c := range list {
 		encoded, _ := json.Marshal(c) // Marshal cannot fail for strings.
-		if total += len(encoded); total > maxLeftOutBytes || i == maxLeftOut {
+		total += len(encoded)
+		if total > maxLeftOutBytes || i == maxLeftOut {
 			return list[:i]
 		}
 	}
@@ -133,7 +134,8 @@ func (u labelUses) hostsOf(c inventory.Container) (hosts []string) {
 		return nil
 	}
 	for _, name := range append([]string{c.Name, c.Service}, c.Aliases...) {
-		if name = strings.ToLower(name); u.hosts[name] && !slices.Contains(hosts, name) {
+		name = strings.ToLower(name)
+		if u.hosts[name] && !slices.Contains(hosts, name) {
 			hosts = append(hosts, name)
 		}
 	}

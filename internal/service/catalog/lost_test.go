@@ -38,7 +38,8 @@ func TestFirstReportWithoutDocker(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			a, b := newTestNodes(t, ipam.VersionOf("new"))
-			if a.dockerErr = tt.err; tt.damaged {
+			a.dockerErr = tt.err
+			if tt.damaged {
 				a.damageReports()
 			}
 			for _, n := range []*testNode{a, b} {
@@ -50,7 +51,8 @@ func TestFirstReportWithoutDocker(t *testing.T) {
 			b.connect(running("web", "10.1.1.2"))
 			a.connect(ofNerdctl)
 			if tt.hint != "" {
-				if a.warns(tt.hint); a.keeper.Load().published.Load().networks[ipam.DefaultNetwork].own != nil {
+				a.warns(tt.hint)
+				if a.keeper.Load().published.Load().networks[ipam.DefaultNetwork].own != nil {
 					t.Error("the node reports a list that may lack Docker's containers")
 				}
 				return
@@ -75,7 +77,8 @@ func TestLossOutlastsRestarts(t *testing.T) {
 	for restart := range 2 {
 		a.start()
 		a.connect(running("proxy", "10.1.0.2"))
-		if a.warns("node b has not reported"); a.isListed() {
+		a.warns("node b has not reported")
+		if a.isListed() {
 			t.Errorf("restart %d: the socket serves a list without node b", restart)
 		}
 		a.stop()
@@ -98,7 +101,8 @@ func TestLossEnds(t *testing.T) {
 		return nil
 	})
 	a.switchOn()
-	if a.warns("node b has not reported"); !a.isListed() {
+	a.warns("node b has not reported")
+	if !a.isListed() {
 		t.Error("a new socket waits for a node whose report was never lost")
 	}
 }

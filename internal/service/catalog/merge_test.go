@@ -73,7 +73,8 @@ func TestMerge(t *testing.T) {
 			nodes[listed.ID] = listed.Labels[nodeLabel]
 			got = append(got, listed.Name+"@"+nodes[listed.ID])
 		}
-		if slices.Sort(got); strings.Join(got, " ") != c.want || len(nodes) != len(list) {
+		slices.Sort(got)
+		if strings.Join(got, " ") != c.want || len(nodes) != len(list) {
 			t.Errorf("%s: got %v with %d IDs, want %s", c.name, got, len(nodes), c.want)
 		}
 		for _, listed := range list {

@@ -42,7 +42,8 @@ func (k *Keeper) pinAddresses() (finished bool) {
 		k.state.Pins[i].Container = listed[p.Addr]
 	}
 	holding, err := k.cfg.Pinner.Set(k.state.Pins, time.Now())
-	if k.pinErr = nil; len(listed) > 0 { // Errors matter only if some Docker address is listed.
+	k.pinErr = nil
+	if len(listed) > 0 { // Errors matter only if some Docker address is listed.
 		k.pinErr = err
 	}
 	return !holding && k.pinErr == nil

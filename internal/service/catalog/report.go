@@ -58,7 +58,8 @@ func newReport(entries []entry) *report {
 		encoded, err := json.Marshal(e)
 		isFull := total+len(encoded) > maxReportBytes || len(r.Containers) == maxContainers
 		if err != nil || len(encoded) > maxContainerBytes || isFull {
-			if r.Omitted++; r.Omitted <= maxNamedOmissions {
+			r.Omitted++
+			if r.Omitted <= maxNamedOmissions {
 				r.OmittedNames = append(r.OmittedNames, fmt.Sprintf("%.128s", e.Name))
 			}
 			continue

@@ -104,7 +104,8 @@ func (f *stateFile) flush(s state) {
 	} else {
 		f.err = atomicfile.WriteJSON(f.path, s)
 	}
-	if f.attempted = time.Now(); f.err == nil {
+	f.attempted = time.Now()
+	if f.err == nil {
 		f.saved = s
 	}
 }

@@ -170,7 +170,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) err
 	}
 	c := connectionOf(r)
 	if h.PrepareFor != nil && !c.isPrepared {
-		if c.isPrepared = h.PrepareFor(c.pid, r.UserAgent()); !c.isPrepared {
+		c.isPrepared = h.PrepareFor(c.pid, r.UserAgent())
+		if !c.isPrepared {
 			return unavailable("Stellar's discovery socket is closing")
 		}
 	}

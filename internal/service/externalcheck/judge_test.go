@@ -90,7 +90,8 @@ func TestUnlistedPort(t *testing.T) {
 	t.Parallel()
 	f := facts{node: "home", service: external.Service{Name: "x", Network: "proxy", Ports: mustPorts(t, "80,81-90,53/udp")}}
 	for ports, want := range map[string]bool{"80": true, "80-90": true, "85-91": false, "80/udp": false, "65535": false} {
-		if f.ports = mustPorts(t, ports)[0]; f.isListed() != want {
+		f.ports = mustPorts(t, ports)[0]
+		if f.isListed() != want {
 			t.Errorf("%s is listed: got %v", ports, !want)
 		}
 	}

@@ -109,7 +109,8 @@ func (inv *Inventory) takeSnapshot(ctx context.Context, p *service.Parts, docker
 		return now
 	}
 	ofDocker, err := s.dockerContainers(ctx, docker)
-	if now.DockerErr = err; err == nil {
+	now.DockerErr = err
+	if err == nil {
 		now.Containers = append(now.Containers, ofDocker...)
 		now.Outsiders = s.outsiders
 	}

@@ -61,7 +61,8 @@ func TestDockerStatus(t *testing.T) {
 		{"created", "Created", dockerstate.Details{FailedToStart: true}, Status{State: api.ServiceCrashed, Reason: reasonNotStarted}},
 	} {
 		got := dockerStatus(dockerstate.Listed{State: tt.state, Status: tt.status}, tt.details, now)
-		if got.Since = (time.Time{}); got != tt.want {
+		got.Since = time.Time{}
+		if got != tt.want {
 			t.Errorf("%s, %+v: got %+v, want %+v", tt.status, tt.details, got, tt.want)
 		}
 	}

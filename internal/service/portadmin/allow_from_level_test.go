@@ -49,7 +49,8 @@ func TestAllowFromAnyRaisesNoLevel(t *testing.T) {
 		}
 		return cluster.state.PortForwards()[0].AllowFrom
 	}
-	if add(ipam.AllowAny); cluster.level >= ipam.PortAllowFromLevel {
+	add(ipam.AllowAny)
+	if cluster.level >= ipam.PortAllowFromLevel {
 		t.Errorf("a port for everyone has level %d", cluster.level)
 	}
 	if restricted, opened := add(ipam.AllowPrivate), add(ipam.AllowAny); restricted != ipam.AllowPrivate || opened != "" {

@@ -31,7 +31,8 @@ func GainedByContainers(p *service.Parts, planned []api.PlannedContainer) []api.
 		c.Connected = c.Connected || local != nil && slices.Contains(local.Connected, c.Network)
 		h := HostOf(c)
 		h.Node = p.Subnet.Node
-		if added = append(added, h); c.Split {
+		added = append(added, h)
+		if c.Split {
 			joined = append(joined, c.Project)
 		}
 	}

@@ -63,7 +63,8 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
 			found, severity := in.run(ctx, listens, hasContainer)
 			out[i] = describe(r)
-			if out[i].Problem = problem(out[i], b.Name, found); found.Code != "" {
+			out[i].Problem = problem(out[i], b.Name, found)
+			if found.Code != "" {
 				out[i].Problem.Severity = severity
 			}
 			out[i].FormerTarget = d.HistoryOf(r.ListenPort).Former
@@ -100,7 +101,8 @@ func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found
 		if !step.applies {
 			continue
 		}
-		if found = step.find(ctx); found.Code != "" {
+		found = step.find(ctx)
+		if found.Code != "" {
 			return found, step.severity
 		}
 	}

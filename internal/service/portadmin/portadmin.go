@@ -233,7 +233,8 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 			return nil // The node is too old for this RPC. The proposal will fail and name the node.
 		}
 		c, err := p.Relay(ctx, listener.ID, listener.Address)
-		if s.DryRun = true; err == nil {
+		s.DryRun = true
+		if err == nil {
 			_, err = c.AddPortForward(ctx, s)
 		}
 		return err
@@ -316,7 +317,8 @@ func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 	for _, f := range all {
 		elsewhere, otherProtocol := l, l
 		otherProtocol.Protocol = f.Protocol
-		if elsewhere.Node = f.Node; f.ListenPort == l {
+		elsewhere.Node = f.Node
+		if f.ListenPort == l {
 			return f, nil
 		} else if f.Overlaps(l) {
 			found = append(found, f)

@@ -32,7 +32,8 @@ func advertisedHost(s *ipam.State, node ipam.Node) (h host) {
 	if at, err := netip.ParseAddrPort(node.Address); err == nil && candidates.Public(at.Addr()) && !facts.Hidden {
 		h.advertised = at.Addr()
 	}
-	if h.link = s.LinkOf(node); candidates.Public(facts.Link) {
+	h.link = s.LinkOf(node)
+	if candidates.Public(facts.Link) {
 		h.own = []netip.Addr{facts.Link}
 	}
 	return h

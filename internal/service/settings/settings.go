@@ -104,7 +104,8 @@ func routerSettings(s *ipam.State) (out []api.Setting) {
 // setRouter sets a node's router, or clears it if value is empty. It refuses to override the node's configuration file.
 func setRouter(ctx context.Context, n Cluster, id ipam.NodeID, value string) error {
 	var at netip.Addr
-	if value = strings.TrimSpace(value); value != "" {
+	value = strings.TrimSpace(value)
+	if value != "" {
 		var err error
 		if at, err = netip.ParseAddr(value); err != nil || !ipam.ValidRouter(at) {
 			return api.Errorf(api.CodeInvalid, "%q is not the IPv4 address of a router", value).

@@ -132,7 +132,8 @@ func (ns *namespace) servedRule(router owned, g *group, conflicts []conflict) (r
 	var kept []string
 	for _, a := range parseRule(router.ruleText()) {
 		text := withoutLostRequests(route{router, a, g}, relevant)
-		if changed = changed || text != a.text || text == ""; text != "" {
+		changed = changed || text != a.text || text == ""
+		if text != "" {
 			kept = append(kept, text)
 		}
 	}

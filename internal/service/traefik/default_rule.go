@@ -37,7 +37,8 @@ func expandRule(template string, c Labelled) (rule string, isExact bool) {
 	rule = templateAction.ReplaceAllStringFunc(template, func(text string) string {
 		action := strings.Join(strings.Fields(templateAction.FindStringSubmatch(text)[1]), " ")
 		value, isKnown := evaluateAction(action, c)
-		if actions++; !isKnown || actions > maxTemplateActions {
+		actions++
+		if !isKnown || actions > maxTemplateActions {
 			isExact = false
 			return api.AnyHost
 		}

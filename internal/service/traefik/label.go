@@ -90,7 +90,8 @@ func Parse(container string, labels map[string]string) (c Config) {
 		c.HasLabels = true
 		if strings.EqualFold(path, "enable") {
 			// Traefik skips the container if the value is false or malformed. ParseBool returns false in both cases.
-			if c.isEnabled, _ = strconv.ParseBool(labels[key]); !c.isEnabled {
+			c.isEnabled, _ = strconv.ParseBool(labels[key])
+			if !c.isEnabled {
 				return Config{}
 			}
 		}
@@ -226,7 +227,8 @@ func (d *definition) settings(translate func(option, value string) string) strin
 // splitList splits the value of a label that holds a list.
 func splitList(value string) (items []string) {
 	for item := range strings.SplitSeq(value, ",") {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			items = append(items, item)
 		}
 	}

@@ -107,7 +107,8 @@ func depthChange(token string) int {
 func isParenthesized(tokens []string) bool {
 	depth := 0
 	for i, token := range tokens {
-		if depth += depthChange(token); depth <= 0 {
+		depth += depthChange(token)
+		if depth <= 0 {
 			return i > 0 && i == len(tokens)-1
 		}
 	}

@@ -348,7 +348,8 @@ func TestOwnMachineKeepsTLSStore(t *testing.T) {
 	if labels[0]["traefik."+key] != "a.test" || labels[1]["traefik."+key] != "" {
 		t.Errorf("with two stores, the labels are %v", labels)
 	}
-	if labels = Separate(Network{Self: "a", Containers: []Container{inState(Stopped, own), other}}).Labels; labels[1]["traefik."+key] != "b.test" {
+	labels = Separate(Network{Self: "a", Containers: []Container{inState(Stopped, own), other}}).Labels
+	if labels[1]["traefik."+key] != "b.test" {
 		t.Errorf("while the own container is stopped, the labels are %v", labels)
 	}
 }

@@ -123,7 +123,8 @@ func (w *World) apply(e Event) {
 		w.Containers[e.Container].Recreated = w.Fault.Kind != ""
 	case Attach:
 		c := &w.Containers[e.Container]
-		if c.Networks = append(slices.Clone(c.Networks), e.Network); c.Client == DockerBridge {
+		c.Networks = append(slices.Clone(c.Networks), e.Network)
+		if c.Client == DockerBridge {
 			slices.Sort(c.Networks)
 		}
 	case Detach:

@@ -37,7 +37,8 @@ func (w *World) setForward(f Forward) {
 	whole := w.Backup != nil && w.Backup.Equal(w.Settings)
 	f.Network = w.primary(f.Container)
 	w.Forward = f
-	if w.Forward.Open = w.mayForward(); whole {
+	w.Forward.Open = w.mayForward()
+	if whole {
 		w.Backup.Forward = w.Forward
 	}
 }
@@ -68,7 +69,8 @@ func (w *World) forwardedPaths(from Source) (out []Path) {
 		if f.Kind == PortUDP {
 			p.Proto = "udp"
 		}
-		if out = append(out, p); f.Kind == PortRange {
+		out = append(out, p)
+		if f.Kind == PortRange {
 			p.Port = SecondPort
 			out = append(out, p)
 		}
@@ -112,7 +114,8 @@ func (w *World) transit() Path {
 // nodes do not switch paths at the same moment.
 func (w *World) mayInterruptForwarded(e Event, p Path) bool {
 	changesPort := e.Kind == ToggleEncrypt || (e.Kind == Attach || e.Kind == Detach) && e.Container == p.To
-	if p.Forwarded = false; changesPort || w.MayInterrupt(e, w.transit()) {
+	p.Forwarded = false
+	if changesPort || w.MayInterrupt(e, w.transit()) {
 		return true
 	}
 	p.At = AtInternet

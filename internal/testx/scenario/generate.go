@@ -50,7 +50,8 @@ func generate(seed uint64, events int, connected bool) Scenario {
 		add(e)
 	}
 	for range events {
-		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
+		if !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
+			members := w.Members()
 			add(Event{Kind: ToggleIPv6, Node: members[g.ipv6.IntN(len(members))]})
 		}
 		if node := hosts.IntN(len(w.Nodes)); hosts.IntN(100) < 8 && w.mayLoseDisk(node) {
@@ -97,7 +98,8 @@ const bridgeStream = 7
 // Their containers outside `default` use Docker's networks, and have no published ports or IPv6.
 func (w *World) addBridges(r *rand.Rand) {
 	drawn := r.IntN(100) < 15 && !w.Old
-	if w.Bridges = drawn || w.ConnectsBridges; !w.Bridges {
+	w.Bridges = drawn || w.ConnectsBridges
+	if !w.Bridges {
 		return
 	}
 	for i, n := range w.Nodes {
@@ -147,7 +149,8 @@ const hostStream = 3
 
 func (w *World) addIptables(r *rand.Rand) {
 	for i, n := range w.Nodes {
-		if kind := []IptablesKind{Ufw, LastReject, "", "", ""}[r.IntN(5)]; !n.Firewall && !w.Old {
+		kind := []IptablesKind{Ufw, LastReject, "", "", ""}[r.IntN(5)]
+		if !n.Firewall && !w.Old {
 			w.Nodes[i].Iptables = kind
 		}
 	}

@@ -131,7 +131,8 @@ func (w *World) sources() []Source {
 func (w *World) Paths() []Path {
 	out := w.pathsIPv4()
 	for _, p := range out {
-		if p.IPv6 = true; w.routesIPv6(p) {
+		p.IPv6 = true
+		if w.routesIPv6(p) {
 			out = append(out, p)
 		}
 	}

@@ -74,7 +74,8 @@ func Start(t testing.TB, cfg Config) *Server {
 	t.Cleanup(func() {
 		_ = listener.Close() // ends serve
 		sessions.Wait()
-		if log, _ := os.ReadFile(s.Dir + "/log"); t.Failed() { // empty without a connection
+		if t.Failed() {
+			log, _ := os.ReadFile(s.Dir + "/log") // empty without a connection
 			t.Logf("sshd said:\n%s", log)
 		}
 	})

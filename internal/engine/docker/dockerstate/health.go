@@ -60,7 +60,8 @@ func (w *HealthWatcher) Health(id string, started time.Time) Health {
 	chans.Notify(w.asked)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.lastCall = time.Now(); started.After(w.newest) {
+	w.lastCall = time.Now()
+	if started.After(w.newest) {
 		w.newest = started
 	}
 	switch {

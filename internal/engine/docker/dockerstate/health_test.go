@@ -34,14 +34,16 @@ func TestHealthWatcher(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- w.Run(ctx) }()
-	if becomes(Healthy); w.Err() == nil {
+	becomes(Healthy)
+	if w.Err() == nil {
 		t.Error("no error without a socket")
 	}
 
 	var requests atomic.Int32
 	events := make(chan string)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if requests.Add(1); r.URL.Path != "/events" {
+		requests.Add(1)
+		if r.URL.Path != "/events" {
 			// A failed write shows up as an error in the watcher.
 			_, _ = fmt.Fprint(out, `[{"Id":"db","Status":"Up 1 minute (healthy)"},{"Id":"web","Status":"Up 1 minute (health: starting)"},{"Id":"job","State":"paused"}]`)
 			return
@@ -74,7 +76,8 @@ func TestHealthWatcher(t *testing.T) {
 	}
 	for _, action := range []string{"health_status: unhealthy", "die", ""} {
 		events <- `{"Action":"health_status: healthy","Actor":{"ID":"web"}}`
-		if becomes(Healthy); action != "" {
+		becomes(Healthy)
+		if action != "" {
 			events <- `{"Action":"` + action + `","Actor":{"ID":"web"}}`
 			becomes(Unhealthy)
 		}
@@ -103,7 +106,8 @@ func TestHealthWatcher(t *testing.T) {
 		t.Error("the listing's paused container is not the only one")
 	}
 	events <- `{"Action":"unpause","Actor":{"ID":"job"}}{"Action":"pause","Actor":{"ID":"db"}}{"Action":"health_status: unhealthy","Actor":{"ID":"web"}}`
-	if becomes(Unhealthy); w.Paused("job") || !w.Paused("db") {
+	becomes(Unhealthy)
+	if w.Paused("job") || !w.Paused("db") {
 		t.Error("the events of pauses have no effect")
 	}
 }

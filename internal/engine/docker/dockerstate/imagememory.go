@@ -43,7 +43,8 @@ func (m *ImageMemory) recall(dir string, read func() (map[string]string, error))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.byDir, func(dir string, _ map[string]string) bool { return Removed(dir) })
-	if m.byDir[dir] = labels; m.File != "" {
+	m.byDir[dir] = labels
+	if m.File != "" {
 		_ = atomicfile.WriteJSON(m.File, m.byDir) // A full disk must not prevent attaching the container.
 	}
 	return labels, nil

@@ -75,7 +75,8 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 		}
 		return labels, err
 	})
-	if c.Labels = conf.ownLabels(); c.Labels != nil {
+	c.Labels = conf.ownLabels()
+	if c.Labels != nil {
 		labels, err := r.Images.recall(c.Dir, image)
 		c.ImageLabels, c.ImageKnown = labels, err == nil
 		if !c.ImageKnown {
@@ -91,7 +92,8 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	c.Addresses, c.Endpoints = conf.addresses(), conf.endpoints()
-	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
+	c.Networked, c.Networks = conf.networks()
+	if len(c.Networks) > 0 {
 		c.PeerNames = all.namesIn(c.Networks)
 	}
 	return c

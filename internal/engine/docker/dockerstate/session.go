@@ -61,7 +61,8 @@ func (a *API) OpenSession(ctx context.Context, timeout time.Duration, changed fu
 			}
 			return ErrSessionEnded
 		})
-		if s.err.Store(&err); errors.Is(err, ErrSessionEnded) && ctx.Err() == nil {
+		s.err.Store(&err)
+		if errors.Is(err, ErrSessionEnded) && ctx.Err() == nil {
 			changed()
 		}
 	})

@@ -38,7 +38,8 @@ func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protoc
 	out := json.NewEncoder(w)
 	for seq := uint64(1); ; seq++ {
 		u, err := next(ctx, status.Protocol)
-		if u.Seq = seq; err == nil {
+		u.Seq = seq
+		if err == nil {
 			err = out.Encode(u)
 		}
 		if err != nil {

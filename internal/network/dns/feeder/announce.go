@@ -22,7 +22,8 @@ func (a *Announcer) replicate(ctx context.Context) {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
 		}
 		lastErr = err
-		if retry.Stop(); err != nil {
+		retry.Stop()
+		if err != nil {
 			retry.Reset(offerRetry)
 		}
 		chans.Sleep(ctx, offerPause)

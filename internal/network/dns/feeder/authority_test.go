@@ -337,7 +337,8 @@ func TestSavedZoneOutlivesOlderState(t *testing.T) {
 
 			b.state, b.led, b.caughtUp = ipam.New(), false, false
 			b.endpoints = []Endpoint{endpointAt("new", "172.16.0.3")}
-			if b.restart(); kind != "empty state" {
+			b.restart()
+			if kind != "empty state" {
 				b.form()
 			}
 			b.sync()
@@ -424,7 +425,8 @@ func TestServiceSurvivesAgentRestart(t *testing.T) {
 
 	b.endpoints = []Endpoint{endpointAt("web-1", at)}
 	b.sync()
-	if b.want("the labels are removed", "web="); b.service(at) != (ipam.Service{}) {
+	b.want("the labels are removed", "web=")
+	if b.service(at) != (ipam.Service{}) {
 		t.Errorf("the state still has %+v", b.service(at))
 	}
 }
@@ -478,7 +480,8 @@ func TestAnnouncerRepairsState(t *testing.T) {
 	b.endpoints[0].Service = "web"
 	propose, failures := b.announcer.cfg.Propose, 2
 	b.announcer.cfg.Propose = func(ctx context.Context, first ipam.Command, more ...ipam.Command) error {
-		if failures--; failures >= 0 {
+		failures--
+		if failures >= 0 {
 			return errors.New("no leader")
 		}
 		return propose(ctx, first, more...)

@@ -35,7 +35,8 @@ func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, reso
 func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) zone.Host {
 	var f fallback
 	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
-		if f.names = saved.FallbackNames; !e.Known { // Once the labels are known, the saved resolvers may be stale.
+		f.names = saved.FallbackNames
+		if !e.Known { // Once the labels are known, the saved resolvers may be stale.
 			f.resolvers = saved.Resolvers
 		}
 	}
@@ -45,7 +46,8 @@ func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, s
 			break
 		}
 	}
-	if h.FallbackNames = f.names; e.Resolvers == "" && len(f.resolvers) > 0 {
+	h.FallbackNames = f.names
+	if e.Resolvers == "" && len(f.resolvers) > 0 {
 		h.Resolvers = f.resolvers
 	}
 	return h

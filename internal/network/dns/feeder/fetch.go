@@ -152,7 +152,8 @@ func (f *Feeder) fetch(ctx context.Context, id ipam.NodeID, at netip.AddrPort, l
 	if err == nil {
 		r, err = decodeReport(data, p)
 	}
-	if s.answered = err == nil; s.answered || !current {
+	s.answered = err == nil
+	if s.answered || !current {
 		s.failing = time.Time{}
 	} else {
 		s.failing = cmp.Or(s.failing, time.Now())

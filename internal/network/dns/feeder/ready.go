@@ -33,7 +33,8 @@ func (a *Announcer) probe(ctx context.Context, t target) {
 	var misses int
 	for ctx.Err() == nil {
 		ready, sure := acceptsConnection(ctx, t.at)
-		if misses++; ready {
+		misses++
+		if ready {
 			misses = 0
 		}
 		pause := probePause

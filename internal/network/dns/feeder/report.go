@@ -22,7 +22,8 @@ func (r Report) Encode() ([]byte, error) {
 	r.Hosts = maps.Clone(r.Hosts)
 	for addr, h := range r.Hosts {
 		// Omit the placeholder hosts that withView creates for containers without a valid name.
-		if r.Hosts[addr] = h.Shareable(); h.Owner == "" && h.Name == zone.AddrLabel(addr) {
+		r.Hosts[addr] = h.Shareable()
+		if h.Owner == "" && h.Name == zone.AddrLabel(addr) {
 			delete(r.Hosts, addr)
 		}
 	}

@@ -27,7 +27,8 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 	f.cfg.Read(func(v replica.View) {
 		current := led && v.CaughtUp
 		same := f.current == current
-		if f.current = current; f.saved != nil && !f.saved.newerThan(v) {
+		f.current = current
+		if f.saved != nil && !f.saved.newerThan(v) {
 			f.saved, c.all = nil, true
 		}
 		b := base{v.State, f.saved}
@@ -96,12 +97,14 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	if f.observed != nil && (c.all || c.local) {
 		u.Local = f.observed.local
 	}
-	if u.Plain = c.plain; f.observed != nil && c.all {
+	u.Plain = c.plain
+	if f.observed != nil && c.all {
 		u.Plain = f.observed.pending
 	}
 	f.overlay.dropReplicated(b)
 	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))
-	if slices.SortFunc(fetched, netip.Addr.Compare); c.all || !slices.Equal(fetched, f.fetched) {
+	slices.SortFunc(fetched, netip.Addr.Compare)
+	if c.all || !slices.Equal(fetched, f.fetched) {
 		f.fetched, u.Origin.Fetched = fetched, fetched
 	}
 	if c.all {

@@ -55,7 +55,8 @@ func (s *Server) OpenFeed() *Feed {
 func (s *Server) closeFeed(f *Feed) {
 	s.feedMu.Lock()
 	defer s.feedMu.Unlock()
-	if s.feeds.Add(-1); s.feed == f {
+	s.feeds.Add(-1)
+	if s.feed == f {
 		s.feed = nil
 		s.zone.Apply(zone.Update{Current: new(false)})
 	}
@@ -67,7 +68,8 @@ func (s *Server) Receive(f *Feed, line []byte) error {
 	if err := json.Unmarshal(line, &u); err != nil {
 		return fmt.Errorf("decode an update: %w", err)
 	}
-	if f.received++; u.Seq != 0 && u.Seq != f.received {
+	f.received++
+	if u.Seq != 0 && u.Seq != f.received {
 		return fmt.Errorf("received update %d instead of %d", u.Seq, f.received)
 	}
 	s.feedMu.Lock()

@@ -29,7 +29,8 @@ func (s *Server) newMonitor(saved monitor.Saved) {
 func (s *Server) reportDemand(ctx context.Context) {
 	for revision := uint64(0); ; {
 		var ids map[ipam.NodeID]bool
-		if ids, revision = s.zone.Replicated(revision); ids != nil {
+		ids, revision = s.zone.Replicated(revision)
+		if ids != nil {
 			s.monitor.SetReplicated(ids)
 		}
 		s.monitor.Use(s.zone.TakeAsked())

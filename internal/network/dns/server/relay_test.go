@@ -51,11 +51,13 @@ func TestAnswerInDocker(t *testing.T) {
 		a, ours := s.answerInDocker(dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}, app)
 		var got []string
 		for _, rr := range a.RRs {
-			if got = append(got, dns.Field(rr, 1)); rr.Header().Name != name {
+			got = append(got, dns.Field(rr, 1))
+			if rr.Header().Name != name {
 				t.Errorf("%s is answered with %v", name, rr)
 			}
 		}
-		if slices.Sort(got); ours != (want != nil) || !slices.Equal(got, want) {
+		slices.Sort(got)
+		if ours != (want != nil) || !slices.Equal(got, want) {
 			t.Errorf("%s: got %v (%t), want %v", name, got, ours, want)
 		}
 	}

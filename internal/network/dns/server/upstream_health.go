@@ -48,7 +48,8 @@ func (r *resolver) noteReply(server netip.AddrPort, question []byte, network str
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.health[server]
-	if h.suspect = !usable(reply); h.suspect {
+	h.suspect = !usable(reply)
+	if h.suspect {
 		chans.Notify(r.suspected)
 	} else {
 		h.problem, h.silent = "", false

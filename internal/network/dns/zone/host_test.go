@@ -19,14 +19,16 @@ func TestEveryHostField(t *testing.T) {
 	hosts := []Host{full}
 	for i := range reflect.TypeFor[Host]().NumField() {
 		h := plain
-		if reflect.ValueOf(&h).Elem().Field(i).Set(reflect.ValueOf(full).Field(i)); h.Equal(plain) || !h.Equal(h) {
+		reflect.ValueOf(&h).Elem().Field(i).Set(reflect.ValueOf(full).Field(i))
+		if h.Equal(plain) || !h.Equal(h) {
 			t.Errorf("equal or this test lacks %s", reflect.TypeFor[Host]().Field(i).Name)
 		}
 		hosts = append(hosts, h)
 	}
 	for _, h := range hosts {
 		table := hostTable{}
-		if table.set(h); !reflect.DeepEqual(table.get(h.Addr), h) {
+		table.set(h)
+		if !reflect.DeepEqual(table.get(h.Addr), h) {
 			t.Errorf("stored %+v, got %+v", h, table.get(h.Addr))
 		}
 	}

@@ -51,7 +51,8 @@ func (z *Zone) SetPeers(peers monitor.Snapshot) {
 func (z *Zone) resetAsked() {
 	asked := make(map[ipam.NodeID]*atomic.Bool, len(z.machines))
 	for id := range z.machines {
-		if asked[id] = z.asked[id]; asked[id] == nil {
+		asked[id] = z.asked[id]
+		if asked[id] == nil {
 			asked[id] = new(atomic.Bool)
 		}
 	}

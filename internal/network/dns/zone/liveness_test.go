@@ -39,7 +39,8 @@ func TestDemand(t *testing.T) {
 	}
 	// Two replicas on one machine are none elsewhere.
 	z.Apply(Update{Gone: []netip.Addr{addr("172.16.0.3"), addr("172.16.0.5")}})
-	if ids, _ = z.Replicated(revision); !ids[nodeC] || ids[nodeB] {
+	ids, _ = z.Replicated(revision)
+	if !ids[nodeC] || ids[nodeB] {
 		t.Errorf("replicated: %v", ids)
 	}
 	z.SetPeers(monitor.Snapshot{nodeB: {State: monitor.Dead}})

@@ -167,7 +167,8 @@ func (z *Zone) setLocal(next Local) {
 		if old.isExpired() {
 			continue
 		}
-		if old.Networks = z.namesToKeep(&old, &current); len(old.Networks) == 0 {
+		old.Networks = z.namesToKeep(&old, &current)
+		if len(old.Networks) == 0 {
 			continue
 		}
 		if old.Expires.IsZero() {

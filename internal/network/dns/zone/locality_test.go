@@ -40,7 +40,8 @@ func sitesZone(t *testing.T, node string) *Zone {
 		Current: new(true),
 	}
 	saved, err := json.Marshal(u) // as it is sent and kept
-	if u = (Update{}); err != nil || json.Unmarshal(saved, &u) != nil {
+	u = Update{}
+	if err != nil || json.Unmarshal(saved, &u) != nil {
 		t.Fatalf("encode the zone: %v", err)
 	}
 	z, whole := NewZone(), NewZone()

@@ -18,7 +18,8 @@ func TestMarksAreNoNames(t *testing.T) {
 		want.Marks = marks
 		got, _ := NewHost(lease, ipam.Service{}, marks.AddTo(names))
 		table := hostTable{}
-		if table.set(got); !got.Equal(want) || table.get(lease.Addr).Marks != marks {
+		table.set(got)
+		if !got.Equal(want) || table.get(lease.Addr).Marks != marks {
 			t.Errorf("got %+v, want %+v", table.get(lease.Addr), want)
 		}
 	}

@@ -25,7 +25,8 @@ const (
 func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 	asked := q.Name
 	var ok bool
-	if q.Name, ok = cutNearest(asked); !ok {
+	q.Name, ok = cutNearest(asked)
+	if !ok {
 		return Answer{}, false
 	}
 	// The label "nearest" is a selector only if a container or service name follows it. If a network's name follows, as

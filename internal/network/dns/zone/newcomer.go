@@ -57,7 +57,8 @@ func (n *newcomers) forgetAll() {
 func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 	for a, plain := range changed {
 		z.newcomers.forget(a)
-		if delete(z.plain, a); plain {
+		delete(z.plain, a)
+		if plain {
 			z.plain[a] = true
 		}
 	}

@@ -51,7 +51,8 @@ func (z *Zone) joinProject(h Host) {
 
 func (z *Zone) leaveProject(h Host) {
 	if p := z.projects[h.Project]; p != nil {
-		if p.hosts--; p.hosts == 0 {
+		p.hosts--
+		if p.hosts == 0 {
 			delete(z.projects, h.Project)
 		}
 	}

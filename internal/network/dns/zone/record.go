@@ -105,10 +105,13 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		r := Record{Name: name + "." + Domain}
 		if a, err := netip.ParseAddr(v); err == nil && a.Zone() == "" {
 			r.Addr = a.Unmap()
-		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
-			r.Target = v + "."
 		} else {
-			return nil, refuseValue(v)
+			target := strings.TrimSuffix(strings.ToLower(v), ".")
+			isName := ValidName(target) && strings.Trim(target, "0123456789.") != ""
+			if !isName || len(values) != 1 {
+				return nil, refuseValue(target)
+			}
+			r.Target = target + "."
 		}
 		if r.Target == r.Name {
 			return nil, fmt.Errorf("%s cannot point to itself", name)

@@ -18,7 +18,8 @@ func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside
 		v.networks = []string{ipam.DefaultNetwork}
 	}
 	for _, domain := range Search(v.networks[0]) {
-		if short, ok = strings.CutSuffix(full, "."+domain+"."); ok {
+		short, ok = strings.CutSuffix(full, "."+domain+".")
+		if ok {
 			return short, v.host.Search, true
 		}
 	}

@@ -27,7 +27,8 @@ func (z *Zone) viewOf(client netip.Addr) view {
 	if v.source.Name == "" {
 		return v
 	}
-	if v.networks = v.host.Networks; len(v.networks) == 0 {
+	v.networks = v.host.Networks
+	if len(v.networks) == 0 {
 		v.networks = []string{v.source.Name}
 		return v
 	}
