@@ -9,8 +9,8 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // choice holds the settings of a container that affect its resolv.conf and hosts files.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // slowFiles is a NameFilesReporter whose mounts time out in one process.

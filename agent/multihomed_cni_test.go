@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // cniNetworks returns the ADDs of `--net back --net front -p 8080:80`.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // nameservers returns the DNS servers of a container in a connected Docker network. These are Docker's resolver, and

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 func TestNameservers(t *testing.T) {

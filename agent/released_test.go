@@ -8,7 +8,7 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // TestReleasedRequests: the ports that 2bc412c stored for `endpoint attach --publish` load.

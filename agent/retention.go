@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 

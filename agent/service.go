@@ -4,7 +4,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/workload"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // servicePlacer detects compose containers that run on the wrong node. It is an optional interface of Config.Networks.

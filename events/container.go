@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // NetNSKind is what a container's spec says about its network namespace.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"stellar.io/stellar/internal/base/ident"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 func envelope(t testing.TB, ns string, topic Topic, event proto.Message) *types.Envelope {

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 func TestReadSpec(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // comparesWithDockerd checks that the discovery socket and dockerd describe the same containers in the same way. The

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/uplinks"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"

@@ -19,7 +19,7 @@ allowed=(
 
 # Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
 # internal/. Other modules cannot name them, so they are moved in the release's tree as well.
-moved=()
+moved=(engine/docker/dockerstate:enginestate/dockerstate)
 
 module=stellar.io/stellar
 version=v0.0.0-20261121134650-e1094eeca1b5

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 func TestIdentity(t *testing.T) {

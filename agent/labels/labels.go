@@ -14,8 +14,8 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // The label contract. The same keys are valid as OCI annotations.

@@ -7,7 +7,7 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // keys are those of the label contract.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 func TestMisspelt(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // shortID is the length of an abbreviated container ID, which nerdctl uses as the default host name.

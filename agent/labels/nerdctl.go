@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // Name returns the container's name in nerdctl or Docker, or "" if the name is unknown.

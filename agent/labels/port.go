@@ -16,7 +16,7 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // maxNetFile bounds what is read of nerdctl's file with the ports of `-p`.

@@ -9,7 +9,7 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/ipam"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // SidecarRestart is the label that holds a sidecar's restart policy. A sidecar is a nerdctl container that shares the

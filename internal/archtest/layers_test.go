@@ -12,8 +12,7 @@ import (
 var layers = [][]string{
 	{"ipam"},
 	{"internal/base"},
-	// The agent reads the engines' state, so these two stand below their parent folders.
-	{"internal/linux", "internal/engine/docker/dockerstate", "internal/engine/nerdctl/nerdctlstate"},
+	{"internal/linux", "internal/enginestate"},
 	{"events", "raftstore", "netsetup"},
 	{"api"},
 	{"agent", "routes", "internal/project"},
@@ -31,17 +30,18 @@ var layers = [][]string{
 // hidden lists the lower packages that a folder must not import. As for the go command,
 // "x" is one package and "x/..." includes the packages below it.
 var hidden = map[string][]string{
-	"internal/linux":   {"ipam/..."},
-	"events":           {"ipam/...", "internal/linux/..."},
-	"raftstore":        {"internal/linux/..."},
-	"api":              {"internal/linux/...", "events/...", "netsetup/..."},
-	"agent":            {"internal/linux/...", "api/...", "raftstore", "raftstore/journal"},
-	"routes":           {"events/...", "raftstore/...", "netsetup/...", "api/client", "api/server", "api/peerapi"},
-	"internal/project": {"internal/linux/...", "events/...", "raftstore/...", "netsetup/...", "api/client", "api/server", "api/peerapi"},
-	"internal/cluster": {"events/...", "netsetup/...", "agent/..."},
-	"internal/runtime": {"internal/linux/...", "events/...", "raftstore/...", "netsetup/...", "routes/...", "agent"},
-	"internal/engine":  {"raftstore/...", "netsetup/...", "routes/...", "agent"},
-	"internal/network": {"events/...", "agent/...", "internal/runtime/...", "internal/engine", "internal/engine/compose", "internal/engine/docker", "internal/engine/nerdctl"},
+	"internal/linux":       {"ipam/..."},
+	"internal/enginestate": {"ipam/..."},
+	"events":               {"ipam/...", "internal/linux/..."},
+	"raftstore":            {"internal/linux/..."},
+	"api":                  {"internal/linux/...", "events/...", "netsetup/..."},
+	"agent":                {"internal/linux/...", "api/...", "raftstore", "raftstore/journal"},
+	"routes":               {"events/...", "raftstore/...", "netsetup/...", "api/client", "api/server", "api/peerapi"},
+	"internal/project":     {"internal/linux/...", "events/...", "raftstore/...", "netsetup/...", "api/client", "api/server", "api/peerapi"},
+	"internal/cluster":     {"events/...", "netsetup/...", "agent/..."},
+	"internal/runtime":     {"internal/linux/...", "events/...", "raftstore/...", "netsetup/...", "routes/...", "agent"},
+	"internal/engine":      {"raftstore/...", "netsetup/...", "routes/...", "agent"},
+	"internal/network":     {"events/...", "agent/...", "internal/runtime/...", "internal/engine", "internal/engine/compose", "internal/engine/docker", "internal/engine/nerdctl"},
 }
 
 // owners lists the only packages that may import a library, by prefix of its import path.
@@ -133,6 +133,19 @@ func TestLayers(t *testing.T) {
 	}
 }
 
+// TestLayersAreFolders checks that no part of a folder belongs to another layer, so that the folders show the layers.
+func TestLayersAreFolders(t *testing.T) {
+	t.Parallel()
+	folders := slices.Concat(layers...)
+	for _, inner := range folders {
+		for _, outer := range folders {
+			if strings.HasPrefix(inner, outer+"/") {
+				t.Errorf("%s lies in %s; move it to a folder of its own layer", inner, outer)
+			}
+		}
+	}
+}
+
 func TestCheckImport(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, path, want string }{
@@ -143,6 +156,7 @@ func TestCheckImport(t *testing.T) {
 		{"internal/base/config", module + "/internal/cluster/candidates", "higher layer"},
 		{"ipam", module + "/internal/base/backoff", "higher layer"},
 		{"cmd/stellar", module + "/internal/testx/wait", "higher layer"},
+		{"agent", module + "/internal/engine/docker/plainnet", "higher layer"},
 		{"netsetup/ports", module + "/events", "same layer"},
 		{"routes", module + "/raftstore/holder", "must not know"},
 		{"agent", module + "/raftstore", "must not know"},

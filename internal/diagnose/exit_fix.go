@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/network/exits"
 )

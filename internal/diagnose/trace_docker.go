@@ -10,7 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/ipam"
 )

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/docker/plainnet"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // tracePlain returns the trace between two containers whose path is a plain Docker network, or would be one on a single

@@ -12,7 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns/control"

@@ -8,7 +8,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // TestNamesThatDockerResolves checks which names the DNS server may leave to Docker.

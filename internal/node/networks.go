@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 

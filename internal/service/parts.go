@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/cluster"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/exits"

@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/ipam"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/engine"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // These are the standard Docker Compose labels.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // Healthcheck tracks a container's health check, using Docker's timing rules. Stellar runs the checks itself, because

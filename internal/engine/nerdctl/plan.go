@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // plan is a project translated for nerdctl.

@@ -14,7 +14,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // A sidecar runs in the network namespace of another container, called its owner. A running sidecar keeps that namespace

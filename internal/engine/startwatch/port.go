@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // reportPorts writes the ports that Stellar has published into nerdctl's state files, so that `nerdctl port` and `nerdctl

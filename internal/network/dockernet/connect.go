@@ -8,8 +8,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // Candidate is a Docker network that has passed this package's checks for a connection. The caller must still check

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // withoutOptionFix is the fix for a Docker network whose option rules out a connection.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // An obstacle is a reason why a Docker network cannot be converted, worded to follow "because".

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // pendingTimeout is short, because `stellar status` must answer while dockerd hangs.

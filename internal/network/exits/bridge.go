@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/linux/noderules"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"

@@ -8,7 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/ipam"
 )

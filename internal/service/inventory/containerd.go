@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/ipam"
 )
 

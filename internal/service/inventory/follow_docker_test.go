@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // TestFollowerNeverStartsDockerd checks that the follower does not connect to a stopped or stopping dockerd. With

@@ -19,7 +19,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/endpoints"

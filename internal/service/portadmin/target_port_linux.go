@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/ipam"

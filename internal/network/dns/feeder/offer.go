@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )

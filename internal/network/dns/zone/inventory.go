@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
