@@ -127,7 +127,8 @@ func (b *namesakeBed) dockerOnBoth(commands [2][][]string) {
 	for i, m := range b.machines {
 		group.Go(func() {
 			for _, args := range commands[i] {
-				if _, errs[i] = m.daemon.do(args...); errs[i] != nil {
+				_, errs[i] = m.daemon.do(args...)
+				if errs[i] != nil {
 					return
 				}
 			}

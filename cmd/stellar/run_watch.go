@@ -156,8 +156,11 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engi
 		case <-exited:
 		case <-time.After(runWatchExitTimeout):
 		}
-	} else if reported = w.Await(ctx, cid.ids()...); reported != nil {
-		a.fail(reported)
+	} else {
+		reported = w.Await(ctx, cid.ids()...)
+		if reported != nil {
+			a.fail(reported)
+		}
 	}
 	if err := a.finishWatch(ctx, w, cid); err != nil && reported == nil {
 		a.fail(err)
