@@ -2,7 +2,6 @@ package testx
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,49 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"stellar.io/stellar/internal/testx/faults"
-	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
-
-// Version chooses a containerd.
-type Version string
-
-const (
-	// V1 is the containerd that the distribution installed (Debian: 1.6.20).
-	V1 Version = "1"
-	// V17 is Debian 13's containerd 1.7, which `make ci-deps` unpacks.
-	V17 Version = "1.7"
-	// V2 is containerd 2.x as `make deps` builds it, in .cache/containerd-2.4.2 of
-	// the checkout or where STELLAR_CONTAINERD_V2 says.
-	V2 Version = "2"
-)
-
-const (
-	envV2  = "STELLAR_CONTAINERD_V2"
-	dirV2  = ".cache/containerd-2.4.2"
-	dirV17 = ".cache/containerd-1.7/root/usr/bin"
-)
-
-// mayUseV2 is false in the targets that CI runs, because they do not build containerd 2.
-func mayUseV2() bool { return os.Getenv(faults.EnvNoContainerd2) == "" }
-
-// Versions lists the containerds for tests that run on each: V1, and outside CI's targets also V2.
-func Versions() []Version {
-	if !mayUseV2() {
-		return []Version{V1}
-	}
-	return []Version{V1, V2}
-}
-
-// VersionForNerdctl returns the containerd for a node with nerdctl: V2, or V17 in CI's targets. V1 will not do, because
-// containerd 1.6 has only the restart policy "always".
-func VersionForNerdctl() Version {
-	if !mayUseV2() {
-		return V17
-	}
-	return V2
-}
 
 // Options of a containerd. The zero value is a private V1 in the caller's
 // network namespace.
@@ -106,22 +64,6 @@ type Containerd struct {
 	mu   sync.Mutex // guards what follows
 	proc process
 	done chan struct{} // closed when proc was reaped; nil if it is not our child
-}
-
-// NeedContainerd skips the test unless it can run containers on a containerd of version v.
-func NeedContainerd(t TB, v Version) {
-	t.Helper()
-	need.Root(t)
-	need.Programs(t, "containerd", "ctr", "runc", "busybox")
-	if v == V2 && !mayUseV2() {
-		t.Fatalf("CI does not build containerd 2: use testx.Versions or testx.VersionForNerdctl, or give the test the tag release")
-	}
-	if v == V17 {
-		needCIProgram(t, "containerd 1.7")
-	}
-	if _, err := findBinaries(v); err != nil {
-		t.Skipf("%v", err)
-	}
 }
 
 // StartContainerd starts a containerd that ends with the test.
@@ -206,28 +148,6 @@ func (c *Containerd) Cgroup() string { return c.cgroup }
 
 func (c *Containerd) path(elem ...string) string {
 	return filepath.Join(append([]string{c.Dir}, elem...)...)
-}
-
-// findBinaries returns the directory with the programs of a version, or "" for the distribution's containerd.
-func findBinaries(v Version) (string, error) {
-	inCheckout, isCached := map[Version]string{V17: dirV17, V2: dirV2}[v]
-	if !isCached {
-		return "", nil
-	}
-	dir := os.Getenv(envV2)
-	if v != V2 || dir == "" {
-		root, err := moduleRoot()
-		if err != nil {
-			return "", err
-		}
-		dir = filepath.Join(root, inCheckout)
-	}
-	for _, name := range []string{"containerd", "ctr", "containerd-shim-runc-v2"} {
-		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return "", fmt.Errorf("needs containerd %s (run `sudo make deps`): %w", v, err)
-		}
-	}
-	return dir, nil
 }
 
 // config is read by both versions; 2.x migrates it. What is off either needs
@@ -348,31 +268,6 @@ func (c *Containerd) signal(sig syscall.Signal) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.proc.end(sig, c.done)
-}
-
-// Ctr runs the ctr of the same version and returns its standard output. The
-// error holds what it wrote on standard error.
-func (c *Containerd) Ctr(args ...string) (string, error) {
-	return c.CtrContext(context.Background(), args...)
-}
-
-// CtrContext is Ctr with a context that can end the command.
-func (c *Containerd) CtrContext(ctx context.Context, args ...string) (string, error) {
-	return c.ctr(ctx, nil, args)
-}
-
-// ctr runs ctr, by another program if through names one.
-func (c *Containerd) ctr(ctx context.Context, through, args []string) (string, error) {
-	argv := slices.Concat(through, []string{c.binary("ctr"), "--address", c.Address}, args)
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), "PATH="+c.searchPath())
-	cmd.WaitDelay = time.Second
-	var stdout, stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
-		return stdout.String(), fmt.Errorf("ctr %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(stderr.String()))
-	}
-	return stdout.String(), nil
 }
 
 func (c *Containerd) binary(name string) string {
