@@ -97,12 +97,12 @@ type Keeper struct {
 
 // New returns a Keeper with the state that a previous agent has saved. It does not change the kernel.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), wake: make(chan struct{}, 1), file: stateFile{path: cfg.File}}
+	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), wake: make(chan struct{}, 1), file: stateFile{Path: cfg.File}}
 	k.gatewayChanged = make(chan struct{}, 1)
-	if err := k.file.load(); err != nil {
+	if err := k.file.Load(); err != nil {
 		cfg.Logger.Error("cannot read the saved exits; after a reboot, their networks use this machine's address until a leader answers", "err", err)
 	}
-	k.current = k.file.content
+	k.current = k.file.Content
 	k.state.Store(&State{Plan: k.current.Plan})
 	return k
 }

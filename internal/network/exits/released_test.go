@@ -51,12 +51,12 @@ func TestReleasedExits(t *testing.T) {
 			},
 		},
 	} {
-		file := stateFile{path: filepath.Join(dir, File)}
-		if err := file.load(); err != nil {
+		file := stateFile{Path: filepath.Join(dir, File)}
+		if err := file.Load(); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, file.content, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", file.path, diff)
+		if diff := cmp.Diff(want, file.Content, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", file.Path, diff)
 		}
 	}
 }

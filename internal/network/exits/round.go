@@ -3,6 +3,7 @@ package exits
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 
@@ -44,7 +45,10 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	spec := next.spec(members, k.cfg.Tunnel, k.host)
 	next.Locks = spec
 	// Save first. After a crash between the two steps, the next agent must not remove new locks.
-	saveErr := k.file.save(next)
+	saveErr := k.file.Save(next)
+	if saveErr != nil {
+		saveErr = fmt.Errorf("save the exits for the next start: %w", saveErr)
+	}
 	applyErr := errors.Join(observeErr, k.apply(spec))
 	k.logFailure(ctx, errors.Join(saveErr, applyErr))
 
@@ -69,7 +73,7 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 // readPlan returns the current state with the cluster's plan, unless the saved plan is newer. known is false if neither
 // the file nor the replica is reliable. The kernel may then have the locks of a previous agent, which must stay.
 func (k *Keeper) readPlan(src *Sources) (next saved, known bool) {
-	next, known = k.current, k.file.valid || k.current.Position != replica.Position{}
+	next, known = k.current, k.file.Exists || k.current.Position != replica.Position{}
 	if src == nil {
 		return next, known
 	}

@@ -2,8 +2,6 @@ package exits
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
 	"net/netip"
 	"reflect"
 
@@ -33,52 +31,31 @@ type saved struct {
 // RestoreLocks writes the locks that a state file records, for an agent that cannot start. It needs neither the
 // configuration nor the node's identity, and does nothing if no network has an exit. namespace is as in Config.
 func RestoreLocks(file string, namespace int) error {
-	f := stateFile{path: file}
-	if err := f.load(); err != nil || !f.content.Locks.Active {
+	f := stateFile{Path: file}
+	if err := f.Load(); err != nil || !f.Content.Locks.Active {
 		return err
 	}
 	lock := exitlock.New(namespace)
 	defer lock.Close()
 	host, err := lock.Observe()
-	return errors.Join(err, lock.Apply(f.content.Locks, host))
+	return errors.Join(err, lock.Apply(f.Content.Locks, host))
 }
 
 // SavedNetworks returns the networks with an exit that a state file records. It returns none if the file is missing.
 func SavedNetworks(file string) ([]Network, error) {
-	f := stateFile{path: file}
-	err := f.load()
-	return f.content.Networks, err
+	f := stateFile{Path: file}
+	err := f.Load()
+	return f.Content.Networks, err
 }
 
 // stateFile reads and writes File.
-type stateFile struct {
-	path    string
-	content saved
-	valid   bool // The file exists, and holds content.
+type stateFile = atomicfile.StateFile[saved]
+
+// SameAs ignores Position, which changes with each Raft log entry.
+func (s saved) SameAs(other saved) bool {
+	s.Position = other.Position
+	return reflect.DeepEqual(s, other)
 }
 
-func (f *stateFile) load() error {
-	var content saved
-	err := atomicfile.ReadJSON(f.path, &content)
-	if err == nil {
-		f.content, f.valid = content, true
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
-
-// save writes the file, unless only the position has changed.
-func (f *stateFile) save(next saved) error {
-	same := next
-	same.Position = f.content.Position
-	if reflect.DeepEqual(same, f.content) {
-		return nil
-	}
-	if err := atomicfile.WriteJSON(f.path, next); err != nil {
-		return fmt.Errorf("save the exits for the next start: %w", err)
-	}
-	f.content, f.valid = next, true
-	return nil
-}
+// NeedsFile is always true, because File stays after the last exit is removed.
+func (saved) NeedsFile() bool { return true }

@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -68,14 +66,14 @@ type Sources struct {
 // Keeper keeps the kernel's configuration in sync with the cluster's forwarded ports. Create it with New, apply the
 // Spec that Resumed returns, and then call Run.
 type Keeper struct {
-	self       ipam.NodeID
-	file, boot string
-	log        *slog.Logger
-	wake       chan struct{}
-	pinsDue    chan struct{} // wakes syncPins
-	active     atomic.Bool   // the cluster has forwarded ports
-	stored     saved         // the current content of the state file; used only by Run
-	failure    string        // the last error that Run logged
+	self    ipam.NodeID
+	boot    string
+	log     *slog.Logger
+	wake    chan struct{}
+	pinsDue chan struct{}               // wakes syncPins
+	active  atomic.Bool                 // the cluster has forwarded ports
+	file    atomicfile.StateFile[saved] // used only by Run
+	failure string                      // the last error that Run logged
 
 	mu     sync.Mutex // guards the fields below
 	state  saved
@@ -90,7 +88,7 @@ type Keeper struct {
 // New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
 func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	k := &Keeper{
-		self: self, file: file, boot: boot, log: log,
+		self: self, boot: boot, log: log,
 		wake: make(chan struct{}, 1), pinsDue: make(chan struct{}, 1), done: make(chan struct{}),
 		expected: map[ipam.ListenPort]time.Time{},
 	}
@@ -98,7 +96,7 @@ func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved forwarded ports; they return when a leader answers", "err", err)
 	}
-	k.stored, k.state = stored, stored
+	k.file, k.state = atomicfile.StateFile[saved]{Path: file, Content: stored, Exists: err == nil}, stored
 	if k.state.Boot != boot {
 		k.state.Spec = portforward.Spec{}
 	}
@@ -200,7 +198,7 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	//   - When forwarding stops, the filter is removed last. GuardTunnel keeps the filter until WireGuard is updated.
 	mayAdmitOutside := func() bool { return last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside() }
 	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && mayAdmitOutside()
-	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.save(next))
+	err := errors.Join(src.Net.SetPortForwards(ctx, next.Spec), k.file.Save(next))
 	if next.Spec.TunnelListener() != last.Spec.TunnelListener() || next.Spec.TunnelListener().IsValid() != src.Tunnel.AdmitsOutside() {
 		src.Tunnel.Changed()
 	}
@@ -258,29 +256,6 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	others = slices.DeleteFunc(others, func(h zone.Host) bool { return h.Node == k.self })
 	next.Directory.SetHosts(slices.AppendSeq(others, maps.Values(own.Hosts)))
 	return next, complete
-}
-
-// save writes the state file, or removes the file if no forwarded port remains. A change to Position alone does not
-// cause a write.
-func (k *Keeper) save(next saved) error {
-	if len(next.Directory.Ports) == 0 {
-		next = saved{}
-	}
-	same := next
-	same.Position = k.stored.Position
-	if reflect.DeepEqual(same, k.stored) {
-		return nil
-	}
-	var err error
-	if len(next.Directory.Ports) > 0 {
-		err = atomicfile.WriteJSON(k.file, next)
-	} else if err = os.Remove(k.file); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	if err == nil {
-		k.stored = next
-	}
-	return err
 }
 
 // logPins logs each port that this listener has newly pinned, or whose former target has newly returned.

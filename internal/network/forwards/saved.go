@@ -1,6 +1,7 @@
 package forwards
 
 import (
+	"reflect"
 	"slices"
 
 	"stellar.io/stellar/internal/base/atomicfile"
@@ -19,6 +20,18 @@ type saved struct {
 	Spec portforward.Spec `json:"spec"`
 	Boot string           `json:"boot"`
 }
+
+// SameAs ignores Position, which changes with each Raft log entry.
+func (s saved) SameAs(other saved) bool {
+	if !s.NeedsFile() {
+		return !other.NeedsFile()
+	}
+	s.Position = other.Position
+	return reflect.DeepEqual(s, other)
+}
+
+// NeedsFile reports whether the cluster has forwarded ports.
+func (s saved) NeedsFile() bool { return len(s.Directory.Ports) > 0 }
 
 // level7Fields holds the fields of the state file that only the release of level 7 wrote.
 type level7Fields struct {

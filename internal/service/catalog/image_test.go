@@ -42,7 +42,7 @@ func TestTraefikWithVariablesGetsGuards(t *testing.T) {
 		t.Fatal(err)
 	}
 	saved.Readers[ipam.DefaultNetwork][0].Settings = traefik.Static{}.Reader()
-	if err := atomicfile.WriteJSON(file.path, saved); err != nil {
+	if err := atomicfile.WriteJSON(file.Path, saved); err != nil {
 		t.Fatal(err)
 	}
 	a.start()

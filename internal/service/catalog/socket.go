@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
@@ -32,11 +33,11 @@ type socket struct {
 
 // sockets manages the open discovery sockets, one per network.
 type sockets struct {
-	cfg        Config
-	pinClient  func(pid int) bool
-	prepareFor func(ctx context.Context, network string, pid int, userAgent string) bool
-	open       map[string]*socket
-	inherited  map[string]*net.UnixListener // the previous process's listeners; nil after the first reconcile
+	cfg            Config
+	registerClient func(pid int) bool
+	prepareFor     func(ctx context.Context, network string, pid int, userAgent string) bool
+	open           map[string]*socket
+	inherited      map[string]*net.UnixListener // the previous process's listeners; nil after the first reconcile
 }
 
 // reconcile opens a socket for each of the networks, and removes all other sockets. It returns the errors of the
@@ -52,7 +53,7 @@ func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (f
 			failures[name] = err
 			continue
 		}
-		server := dockerapi.Server{List: dockerapi.NewList(), Node: s.cfg.Name, Version: s.cfg.Version, PinClient: s.pinClient}
+		server := dockerapi.Server{List: dockerapi.NewList(), Node: s.cfg.Name, Version: s.cfg.Version, PinClient: s.registerClient}
 		s.open[name] = &socket{list: server.List, stop: spawn(ctx, func(ctx context.Context) {
 			server.PrepareFor = func(pid int, userAgent string) bool { return s.prepareFor(ctx, name, pid, userAgent) }
 			if err := server.Run(ctx, l); err != nil {
@@ -97,7 +98,7 @@ func (s *sockets) listener(network string) (*net.UnixListener, error) {
 }
 
 func (s *sockets) remove(network string) {
-	err := errors.Join(s.cfg.Listeners.Remove(network), ignoreMissing(os.Remove(socketPath(s.cfg.RunDir, network))))
+	err := errors.Join(s.cfg.Listeners.Remove(network), atomicfile.IgnoreMissing(os.Remove(socketPath(s.cfg.RunDir, network))))
 	if err != nil {
 		s.cfg.Logger.Warn("cannot remove the discovery socket", "network", network, "err", err)
 		return
@@ -124,7 +125,7 @@ func listen(path string) (*net.UnixListener, error) {
 	// replace the socket with a symlink before the chmod. The temporary path also omits the network's name, so a long
 	// name cannot exceed the length limit of socket paths.
 	draft := filepath.Join(private, ".new")
-	if err := errors.Join(os.Chmod(private, 0o700), os.Chmod(mounted, 0o755), ignoreMissing(os.Remove(draft))); err != nil {
+	if err := errors.Join(os.Chmod(private, 0o700), os.Chmod(mounted, 0o755), atomicfile.IgnoreMissing(os.Remove(draft))); err != nil {
 		return nil, err
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: draft})
@@ -134,7 +135,7 @@ func listen(path string) (*net.UnixListener, error) {
 	l.SetUnlinkOnClose(false)
 	// Remove path before the rename, because path may be an empty directory. Docker creates that directory if a
 	// container bind-mounts the socket file while the file does not exist.
-	if err := errors.Join(os.Chmod(draft, 0o666), ignoreMissing(os.Remove(path)), os.Rename(draft, path)); err != nil {
+	if err := errors.Join(os.Chmod(draft, 0o666), atomicfile.IgnoreMissing(os.Remove(path)), os.Rename(draft, path)); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
@@ -154,9 +155,9 @@ func SocketPaths(runDir string) (paths []string, err error) {
 // Clean deletes the discovery sockets and the file with the saved container lists. The agent must be stopped.
 func Clean(runDir, dataDir string) error {
 	paths, err := SocketPaths(runDir)
-	errs := []error{ignoreMissing(err), ignoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}
+	errs := []error{atomicfile.IgnoreMissing(err), atomicfile.IgnoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}
 	for _, path := range paths {
-		errs = append(errs, ignoreMissing(os.Remove(path)))
+		errs = append(errs, atomicfile.IgnoreMissing(os.Remove(path)))
 	}
 	return errors.Join(errs...)
 }

@@ -1,11 +1,9 @@
 package catalog
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -57,73 +55,62 @@ func (s state) inBoot(bootID string) state {
 // stateFile reads and writes discovery.json, which preserves the networks and their reports across restarts of the
 // agent.
 type stateFile struct {
-	path      string
-	saved     state
+	atomicfile.StateFile[state]
 	attempted time.Time // the time of the latest write attempt
 	err       error     // the error of the latest write attempt
 }
 
-func newStateFile(dataDir string) stateFile { return stateFile{path: filepath.Join(dataDir, fileName)} }
+func newStateFile(dataDir string) stateFile {
+	return stateFile{StateFile: atomicfile.StateFile[state]{Path: filepath.Join(dataDir, fileName)}}
+}
 
 // load reads the state from the file. A missing file yields an empty state.
 //
 // If the file is unreadable or damaged, load marks all reports as lost. It leaves the bad file for flush to replace, so
 // that an agent that restarts before then also detects the loss.
-func (f *stateFile) load() (s state, err error) {
-	data, err := os.ReadFile(f.path)
-	if err == nil && json.Unmarshal(data, &s) != nil { // The parser's error is dropped, because it could quote a secret label.
-		err = fmt.Errorf("%s is damaged", f.path)
+func (f *stateFile) load() (state, error) {
+	err := f.Load()
+	if err == nil {
+		return f.Content, nil
 	}
-	if err = ignoreMissing(err); err != nil {
-		s = state{Lost: lostReports{All: true}}
+	f.Content = state{Lost: lostReports{All: true}}
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); !isUnreadable {
+		err = fmt.Errorf("%s is damaged", f.Path) // The parser's error is dropped, because it could quote a secret label.
 	}
-	f.saved = s
-	return s, err
+	return f.Content, err
 }
 
 // save writes s to the file. Changes to s.Networks are written immediately, and other changes at most once per
 // retryInterval. save returns false if the caller must retry.
 func (f *stateFile) save(s state) bool {
 	hadFailed := f.err != nil
-	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {
+	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.Content.Networks) {
 		f.flush(s)
 	}
 	// If the previous write failed, return false even if this one succeeded. The caller has already published a warning
 	// about the old error, and needs another round to clear it.
-	return f.has(s) && !hadFailed
+	return s.SameAs(f.Content) && !hadFailed
 }
 
 // flush writes the state if it has changed.
 func (f *stateFile) flush(s state) {
-	if f.has(s) {
-		f.err = nil
-		return
-	}
-	if len(s.Networks) == 0 {
-		f.err = ignoreMissing(os.Remove(f.path))
-	} else {
-		f.err = atomicfile.WriteJSON(f.path, s)
-	}
-	f.attempted = time.Now()
-	if f.err == nil {
-		f.saved = s
+	hasChanged := !s.SameAs(f.Content)
+	f.err = f.Save(s)
+	if hasChanged {
+		f.attempted = time.Now()
 	}
 }
 
-// has reports whether the file already holds s. It ignores Position, which changes with each Raft log entry.
-func (f *stateFile) has(s state) bool {
-	if len(s.Networks) == 0 {
-		return len(f.saved.Networks) == 0 && s.Lost.All == f.saved.Lost.All
+// SameAs ignores Position, which changes with each Raft log entry.
+func (s state) SameAs(saved state) bool {
+	if !s.NeedsFile() {
+		return !saved.NeedsFile() && s.Lost.All == saved.Lost.All
 	}
-	sameReports := s.BootID == f.saved.BootID && reflect.DeepEqual(s.Reports, f.saved.Reports) && s.Lost.equal(f.saved.Lost)
-	sameReservations := slices.Equal(s.Pins, f.saved.Pins) && reflect.DeepEqual(s.Removed, f.saved.Removed)
-	sameSockets := reflect.DeepEqual(s.Networks, f.saved.Networks) && reflect.DeepEqual(s.Readers, f.saved.Readers)
+	sameReports := s.BootID == saved.BootID && reflect.DeepEqual(s.Reports, saved.Reports) && s.Lost.equal(saved.Lost)
+	sameReservations := slices.Equal(s.Pins, saved.Pins) && reflect.DeepEqual(s.Removed, saved.Removed)
+	sameSockets := reflect.DeepEqual(s.Networks, saved.Networks) && reflect.DeepEqual(s.Readers, saved.Readers)
 	return sameReports && sameReservations && sameSockets
 }
 
-func ignoreMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
+// NeedsFile reports whether some network has discovery enabled.
+func (s state) NeedsFile() bool { return len(s.Networks) > 0 }
