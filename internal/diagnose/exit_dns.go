@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -74,7 +75,12 @@ func (b *Backend) resolversOf(ctx context.Context, m exitMember) (servers, upstr
 	defer cancel()
 	r, err := resolvconf.ResolversOf(reading, m.endpoint.PID)
 	if !r.UpstreamsKnown && slices.Contains(r.Servers, dnsrelay.Resolver.Addr()) {
-		r.Upstreams = m.inspect(ctx, b.cfg.Docker.Address).HostConfig.DNS
+		r.Upstreams = nil
+		for _, server := range m.inspect(ctx, b.cfg.Docker.Address).HostConfig.DNS {
+			if addr, err := netip.ParseAddr(server); err == nil {
+				r.Upstreams = append(r.Upstreams, addr)
+			}
+		}
 		if len(r.Upstreams) == 0 {
 			host, _ := resolvconf.Read("/etc/resolv.conf") // Without that file, Docker uses resolvers that answer everyone.
 			r.Upstreams = host.Servers
@@ -100,7 +106,7 @@ func answeringServers(ctx context.Context, servers []netip.Addr, enter func(func
 	return slices.DeleteFunc(answering, func(server string) bool { return server == "" }), err
 }
 
-func (m exitMember) resolverFinding(refusing []string, s dockerSettings) cause.Finding {
+func (m exitMember) resolverFinding(refusing []string, s dockerstate.Inspected) cause.Finding {
 	open := "9.9.9.9"
 	if slices.Contains(refusing, open) {
 		open = "1.1.1.1"

@@ -5,8 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -27,45 +25,31 @@ import (
 // gatewayPriorityCompose is the first version of compose that has gw_priority.
 var gatewayPriorityCompose = []int{2, 33, 1}
 
-// dockerSettings is a part of dockerd's description of a container.
-type dockerSettings struct {
-	Config          struct{ Labels map[string]string }
-	HostConfig      struct{ DNS []netip.Addr }
-	NetworkSettings struct{ Networks map[string]dockerAttachment }
-}
-
-type dockerAttachment struct {
-	IPAddress  netip.Addr
-	GwPriority *int // nil before Docker 28
-}
-
 func (m exitMember) isDocker() bool {
 	return dockerstate.PlainNamespace(m.endpoint.Key.Namespace) == dockerstate.Namespace
 }
 
 // inspect asks dockerd for the container's settings. They are zero for another engine, and if dockerd does not answer.
-func (m exitMember) inspect(ctx context.Context, socket string) (s dockerSettings) {
+func (m exitMember) inspect(ctx context.Context, socket string) (s dockerstate.Inspected) {
 	docker := dockerstate.NewAPI(socket)
 	if !m.isDocker() || docker.DaemonPID() == "" {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	if err := docker.Get(ctx, "/containers/"+url.PathEscape(m.endpoint.Key.ID)+"/json", "", &s); err != nil {
-		return dockerSettings{}
-	}
+	s, _ = docker.Inspect(ctx, m.endpoint.Key.ID)
 	return s
 }
 
 // dockerInspector returns a container's settings in Docker. It may block.
-type dockerInspector func(exitMember) dockerSettings
+type dockerInspector func(exitMember) dockerstate.Inspected
 
 func inspectorAt(ctx context.Context, socket string) dockerInspector {
-	return func(m exitMember) dockerSettings { return m.inspect(ctx, socket) }
+	return func(m exitMember) dockerstate.Inspected { return m.inspect(ctx, socket) }
 }
 
 // service returns the container's compose service, or "".
-func (m exitMember) service(s dockerSettings) string {
+func (m exitMember) service(s dockerstate.Inspected) string {
 	if m.endpoint.Names.Project == "" {
 		return ""
 	}
@@ -73,7 +57,7 @@ func (m exitMember) service(s dockerSettings) string {
 }
 
 // editService words a change to the container's compose service.
-func (m exitMember) editService(s dockerSettings, addition string) string {
+func (m exitMember) editService(s dockerstate.Inspected, addition string) string {
 	isManaged := slices.ContainsFunc(m.endpoints, func(e agent.Endpoint) bool {
 		return e.DockerAddress.IsValid() && strings.HasPrefix(e.Network, e.Names.Project+"-")
 	})
@@ -85,7 +69,7 @@ func (m exitMember) editService(s dockerSettings, addition string) string {
 }
 
 // bypassFix says how to move the default route r into a network with the exit.
-func (m exitMember) bypassFix(state exits.State, r egress.DefaultRoute, s dockerSettings) string {
+func (m exitMember) bypassFix(state exits.State, r egress.DefaultRoute, s dockerstate.Inspected) string {
 	isStellarsInterface := slices.ContainsFunc(m.endpoints, func(e agent.Endpoint) bool { return e.Address == r.Addr && !e.DockerAddress.IsValid() })
 	switch {
 	case m.isDocker() && !isStellarsInterface:
@@ -103,7 +87,7 @@ func (m exitMember) composeKey(network, separator string) string {
 	return labels.Printable(strings.TrimPrefix(network, m.endpoint.Names.Project+separator))
 }
 
-func (m exitMember) dockerBypassFix(state exits.State, s dockerSettings) string {
+func (m exitMember) dockerBypassFix(state exits.State, s dockerstate.Inspected) string {
 	// A priority does not move the IPv6 default route to a network without IPv6.
 	hasIPv6 := slices.ContainsFunc(m.routes, func(r egress.DefaultRoute) bool { return r.IPv6 })
 	network, priority := m.winningPriority(s)
@@ -119,13 +103,13 @@ func (m exitMember) dockerBypassFix(state exits.State, s dockerSettings) string 
 
 // winningPriority returns the container's Docker network that has the exit, and a priority above all its present ones.
 // The name is empty if Docker has no priorities.
-func (m exitMember) winningPriority(s dockerSettings) (network string, priority int) {
+func (m exitMember) winningPriority(s dockerstate.Inspected) (network string, priority int) {
 	for name, a := range s.NetworkSettings.Networks {
 		if a.GwPriority == nil {
 			return "", 0
 		}
 		priority = max(priority, *a.GwPriority+1)
-		if m.networkOf(egress.DefaultRoute{Addr: a.IPAddress}) == m.network.Name {
+		if m.networkOf(egress.DefaultRoute{Addr: a.Address().Addr()}) == m.network.Name {
 			network = name
 		}
 	}
@@ -141,7 +125,7 @@ func composeHasGatewayPriority(version string) bool {
 
 // firstNetworkFix adds a network with the exit, whose name sorts first. That works with every version of Docker. The name
 // derives from the container's network, so only containers that reach each other already will share the new network.
-func (m exitMember) firstNetworkFix(state exits.State, s dockerSettings, withIPv6 bool) string {
+func (m exitMember) firstNetworkFix(state exits.State, s dockerstate.Inspected, withIPv6 bool) string {
 	name, options := "a-"+m.network.Name, ""
 	if withIPv6 {
 		name += "-v6"

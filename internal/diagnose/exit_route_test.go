@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/network/exits"
@@ -75,11 +76,14 @@ func TestExitBypassFix(t *testing.T) {
 			mail.Names.Project, mail.Service = "mail", "smtp"
 		}
 		route := egress.DefaultRoute{Addr: proxy.Address}
-		var s dockerSettings
+		var s dockerstate.Inspected
 		if c.engine == "moby" {
 			route.Addr = proxy.ConnectedAddress
 			s.Config.Labels = map[string]string{"com.docker.compose.version": c.compose}
-			s.NetworkSettings.Networks = map[string]dockerAttachment{"mail_default": {mail.ConnectedAddress, new(0)}, "proxy": {route.Addr, c.proxyPriority}}
+			s.NetworkSettings.Networks = map[string]dockerstate.Attachment{
+				"mail_default": {IPAddress: mail.ConnectedAddress.String(), GwPriority: new(0)},
+				"proxy":        {IPAddress: route.Addr.String(), GwPriority: c.proxyPriority},
+			}
 		}
 		m := exitMember{network: exits.Network{Name: mail.Network, Exit: "server"}, endpoint: mail, endpoints: []agent.Endpoint{mail, proxy}}
 		state := exits.State{Plan: exits.Plan{Networks: []exits.Network{m.network, {Name: c.otherExit}}}}

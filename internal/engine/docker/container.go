@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // Compose stores the paths of the project's files in these container labels.
@@ -17,24 +17,8 @@ const (
 	envFilesLabel    = "com.docker.compose.project.environment_file"
 )
 
-// container holds the fields of the `docker inspect` output that this package uses.
-type container struct {
-	ID    string
-	Name  string // with a leading slash
-	State struct {
-		Running   bool
-		StartedAt time.Time
-	}
-	HostConfig struct{ NetworkMode string }
-	Config     struct {
-		Labels   map[string]string
-		Env, Cmd []string
-	}
-	Mounts          []struct{ Name, Source, Destination string } // only a volume has a Name
-	NetworkSettings struct {
-		Networks map[string]struct{ Aliases []string } // by Docker's name of the network
-	}
-}
+// container is a container in the output of `docker inspect`.
+type container dockerstate.Inspected
 
 func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 

@@ -23,17 +23,20 @@ type Listed struct {
 	Status          string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
 	Labels          map[string]string
 	HostConfig      struct{ NetworkMode string }
-	NetworkSettings struct{ Networks map[string]ListedEndpoint }
+	NetworkSettings struct{ Networks map[string]Attachment }
 }
 
-// ListedEndpoint is a listed container's membership in one Docker network.
-type ListedEndpoint struct {
+// Attachment is a container's membership in one Docker network.
+type Attachment struct {
+	NetworkID   string
 	IPAddress   string
 	IPPrefixLen int
+	Aliases     []string // missing from a listing
+	GwPriority  *int     // nil before Docker 28
 }
 
 // Address returns the endpoint's IPv4 address with its prefix length, or the zero Prefix if it has no such address.
-func (e ListedEndpoint) Address() netip.Prefix {
+func (e Attachment) Address() netip.Prefix {
 	addr, err := netip.ParseAddr(e.IPAddress)
 	if err != nil {
 		return netip.Prefix{}

@@ -14,12 +14,8 @@ func (a *API) RefusedPorts(ctx context.Context) map[string][]publish.Port {
 	_ = a.Get(ctx, "/containers/json", `{"status":["created","exited"]}`, &list) // After an error the list is empty.
 	refused := map[string][]publish.Port{}
 	for _, listed := range list {
-		var c struct {
-			Name       string
-			State      struct{ Error string }
-			HostConfig struct{ PortBindings portBindings }
-		}
-		if a.Get(ctx, "/containers/"+listed.ID+"/json", "", &c) == nil && strings.Contains(c.State.Error, "address already in use") {
+		c, _ := a.Inspect(ctx, listed.ID)
+		if strings.Contains(c.State.Error, "address already in use") {
 			refused[strings.TrimPrefix(c.Name, "/")] = c.HostConfig.PortBindings.ports()
 		}
 	}
@@ -28,11 +24,6 @@ func (a *API) RefusedPorts(ctx context.Context) map[string][]publish.Port {
 
 // PublishedPorts returns the ports that a container publishes. The result is empty after an error.
 func (a *API) PublishedPorts(ctx context.Context, id string) []publish.Port {
-	var c struct {
-		HostConfig struct{ PortBindings portBindings }
-	}
-	if a.Get(ctx, "/containers/"+id+"/json", "", &c) != nil {
-		return nil
-	}
+	c, _ := a.Inspect(ctx, id)
 	return c.HostConfig.PortBindings.ports()
 }

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // Container is a container that a connection affects, running or not.
@@ -99,23 +100,14 @@ func (h host) isInCluster(c container, connections map[string]string) bool {
 	return false
 }
 
-// containerDetails holds the fields of `docker inspect` that AffectedContainers uses.
-type containerDetails struct {
-	Config struct{ Hostname string }
-	Mounts []struct {
-		Type, Name, Source, Destination string
-		RW                              bool
-	}
-	NetworkSettings struct {
-		Networks map[string]struct{ Aliases []string }
-	}
-}
+// containerDetails is dockerd's description of a container.
+type containerDetails dockerstate.Inspected
 
-func (d daemon) readDetails(ctx context.Context, id string) (details containerDetails, err error) {
+func (d daemon) readDetails(ctx context.Context, id string) (containerDetails, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	err = d.Get(ctx, "/containers/"+id+"/json", "", &details)
-	return details, err
+	c, err := d.Inspect(ctx, id)
+	return containerDetails(c), err
 }
 
 // writableMounts returns the sources of the volumes and bind mounts that keep data.

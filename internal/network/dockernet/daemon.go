@@ -29,15 +29,7 @@ func (d daemon) observe(ctx context.Context) (host, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	var networks []network
-	var containers []struct {
-		ID, State, Status string
-		Names             []string
-		Labels            map[string]string
-		HostConfig        struct{ NetworkMode string }
-		NetworkSettings   struct {
-			Networks map[string]struct{ NetworkID string }
-		}
-	}
+	var containers []dockerstate.Listed
 	if err := d.Get(ctx, "/networks", "", &networks); err != nil {
 		return host{}, err
 	}
@@ -53,14 +45,9 @@ func (d daemon) observe(ctx context.Context) (host, error) {
 			continue
 		}
 		c := container{
-			id: listed.ID, name: listed.ID, labels: listed.Labels, networkMode: listed.HostConfig.NetworkMode, endpoints: map[string]endpoint{},
+			id: listed.ID, name: listed.Name(), labels: listed.Labels, networkMode: listed.HostConfig.NetworkMode, endpoints: map[string]endpoint{},
 			running: listed.State != "created" && listed.State != "exited", paused: listed.State == "paused",
 			healthPending: strings.HasSuffix(listed.Status, "starting)"),
-		}
-		for _, name := range listed.Names {
-			if strings.LastIndex(name, "/") == 0 { // The other names are aliases of legacy links.
-				c.name = name[1:]
-			}
 		}
 		for key, e := range listed.NetworkSettings.Networks {
 			c.endpoints[key] = endpoint{networkID: e.NetworkID}

@@ -85,8 +85,8 @@ func (s *scan) dockerPorts(h host) (ports []api.PublicPort) {
 }
 
 func (s *scan) inspectNetNS(ctx context.Context, c dockerContainer) uint64 {
-	var inspected struct{ State struct{ Pid int } }
-	if err := s.backend.Docker.Get(ctx, "/containers/"+c.ID+"/json", "", &inspected); err != nil {
+	inspected, err := s.backend.Docker.Inspect(ctx, c.ID)
+	if err != nil {
 		s.addGap(cause.DockerUnreadable, "docker inspect "+dockerstate.ShortID(c.ID),
 			"node %s cannot inspect %s, so its host names may be missing", s.backend.Name, c.Name())
 	}
