@@ -11,12 +11,12 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/engine/runline"
 )
 
 var (
 	repeatHint   = regexp.MustCompile(api.HintRepeat("([^`]+)"))
 	commandStart = regexp.MustCompile("(`|&& )(stellar )")
-	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )
 
 // renderHint adds to a hint what only this process knows. It replaces api.HintRepeat with the full command line. If the
@@ -51,13 +51,10 @@ func (a *app) repeatAsRoot() string {
 func commandLine(args []string) string {
 	words := []string{"stellar"}
 	for _, arg := range args {
-		switch {
-		case strings.Contains(strings.ToUpper(arg), tokenPrefix):
+		if strings.Contains(strings.ToUpper(arg), tokenPrefix) {
 			arg = "TOKEN"
-		case !plainWord.MatchString(arg):
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
-		words = append(words, arg)
+		words = append(words, runline.Quote(arg))
 	}
 	return strings.Join(words, " ")
 }
