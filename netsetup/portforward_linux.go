@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
@@ -158,7 +159,7 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 	}
 	for _, r := range routes {
 		foreignUnicast := r.Type == unix.RTN_UNICAST && r.Protocol != protocol
-		if foreignUnicast && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(noderules.LastAddr(r.Dst)) {
+		if foreignUnicast && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(netipx.PrefixLastIP(r.Dst)) {
 			out.LAN = append(out.LAN, r.Dst)
 		}
 	}

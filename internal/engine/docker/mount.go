@@ -74,10 +74,10 @@ func sameSource(a, b string) bool {
 	return path.Clean(a) == path.Clean(b) || sameHostPath
 }
 
-// guardMounts checks that running as root will not disconnect containers from their data. For example, sudo changes
+// checkMounts checks that running as root will not disconnect containers from their data. For example, sudo changes
 // HOME, so a mount of ~/data becomes /root/data. For an existing mount, such a change is an error. A new mount in
 // root's home directory only causes a warning.
-func (c *Compose) guardMounts(ctx context.Context, services []string) error {
+func (c *Compose) checkMounts(ctx context.Context, services []string) error {
 	sources := mountSources(c.project)
 	maps.DeleteFunc(sources, func(p mountPoint, _ string) bool { return !slices.Contains(services, p.service) })
 	if os.Geteuid() != 0 || len(sources) == 0 {

@@ -29,7 +29,7 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	if err != nil || c.line.Verb == compose.OverrideVerb {
 		return services, err
 	}
-	return services, c.guardMounts(ctx, services)
+	return services, c.checkMounts(ctx, services)
 }
 
 // prepare creates the networks that the services need, and tells the agent that the services run on this machine.

@@ -97,15 +97,15 @@ func (b *builder) forwardedPackets() {
 		b.isolateNetworks(),
 		b.protectOtherAgents())
 	b.ip.filter(layout.ForwardLast, rules.Forward, afterIptables,
-		b.pinForwardedPorts(),
-		b.pinLeases(),
+		b.checkDeliveryBridges(),
+		b.markPacketsToLeases(),
 		b.unmarkApproved())
 }
 
 func (b *builder) hostPackets() {
 	b.ip.filter(layout.Input, rules.Input, beforeConntrack,
 		b.protectHostFromExitClients(),
-		b.guardServiceChecks( // A check in this list sees only the addresses and ports that the guards name.
+		b.jumpToServiceChecks( // A check in this list sees only the addresses and ports that the guards name.
 			b.answerProbes(),
 			b.protectDockerGateways(),
 			b.protectDNSSocket(),
@@ -130,14 +130,14 @@ func (b *builder) hostPackets() {
 		// checkForwardedOut checks them later.
 		b.requireTunnelTo(notOut("lo")),
 		b.dropForwardedErrors(),
-		b.pinLeases())
+		b.markPacketsToLeases())
 }
 
 func (b *builder) leavingPackets() {
 	b.ip.filter(layout.BeforeSNAT, rules.Postrouting, beforeSNAT,
 		b.clampExitTraffic(),
 		b.checkForwardedOut(),
-		b.pinOwnForwardedPorts())
+		b.checkOwnDeliveryBridges())
 	b.ip.nat(layout.SourceNAT, rules.Postrouting, firstSNAT,
 		b.masqueradeExitTraffic(),
 		b.translateForwardedSources(),
@@ -159,7 +159,7 @@ func (b *builder) bridgedFrames() {
 	b.bridge.filter(layout.Forward, rules.Forward, withIptables,
 		b.checkDiscoveryPins())
 	b.bridge.filter(layout.Postrouting, rules.Postrouting, withIptables,
-		b.checkPins())
+		b.checkBridgePorts())
 }
 
 // builder holds the state of one call of Build. Each of its checks is a method that returns rules for a base chain,

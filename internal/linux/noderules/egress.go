@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"go4.org/netipx"
+
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -61,12 +63,12 @@ func chooseQuerySources(w Network, servers netip.Prefix, add func(first, last, s
 	switch first := w.Subnet.Addr(); {
 	case !w.Subnet.IsValid():
 	case first != w.Prefix.Addr():
-		add(servers.Addr(), LastAddr(servers), first)
+		add(servers.Addr(), netipx.PrefixLastIP(servers), first)
 	case w.Subnet != w.Prefix:
-		add(servers.Addr(), LastAddr(servers), LastAddr(w.Subnet))
+		add(servers.Addr(), netipx.PrefixLastIP(servers), netipx.PrefixLastIP(w.Subnet))
 	default:
 		second := first.Next()
 		add(second, second, second.Next()) // A server drops packets from its own address.
-		add(second.Next(), LastAddr(servers), second)
+		add(second.Next(), netipx.PrefixLastIP(servers), second)
 	}
 }

@@ -25,7 +25,9 @@ func (f Forwards) listens() bool    { return len(f.Spec.Listeners) > 0 }
 func (f Forwards) hasTargets() bool { return len(f.Spec.Targets) > 0 }
 func (f Forwards) active() bool     { return f.listens() || f.hasTargets() }
 
-func (f Forwards) pinned() []portforward.Delivery { return portforward.PinnedDeliveries(f.Spec) }
+func (f Forwards) bridgedDeliveries() []portforward.Delivery {
+	return portforward.BridgedDeliveries(f.Spec)
+}
 
 // ofListener matches connections to the forwarded ports on which this node listens. ofTarget matches connections that
 // another node has forwarded to this node.
@@ -80,36 +82,36 @@ func (b *builder) setForwardedMark(set bool) (list []rules.Rule) {
 	return list
 }
 
-// pinForwardedPorts returns rules that keep a forwarded request from reaching the wrong Docker container. The request
+// checkDeliveryBridges returns rules that keep a forwarded request from reaching the wrong Docker container. The request
 // may leave only through the intended container's bridge port.
 //
 // The rules first clear layout.ForwardedMark, which was needed only to get the packet through iptables.
-func (b *builder) pinForwardedPorts() []rules.Rule {
+func (b *builder) checkDeliveryBridges() []rules.Rule {
 	if !b.Forwards.active() {
 		return nil
 	}
 	list := b.setForwardedMark(false)
-	if len(b.Forwards.pinned()) > 0 {
-		list = append(list, rule("check the bridge of forwarded requests", request(), b.jumpToDeliveryPins()))
+	if len(b.Forwards.bridgedDeliveries()) > 0 {
+		list = append(list, rule("check the bridge of forwarded requests", request(), b.jumpToBridgeCheck()))
 	}
 	return forBothRoles("remove the mark from connections to forwarded ports", b.ip.jumpIPv4("forwarded-unmark", list...))
 }
 
-// pinOwnForwardedPorts applies the bridge port check of pinForwardedPorts to requests from the host itself. Those
+// checkOwnDeliveryBridges applies the bridge port check of checkDeliveryBridges to requests from the host itself. Those
 // requests need a separate rule, because they skip the forward hook.
-func (b *builder) pinOwnForwardedPorts() []rules.Rule {
-	if !b.Forwards.listens() || len(b.Forwards.pinned()) == 0 {
+func (b *builder) checkOwnDeliveryBridges() []rules.Rule {
+	if !b.Forwards.listens() || len(b.Forwards.bridgedDeliveries()) == 0 {
 		return nil
 	}
-	return oneRule("check the host's requests to forwarded ports", ofListener(), request(), b.jumpToDeliveryPins())
+	return oneRule("check the host's requests to forwarded ports", ofListener(), request(), b.jumpToBridgeCheck())
 }
 
-// jumpToDeliveryPins declares a chain that checks forwarded requests to Docker containers, and returns a jump to it.
+// jumpToBridgeCheck declares a chain that checks forwarded requests to Docker containers, and returns a jump to it.
 // The chain drops a request unless it is routed to the intended container's bridge. A request that passes gets layout.PinMark,
-// so that checkPins later verifies the bridge port too.
-func (b *builder) jumpToDeliveryPins() rules.Expr {
+// so that checkBridgePorts later verifies the bridge port too.
+func (b *builder) jumpToBridgeCheck() rules.Expr {
 	var list []rules.Rule
-	for _, d := range b.Forwards.pinned() {
+	for _, d := range b.Forwards.bridgedDeliveries() {
 		list = append(list,
 			rule("drop requests to "+d.Addr.String()+" outside "+d.Bridge, toAddr(d.Addr), notOut(d.Bridge), deny()),
 			rule("mark requests to "+d.Addr.String()+" for the check of the bridge port", toAddr(d.Addr), rules.SetMarkBit(layout.PinMark, true)))

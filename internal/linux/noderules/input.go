@@ -10,9 +10,9 @@ import (
 // chainServices holds the checks that protect the agent, the DNS server and the gateways of the managed bridges.
 const chainServices = "services"
 
-// guardServiceChecks puts the checks into a regular chain, and returns the rules that lead to that chain. Each rule
+// jumpToServiceChecks puts the checks into a regular chain, and returns the rules that lead to that chain. Each rule
 // compares one address or port. So the host's other packets, such as WireGuard's, pass no interface test and no set lookup.
-func (b *builder) guardServiceChecks(checks ...[]rules.Rule) []rules.Rule {
+func (b *builder) jumpToServiceChecks(checks ...[]rules.Rule) []rules.Rule {
 	check := rules.Goto(b.ip.chain(chainServices, slices.Concat(checks...)...))
 	list := oneRule("check packets to the gateway", toAddr(b.Gateway), check)
 	if len(b.bridges) > 0 {

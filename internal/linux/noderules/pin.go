@@ -24,7 +24,7 @@ import (
 // uses the same bit as layout.ForwardedMark. The IP postrouting hook would be too late, because with br_netfilter it can run
 // after the bridge's postrouting hook.
 
-const leasePinSet, forwardPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
+const leasePinSet, deliveryPinSet, discoveryPinSet = "lease-pins", "forward-pins", "discovery-pins"
 
 // A DiscoveryPin records which container owned an address when a client read that address from a discovery socket. If
 // the address is reassigned, the pin blocks the client's connections to the new owner.
@@ -60,9 +60,9 @@ func reassigned(pinSet string, port rules.Value, key ...rules.Value) rules.Expr 
 	return slices.Concat(rules.In(pinnedSet(pinSet), key...), rules.NotIn(pinSet, append(slices.Clip(key), port)...))
 }
 
-// pinLeases returns rules that set layout.PinMark on packets sent to a Docker container's Stellar address. checkPins then
+// markPacketsToLeases returns rules that set layout.PinMark on packets sent to a Docker container's Stellar address. checkBridgePorts then
 // verifies that they reach the right container. Packets sent directly to a Docker-assigned address are not marked.
-func (b *builder) pinLeases() []rules.Rule {
+func (b *builder) markPacketsToLeases() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
 	}
@@ -72,10 +72,10 @@ func (b *builder) pinLeases() []rules.Rule {
 		rule("mark replies to leases for the check of the bridge port", toBridge, reply(), rules.HasLabel(layout.FromLeaseLabel), pin))
 }
 
-// checkPins returns bridge rules that drop a packet if Docker has given its destination address to another container.
+// checkBridgePorts returns bridge rules that drop a packet if Docker has given its destination address to another container.
 // They detect this by comparing the outgoing bridge port with the port recorded for that address. Only packets with
 // layout.PinMark are checked.
-func (b *builder) checkPins() []rules.Rule {
+func (b *builder) checkBridgePorts() []rules.Rule {
 	var list []rules.Rule
 	if len(b.bridges) > 0 {
 		add := b.bridge.pinSet(leasePinSet, rules.IPv4Addr)
@@ -84,12 +84,12 @@ func (b *builder) checkPins() []rules.Rule {
 		}
 		list = append(list, rule("drop packets to a lease if another container has its Docker address", rules.CarriesIP(), reassigned(leasePinSet, rules.OutName, rules.Destination), deny()))
 	}
-	if deliveries := b.Forwards.pinned(); len(deliveries) > 0 {
-		add := b.bridge.pinSet(forwardPinSet, rules.IPv4Addr)
+	if deliveries := b.Forwards.bridgedDeliveries(); len(deliveries) > 0 {
+		add := b.bridge.pinSet(deliveryPinSet, rules.IPv4Addr)
 		for _, d := range deliveries {
 			add(d.BridgePort, d.Addr.AsSlice())
 		}
-		list = append(list, rule("drop forwarded requests if another container has the target's address", rules.CarriesIP(), reassigned(forwardPinSet, rules.OutName, rules.Destination), deny()))
+		list = append(list, rule("drop forwarded requests if another container has the target's address", rules.CarriesIP(), reassigned(deliveryPinSet, rules.OutName, rules.Destination), deny()))
 	}
 	if len(list) == 0 {
 		return nil

@@ -1,11 +1,12 @@
 package noderules
 
 import (
-	"bytes"
 	"encoding/binary"
 	"maps"
 	"net/netip"
 	"slices"
+
+	"go4.org/netipx"
 
 	"stellar.io/stellar/internal/linux/rules"
 )
@@ -13,7 +14,9 @@ import (
 // span is an inclusive range of addresses, ports or protocols: its first and its last value.
 type span [2][]byte
 
-func spanOf(p netip.Prefix) span { return span{p.Masked().Addr().AsSlice(), LastAddr(p).AsSlice()} }
+func spanOf(p netip.Prefix) span {
+	return span{p.Masked().Addr().AsSlice(), netipx.PrefixLastIP(p).AsSlice()}
+}
 
 // spansOf returns one span for each prefix that lies in no other prefix of the list.
 func spansOf(prefixes ...netip.Prefix) (spans []span) {
@@ -36,25 +39,20 @@ func mergedSpans(prefixes ...netip.Prefix) (merged []span) {
 	return merged
 }
 
-// prefixes returns the fewest prefixes that cover exactly a span of IPv4 addresses.
-func (s span) prefixes() (prefixes []netip.Prefix) {
+// addresses returns a span of addresses as a range.
+func (s span) addresses() netipx.IPRange {
 	first, _ := netip.AddrFromSlice(s[0])
-	for first.Is4() && bytes.Compare(first.AsSlice(), s[1]) <= 0 {
-		p := netip.PrefixFrom(first, 0)
-		for p != p.Masked() || bytes.Compare(LastAddr(p).AsSlice(), s[1]) > 0 {
-			p = netip.PrefixFrom(first, p.Bits()+1)
-		}
-		prefixes, first = append(prefixes, p), LastAddr(p).Next()
-	}
-	return prefixes
+	last, _ := netip.AddrFromSlice(s[1])
+	return netipx.IPRangeFrom(first, last)
 }
+
+// prefixes returns the fewest prefixes that cover exactly a span of addresses.
+func (s span) prefixes() []netip.Prefix { return s.addresses().Prefixes() }
 
 // prefix is the inverse of spanOf. It returns the zero prefix if the span is not a single prefix.
 func (s span) prefix() netip.Prefix {
-	if all := s.prefixes(); len(all) == 1 {
-		return all[0]
-	}
-	return netip.Prefix{}
+	p, _ := s.addresses().Prefix()
+	return p
 }
 
 // joinSpans returns the key of an element in a set of ranges, with one span for each field of the key.
@@ -96,15 +94,6 @@ func prefixesIn(elements map[string]string) (prefixes []netip.Prefix) {
 
 // prefixKey returns the key of a prefix in a hash set: its first and its last address.
 func prefixKey(p netip.Prefix) string { return joinSpans(spanOf(p)) }
-
-// LastAddr returns the last address of an IPv4 prefix.
-func LastAddr(p netip.Prefix) netip.Addr {
-	a := p.Masked().Addr().As4()
-	for i := range a {
-		a[i] |= byte(0xff >> max(0, min(8, p.Bits()-8*i)))
-	}
-	return netip.AddrFrom4(a)
-}
 
 // Outermost returns the sorted prefixes that lie in no other prefix of the list.
 func Outermost(prefixes []netip.Prefix) (outer []netip.Prefix) {

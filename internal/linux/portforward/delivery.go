@@ -46,15 +46,15 @@ func (s Spec) DeliveryTo(lease netip.Addr, protocol uint8) (delivery Delivery, o
 
 // Bridges returns the sorted names of the bridges to which forwarded ports deliver packets.
 func (s Spec) Bridges() (names []string) {
-	for _, d := range PinnedDeliveries(s) {
+	for _, d := range BridgedDeliveries(s) {
 		names = append(names, d.Bridge)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// PinnedDeliveries returns the distinct deliveries that are restricted to one bridge port.
-func PinnedDeliveries(s Spec) (all []Delivery) {
+// BridgedDeliveries returns the distinct deliveries that are restricted to one bridge port.
+func BridgedDeliveries(s Spec) (all []Delivery) {
 	for _, d := range Destinations(s) {
 		if d.Delivery.BridgePort != "" && !slices.Contains(all, d.Delivery) {
 			all = append(all, d.Delivery)

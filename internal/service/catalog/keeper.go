@@ -108,7 +108,7 @@ type networkOutcome struct {
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), file: newStateFile(cfg.DataDir), subscriptions: map[subscriptionKey]*subscription{}}
 	k.arrivals = make(chan arrival)
-	k.sockets = &sockets{cfg: cfg, pinClient: k.pinClient, prepareFor: k.prepareFor, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
+	k.sockets = &sockets{cfg: cfg, registerClient: k.registerClient, prepareFor: k.prepareFor, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
 	k.published.Store(&outcome{replaced: make(chan struct{})})
 	return k
 }

@@ -49,9 +49,9 @@ func (k *Keeper) pinAddresses() (finished bool) {
 	return !holding && k.pinErr == nil
 }
 
-// pinClient registers a client process with the Pinner, and reports whether that succeeded. Without a Pinner, it
+// registerClient registers a client process with the Pinner, and reports whether that succeeded. Without a Pinner, it
 // returns true.
-func (k *Keeper) pinClient(pid int) bool {
+func (k *Keeper) registerClient(pid int) bool {
 	if k.cfg.Pinner == nil || k.cfg.Pinner.Add(pid, time.Now()) == nil {
 		return true
 	}
