@@ -55,13 +55,13 @@ func (b *engineBed) enableDocker() {
 	if !strings.Contains(out, "the Docker container early asks for a network") || strings.Contains(out, "plain") {
 		b.t.Errorf("check while moby is ignored:\n%s", out)
 	}
-	page, err := os.ReadFile("../CHANGELOG.md")
+	page, err := os.ReadFile("../docs/internals/upgrades.md")
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	step := regexp.MustCompile(`(?m)^sudo stellar (agent config set containerd\..*)$`).FindSubmatch(page)
 	if step == nil {
-		b.t.Fatal("CHANGELOG.md has no command that changes the configuration")
+		b.t.Fatal("docs/internals/upgrades.md has no command that changes the configuration")
 	}
 	b.cli(append(strings.Fields(string(step[1])), "--config", b.flags[1])...)
 	b.restartAgent()

@@ -36,9 +36,14 @@ func readDocument(t *testing.T, path string) document {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return parseDocument(t, path, string(text))
+}
+
+func parseDocument(t *testing.T, path, text string) document {
+	t.Helper()
 	d := document{path: path}
 	fence := false
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")
 		switch {
 		case strings.HasPrefix(strings.TrimSpace(line), "```"):
@@ -260,17 +265,18 @@ func TestDecisionsAreRecorded(t *testing.T) {
 func TestManualNamesNoRelease(t *testing.T) {
 	t.Parallel()
 	all := documents(t)
-	releases := regexp.MustCompile(`(?m)^## .*\b([0-9a-f]{7})[0-9a-f]*\b`).FindAllStringSubmatch(strings.Join(all["CHANGELOG.md"].lines, "\n"), -1)
+	const upgrades = "docs/internals/upgrades.md"
+	releases := regexp.MustCompile(`(?m)^## .*\b([0-9a-f]{7})[0-9a-f]*\b`).FindAllStringSubmatch(strings.Join(all[upgrades].lines, "\n"), -1)
 	if len(releases) < 4 {
-		t.Fatalf("the headings of CHANGELOG.md name %d commits", len(releases))
+		t.Fatalf("the headings of %s name %d commits", upgrades, len(releases))
 	}
 	for path, d := range all {
-		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" {
+		if path == upgrades || path == "CONTRIBUTING.md" {
 			continue
 		}
 		for _, line := range slices.Concat(d.lines, d.fenced) {
 			if slices.ContainsFunc(releases, func(release []string) bool { return strings.Contains(line, release[1]) }) {
-				t.Errorf("%s names a release; move this to CHANGELOG.md: %s", path, line)
+				t.Errorf("%s names a release; move this to %s: %s", path, upgrades, line)
 			}
 		}
 	}
