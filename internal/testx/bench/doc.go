@@ -16,7 +16,7 @@ const minTailSamples = 100
 // Documentation is what a report contributes to the manual.
 type Documentation struct {
 	Page       string // Markdown for docs/performance.md: the README's table, the chart and all other tables
-	Benchmarks string // Markdown for docs/internals/benchmarks.md: floors and goals
+	Benchmarks string // Markdown for docs/internals/benchmarks.md: floors and goals, and the detailed tables
 	Headline   string // Markdown for README.md; each of its figures is in Page
 	Chart      string // docs/images/performance.svg
 }
@@ -32,18 +32,15 @@ func (r Report) Documentation() (Documentation, error) {
 		return Documentation{}, err
 	}
 	return Documentation{
-		Page: r.tables(rows), Benchmarks: verdictTable(results), Headline: r.headline(rows), Chart: chart(rows),
+		Page: r.tables(rows), Benchmarks: verdictTable(results) + r.details(rows), Headline: r.headline(rows), Chart: chart(rows),
 	}, nil
 }
 
 // sources returns the names of all rows that the page shows.
 func sources() (names []string) {
-	for _, table := range page {
+	for _, table := range allTables() {
 		for _, f := range table.figures {
-			names = append(names, f.source)
-			for _, b := range f.beside {
-				names = append(names, b.source)
-			}
+			names = append(names, f.sources()...)
 		}
 	}
 	names = append(names, headlineSources()...)
@@ -111,22 +108,45 @@ func (r Report) tables(rows map[string]Row) string {
 	for _, m := range r.machines(sources(), func(m Machine) string { return m.withoutKernelSuffix().String() }) {
 		fmt.Fprintf(&out, "* %s\n", m)
 	}
-	out.WriteString("\n## A site at home\n\n" + r.headline(rows))
+	out.WriteString("\n## Main figures\n\n" + r.headline(rows))
 	out.WriteString("\n## Beside other programs\n\n" + peerRatioTable(rows))
-	out.WriteString("\n![Bar chart of the figures below: Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
-	out.WriteString("\n## Traffic with Docker\n\n" + dockerRatioTable(rows))
+	out.WriteString("\n![Bar chart of Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
 	for _, table := range page {
-		fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar | compared with |\n|---|---|---|\n", table.title, r.measuredOn(table.figures))
-		for _, f := range table.figures {
-			row, show := rows[f.source], median
-			if f.share {
-				show = share
-			}
-			label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
-			fmt.Fprintf(&out, "| %s | %s%s | %s |\n", label, show(row), tail(row), besideText(f.beside, rows, show))
-		}
+		out.WriteString(r.section(table, rows))
 	}
 	return out.String()
+}
+
+// details returns the tables that only docs/internals/benchmarks.md has.
+func (r Report) details(rows map[string]Row) string {
+	out := "\n## Traffic with Docker\n\n" + dockerRatioTable(rows)
+	for _, table := range detailTables {
+		out += r.section(table, rows)
+	}
+	return out
+}
+
+// section returns a table below its heading, as Markdown.
+func (r Report) section(t table, rows map[string]Row) string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar | compared with |\n|---|---|---|\n", t.title, r.measuredOn(t.figures))
+	for _, f := range t.figures {
+		out.WriteString(f.line(rows, tail(rows[f.source])))
+	}
+	return out.String()
+}
+
+// line returns the figure as a line of a Markdown table. suffix follows Stellar's value.
+func (f figure) line(rows map[string]Row, suffix string) string {
+	row, show := rows[f.source], median
+	switch {
+	case f.share:
+		show = share
+	case f.spread:
+		show = spread
+	}
+	label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
+	return fmt.Sprintf("| %s | %s%s | %s |\n", label, show(row), suffix, besideText(f.beside, rows, show))
 }
 
 // peerRatioTable returns peerRatios as a Markdown table.
@@ -162,6 +182,14 @@ func besideText(baselines []baseline, rows map[string]Row, show func(Row) string
 }
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }
+
+// spread writes the lowest and the highest sample, or the median of a row without samples.
+func spread(r Row) string {
+	if len(r.Samples) == 0 {
+		return median(r)
+	}
+	return rounded(slices.Min(r.Samples), r.Unit) + " to " + rounded(slices.Max(r.Samples), r.Unit)
+}
 
 // tail returns the row's p99 as a suffix of its median, or "" if it has too few samples for one.
 func tail(r Row) string {

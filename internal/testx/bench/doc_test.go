@@ -78,17 +78,17 @@ func TestRender(t *testing.T) {
 	}
 	for _, tc := range []struct{ text, want string }{
 		{doc.Page, "| CNI ADD | 100 ms (p99: 2.50 ms) | bridge + host-local: 100 ms |"},
-		{doc.Page, "with 2,000 containers"},
+		{doc.Benchmarks, "with 2,000 containers"},
 		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
 		{doc.Benchmarks, "| **≤ 1.100 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
-		{doc.Headline, "in a connected network | 99.95× | a host without Stellar |"},
-		{doc.Headline, "downloads | 100 ms | bare WireGuard: 100 ms; `ssh -R`: 100 ms |"},
+		{doc.Headline, "where the CPU is the limit | 99.95× | a host without Stellar |"},
+		{doc.Headline, "100 Mbit/s | 100 ms | bare WireGuard: 100 ms; `ssh -R`: 100 ms |"},
+		{doc.Headline, "50 at a time | 1,999 of 2,000 |"},
 		{doc.Page, "that Stellar manages | 99.95× | Swarm's overlay |"},
-		{doc.Page, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
-		{doc.Page, "| DNS queries a second | 99.95× | CoreDNS |"},
+		{doc.Benchmarks, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
+		{doc.Page, "| the same with nerdctl | 99.95× | `nerdctl compose` |"},
 		{doc.Page, "[fast path](fast-path.md)"},
-		{doc.Page, "| 1,999 of 2,000 (p99: 2.50 ms) |"},
 		{doc.Chart, ">CoreDNS<"},
 	} {
 		if !strings.Contains(tc.text, tc.want) {
@@ -114,7 +114,7 @@ func TestRenderMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other |", "## Cluster\n\n| on c |", "on 2 cores, Linux 6.1.0 and 4 cores, Linux 6.1.0 |"} {
-		if text := doc.Page + doc.Headline; !strings.Contains(text, want) {
+		if text := doc.Page + doc.Benchmarks + doc.Headline; !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
 	}
@@ -157,11 +157,23 @@ func TestRatioRange(t *testing.T) {
 	}
 }
 
-func TestMedianOf(t *testing.T) {
+// TestHeadlineShowsRange checks that the README does not hide ratios that scatter around 1 behind their median.
+func TestHeadlineShowsRange(t *testing.T) {
 	t.Parallel()
-	rows := map[string]Row{"a": {P50: 1.5}, "b": {P50: 0.5}, "c": {P50: 0.75}}
-	if odd, even := medianOf([]string{"a", "b", "c"}, rows), medianOf([]string{"a", "b"}, rows); odd != 0.75 || even != 1 {
-		t.Errorf("the medians are %g and %g", odd, even)
+	r := complete()
+	rows := r.rowsByName()
+	for i, name := range slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()) {
+		rows[name] = Row{P50: []float64{0.74, 0.94, 1.16}[i%3]}
+	}
+	if got, want := r.headline(rows), "| 0.74× to 1.16× | a host without Stellar |"; !strings.Contains(got, want) {
+		t.Errorf("no %q in:\n%s", want, got)
+	}
+}
+
+func TestSpread(t *testing.T) {
+	t.Parallel()
+	if got, want := spread(Row{Unit: "ms", P50: 118, Samples: []float64{118, 150, 100}}), "100 ms to 150 ms"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

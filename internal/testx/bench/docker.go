@@ -107,7 +107,7 @@ func dockerRatioTable(rows map[string]Row) string {
 	return out.String()
 }
 
-// dockerFigures returns one Docker version's table rows for docs/performance.md.
+// dockerFigures returns one Docker version's table rows for docs/internals/benchmarks.md.
 func dockerFigures(version, chart string) (figures []figure) {
 	for _, m := range []struct{ label, measure string }{
 		{"small packets", dockerPackets}, {"TCP throughput", dockerStream}, {"time of a request and its reply", dockerRequests}, {"new connections", dockerConnections},

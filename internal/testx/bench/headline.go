@@ -13,37 +13,45 @@ const (
 	dockerDaemons    = ": dockerd and containerd, without the shims"
 )
 
-// headlineRow is a row of the README's table, which describes the README's job: a site at home behind a rented server.
+// headlineRow is a row of the README's table. It shows either one figure beside its baselines, or the range of several ratios.
 type headlineRow struct {
-	label string
-	// sources are measurements of one thing on several hosts or by several measures. The row shows their median.
-	sources []string
-	beside  []baseline
-	against string // names the baseline of a ratio, in place of beside
+	figure
+	ratios  []string // measurements of one thing on several hosts or by several measures
+	against string   // names the baseline of the ratios
 }
 
 func byHandTunnels(measure string) []baseline {
 	return []baseline{{"bare WireGuard", measure + "bare WireGuard"}, {"`ssh -R`", measure + "ssh -R"}}
 }
 
+// headlineRows has four rows for labelled containers on a LAN, and then four for a homelab with Docker.
 var headlineRows = []headlineRow{
-	{label: "a visitor's download through a forwarded port, on a home's line of 100 Mbit/s",
-		sources: []string{visitorDownload + "a forwarded port"}, beside: byHandTunnels(visitorDownload)},
-	{label: "time of a small page during four such downloads", sources: []string{visitorPage + "a forwarded port"}, beside: byHandTunnels(visitorPage)},
-	{label: "traffic of the containers outside Stellar's networks, where the CPU is the limit",
-		sources: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "a host without Stellar"},
-	{label: "time of `docker compose up` with ten services in a connected network", sources: inBothDockers(connectedUpRatio), against: "a host without Stellar"},
-	{label: "idle CPU with 50 containers, of one core", sources: []string{idleDocker}, beside: []baseline{{"dockerd and containerd", idleDocker + dockerDaemons}}},
-	{label: "memory with 50 containers", sources: []string{idleDockerMemory}, beside: []baseline{{"dockerd and containerd", idleDockerMemory + dockerDaemons}}},
+	{figure: figure{label: "containers whose network is ready at their first instruction, started 50 at a time", source: readyInBursts, share: true,
+		beside: []baseline{{"if the agent does not pause them", readyInBursts + ", without the hold"}}}},
+	{figure: figure{label: "time to give a container its address and its interface", source: "Attach: own part + lease, mode bridge",
+		beside: []baseline{{"CNI's bridge and host-local, including their start", "Attach: CNI bridge + host-local v1.9.1, ADD (exec), mode bridge"}}}},
+	{figure: figure{label: "traffic between labelled containers of two machines, where the CPU is the limit"},
+		ratios: againstPlugins(twoNodes, " and VXLAN"), against: "CNI over VXLAN"},
+	{figure: figure{label: "addresses leased through Raft, by 256 callers in a cluster of three", source: "Leases: leases by 256 callers on a follower of three",
+		beside: []baseline{{"etcd 3.4", "Leases: etcd 3.4, create if absent, 256 callers on a follower of three"}}}},
+
+	{figure: figure{label: "a visitor's download through a forwarded port, on a home's line of 100 Mbit/s",
+		source: visitorDownload + "a forwarded port", beside: byHandTunnels(visitorDownload)}},
+	{figure: figure{label: "traffic of Docker's containers outside Stellar's networks, where the CPU is the limit"},
+		ratios: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "a host without Stellar"},
+	{figure: figure{label: "idle CPU with 50 Docker containers, of one core", source: idleDocker,
+		beside: []baseline{{"dockerd and containerd", idleDocker + dockerDaemons}}}},
+	{figure: figure{label: "memory of the agent and its DNS server with 50 Docker containers", source: idleDockerMemory,
+		beside: []baseline{{"dockerd and containerd", idleDockerMemory + dockerDaemons}}}},
 }
 
 // headlineSources returns the names of all rows that the README's table shows.
 func headlineSources() (names []string) {
 	for _, h := range headlineRows {
-		names = append(names, h.sources...)
-		for _, b := range h.beside {
-			names = append(names, b.source)
+		if h.ratios == nil {
+			names = append(names, h.sources()...)
 		}
+		names = append(names, h.ratios...)
 	}
 	return names
 }
@@ -56,22 +64,11 @@ func (r Report) headline(rows map[string]Row) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "| measured on %s | Stellar | compared with |\n|---|---|---|\n", strings.Join(machines, " and "))
 	for _, h := range headlineRows {
-		value, comparison := medianOf(h.sources, rows), h.against
-		shown := fmt.Sprintf("%.2f×", value)
-		if h.against == "" {
-			shown, comparison = rounded(value, rows[h.sources[0]].Unit), besideText(h.beside, rows, median)
+		if h.ratios == nil {
+			out.WriteString(h.line(rows, ""))
+		} else {
+			fmt.Fprintf(&out, "| %s | %s | %s |\n", h.label, ratioRange(h.ratios, rows), h.against)
 		}
-		fmt.Fprintf(&out, "| %s | %s | %s |\n", h.label, shown, comparison)
 	}
 	return out.String()
-}
-
-// medianOf returns the median of the named rows' figures.
-func medianOf(names []string, rows map[string]Row) float64 {
-	var values []float64
-	for _, name := range names {
-		values = append(values, rows[name].P50)
-	}
-	slices.Sort(values)
-	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }

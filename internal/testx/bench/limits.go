@@ -53,7 +53,7 @@ var targets = []target{
 	{"memory of the agent with 200 containers / an earlier release",
 		[]string{idleMemory + ": memory / release 2bc412c"}, Limit{Floor: 1.3, Less: true}},
 	{"network ready at the first instruction, one by one", []string{readyAlone}, Limit{Goal: 100}},
-	{"network ready at the first instruction, 50 at a time", []string{readyAlone + ": in bursts of 50"}, Limit{Goal: 99.9}},
+	{"network ready at the first instruction, 50 at a time", []string{readyInBursts}, Limit{Goal: 99.9}},
 	{"memory of the agent with 4,093 endpoints", []string{fullMemory}, Limit{Goal: 150, Less: true}},
 	{"TCP on a 10 Gbit/s link / the hosts",
 		[]string{"Throughput: container to container, bridge / host to host", "Throughput: container to container, routed / host to host"},

@@ -1,5 +1,7 @@
 package bench
 
+import "slices"
+
 // figure is a row of the table in docs/performance.md. A source is a name from Section.Names.
 type figure struct {
 	label  string // {n} stands for the source's number of samples
@@ -7,6 +9,22 @@ type figure struct {
 	beside []baseline
 	chart  string // title of the figure's panel in the chart; empty: not drawn
 	share  bool   // a percentage that is shown as "k of n"
+	spread bool   // the samples vary by more than the compared set-ups differ, so their range is shown
+}
+
+// sources returns the names of the figure's row and of its baselines' rows.
+func (f figure) sources() []string {
+	names := []string{f.source}
+	for _, b := range f.beside {
+		names = append(names, b.source)
+	}
+	return names
+}
+
+// table is a titled list of figures.
+type table struct {
+	title   string
+	figures []figure
 }
 
 // baseline is what a figure is compared with, measured in the same run.
@@ -16,6 +34,7 @@ type baseline struct{ label, source string }
 const (
 	attachTime     = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
 	readyAlone     = "Ready: network at the first instruction, one by one"
+	readyInBursts  = readyAlone + ": in bursts of 50"
 	idleMemory     = "Node: VmRSS of an idle agent with endpoints"
 	idleCPU        = "Idle: CPU of agent and DNS server, of one core"
 	idleVoter      = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
@@ -34,20 +53,16 @@ const (
 	byHand     = ": by hand, routed"
 	plugins    = ": CNI's plugins"
 	toRelease  = ": CPU / release 6624efa2"
-	ipv6Port   = "IPv6: TCP to a published port by IPv6, unlimited link, mode bridge"
-	ipv6Attach = "IPv6: netsetup.Attach with IPv6, mode bridge"
 	firstIPv6  = "IPv6: first connections by IPv6 that succeed"
 	fullMemory = "Node4k: VmRSS of the agent with all of them"
 	containers = ": container to container of another node, bridge"
 	vxlan      = ": by hand: containers through VXLAN"
 	heldRun    = "Ready: ctr run of a program that ends at once, held"
 	runcRun    = "Runtime: ctr run by stellar-runc, with a network"
-	onePort    = "Ports: new connections by the container's address, 1 port published, mode bridge"
-	manyPorts  = "Ports: new connections by the container's address, 10,000 ports published, mode bridge"
-	byPort     = ": by a port of the host"
 	dnsRate    = "Names: questions of a container for 10000 names"
 	dnsMemory  = "Names: VmRSS of the DNS server after that"
 	failover   = "Cluster: leader killed → a lease of another node committed, median"
+	oneLease   = "Leases: one lease after the other, on the follower"
 	manyNodes  = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
 )
 
@@ -85,56 +100,61 @@ var peerRatios = []peerRatio{
 	{"traffic between two machines, in a Docker network that Stellar manages", managedToSwarm.all(), swarmSide},
 	{"the same with the optional [fast path](fast-path.md)", fastToSwarm.all(), swarmSide},
 	{"traffic of a connected network through the tunnel", tunnelToWireGuard.all(), "the same containers over bare WireGuard"},
-	{"time of `stellar compose up` with ten services (less is better)", inBothDockers(dockerUpRatio), "plain Docker"},
+	{"time of `docker compose up` with ten services in a connected network (less is better)", inBothDockers(connectedUpRatio), "a host without Stellar"},
+	{"time of `stellar compose up` with ten services", inBothDockers(dockerUpRatio), "plain Docker"},
 	{"the same with nerdctl", []string{"Compose: compose up, Stellar / nerdctl's bridge"}, "`nerdctl compose`"},
-	{"traffic between two machines with containerd", againstPlugins(twoNodes, " and VXLAN"), "CNI over VXLAN"},
 	{"traffic within one machine with containerd", againstPlugins(oneNode, ""), "CNI's bridge, which nerdctl uses"},
 	{"TCP throughput over a line of 500 Mbit/s", []string{"Tunnel: container to container / host to host, by the tunnel, routed"}, "WireGuard between the hosts"},
-	{"DNS queries a second", []string{"Names: questions / CoreDNS's"}, "CoreDNS"},
+	{"new connections to one of 10,000 published ports", inBothModes("Ports: published / by the address, 10,000 ports, mode "), "the container's address"},
 }
 
-// againstPlugins returns the names of the four ratios of a named network to CNI's plugins on one path. overlay ends the
-// name of the plugins' side.
+// againstPlugins returns the names of the ratios to CNI's plugins on one path: four measures each in a named network and in
+// the network default. overlay ends the name of the plugins' side.
 func againstPlugins(path, overlay string) (names []string) {
 	for _, measure := range []string{smallPackets, tcpStream, roundTrips, connections} {
-		names = append(names, measure+path+named+" / CNI's plugins"+overlay)
+		for _, ratio := range toPlugins {
+			names = append(names, measure+path+ratio+overlay)
+		}
 	}
 	return names
 }
 
 // page lists the tables of docs/performance.md.
-var page = []struct {
-	title   string
-	figures []figure
-}{
-	{docker28, dockerFigures(docker28, "Small packets between two machines with Docker 28")},
+var page = []table{
 	{"Starting containers", []figure{
 		{label: "from containerd's event to a working network, DNS included", source: attachTime},
 		{label: "the same in a cluster of three nodes", source: "Cluster: /tasks/create → endpoint up, on one node alone: on the followers"},
-		{label: "network ready at the program's first instruction, started one by one", source: readyAlone, share: true},
-		{label: "the same, started 50 at a time", source: readyAlone + ": in bursts of 50", share: true,
-			beside: []baseline{{"without the hold", readyAlone + ": in bursts of 50, without the hold"}}},
 		{label: "a whole `ctr run` of a program that exits at once", source: heldRun,
 			beside: []baseline{{"without the hold", heldRun + ": without the hold"}}},
 		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
 		{label: "CNI ADD", source: "Node: CNI ADD, stellar-cni (exec)", chart: "CNI ADD",
 			beside: []baseline{{"bridge + host-local", "Node: CNI ADD, bridge + host-local v1.9.1 (exec)"}}},
-		{label: "`stellar compose up -d` of ten services", source: "Compose: stellar compose up, ten services",
-			beside: []baseline{{"on nerdctl's bridge", "Compose: nerdctl compose up on its bridge, ten services"}}},
-		{label: "the kernel's part of an attach with IPv6", source: ipv6Attach, beside: []baseline{{"IPv4 alone", ipv6Attach + ": with IPv4 alone"}}},
-		{label: "first connection of a new container by IPv6 succeeds", source: firstIPv6, share: true},
 		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
 	}},
 	{"Traffic", []figure{
 		{label: "TCP between containers of two nodes, 10 Gbit/s link", source: tcpWire + containers, chart: "TCP between two nodes, 10 Gbit/s link",
 			beside: []baseline{{"host to host", tcpWire}, {"VXLAN", tcpWire + vxlan}}},
-		{label: "new connections to a published port", source: onePort + byPort, beside: []baseline{{"to the container's address", onePort}}},
-		{label: "the same with 10,000 ports published", source: manyPorts + byPort, beside: []baseline{{"to the container's address", manyPorts}}},
-		{label: "TCP to a published port by IPv6, unlimited link", source: ipv6Port, beside: []baseline{{"by IPv4", ipv6Port + ": by IPv4"}}},
+		{label: "time of a small page during four downloads through a forwarded port, on a home's line", source: visitorPage + "a forwarded port",
+			beside: byHandTunnels(visitorPage), spread: true},
 		{label: "one of 10,000 DNS records changes", source: "Names: one of 10000 names set by hand changes → answered"},
 		{label: "DNS queries, 10,000 names", source: dnsRate, chart: "DNS queries, 10,000 names",
 			beside: []baseline{{"CoreDNS", dnsRate + ": CoreDNS 1.15.0"}}},
 	}},
+	{"Cluster", []figure{
+		{label: "time of a lease through Raft, with a single caller", source: oneLease, beside: []baseline{{"etcd", oneLease + ": etcd"}}},
+		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
+		{label: "from the leader's death until the cluster commits a new address", source: failover},
+		{label: "pings lost between containers meanwhile, of {n}", source: failover + ": pings lost between containers of the others, every 10 ms"},
+		{label: "1,024 nodes: a change reaches a follower", source: manyNodes + ": a subnet's change proposed by a server → seen by each follower"},
+		{label: "1,024 nodes: from the leader's death until all have the next change", source: manyNodes + ": the leader is killed → the last follower has seen the next change"},
+		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
+	}},
+}
+
+// detailTables lists the tables of docs/internals/benchmarks.md. They have the rates behind the page's ratios. The pages for
+// users give only the README's figure for memory.
+var detailTables = []table{
+	{docker28, dockerFigures(docker28, "Small packets between two machines with Docker 28")},
 	{"A realistic node", []figure{
 		across("small packets", smallPackets, "Small packets between realistic nodes"), local(smallPackets),
 		across("TCP throughput", tcpStream, ""), local(tcpStream),
@@ -146,25 +166,16 @@ var page = []struct {
 			beside: []baseline{{"with the fast path, which does not cover it", smallPackets + twoNodes + granted + fast}}},
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
 	}},
-	{"Cluster", []figure{
-		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
-		{label: "from the leader's death until the cluster commits a new address", source: failover},
-		{label: "pings lost between containers meanwhile, of {n}", source: failover + ": pings lost between containers of the others, every 10 ms"},
-		{label: "1,024 nodes: a change reaches a follower", source: manyNodes + ": a subnet's change proposed by a server → seen by each follower"},
-		{label: "1,024 nodes: from the leader's death until all have the next change", source: manyNodes + ": the leader is killed → the last follower has seen the next change"},
-		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
-	}},
-	{"Memory", []figure{
-		{label: "memory of the agent with {n} containers", source: idleMemory},
-		{label: "memory of the agent with {n} endpoints", source: fullMemory},
-		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
-		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
-	}},
-	{"Idle CPU", []figure{
-		{label: "agent and DNS server, of one core, with {n} containers of Docker 26", source: idleDocker,
-			beside: []baseline{{"dockerd and containerd, without the shims", idleDocker + ": dockerd and containerd, without the shims"}}},
-		idle("the same with {n} containers of containerd", idleCPU),
+	{"Idle nodes with containerd", []figure{
+		idle("agent and DNS server, of one core, with {n} containers of containerd", idleCPU),
 		idle("the same on the only voter of two machines, with {n} containers", idleVoter),
 		idle("the same on its follower behind a NAT", idleFollower),
 	}},
+	{"Memory of single processes", []figure{
+		{label: "the agent with {n} containers of containerd", source: idleMemory},
+		{label: "the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
+		{label: "the agent of the leader of 1,024 nodes", source: manyNodes + ": memory of the leader"},
+	}},
 }
+
+func allTables() []table { return slices.Concat(page, detailTables) }

@@ -75,19 +75,14 @@ func (r Report) Verdicts(w io.Writer) error {
 // verdictTable is Verdicts as Markdown, for docs/internals/benchmarks.md.
 func verdictTable(results []result) string {
 	var table strings.Builder
-	goals, missed := 0, 0
 	for _, res := range results {
 		goal := res.goal()
-		if res.Goal != 0 {
-			goals++
-		}
 		if !res.meets(res.worst.P50, res.Goal) {
-			missed++
 			goal = "**" + goal + "**"
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s | %s |\n",
 			res.section, res.label, res.measured(), res.format(res.Floor, res.worst.Unit), goal)
 	}
-	return fmt.Sprintf("The [kept figures](../performance.md) miss %d of %d goals. Where a measure has several modes or paths, the worst counts.\n\n"+
-		"| section | measure | measured | floor | goal |\n|---|---|---|---|---|\n%s", missed, goals, &table)
+	return "These are the [kept figures](../performance.md). Where a measure has several modes or paths, the worst counts.\n\n" +
+		"| section | measure | measured | floor | goal |\n|---|---|---|---|---|\n" + table.String()
 }
