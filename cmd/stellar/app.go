@@ -79,23 +79,34 @@ func (a *app) main(ctx context.Context, args []string) int {
 	return a.fail(err)
 }
 
-const rootHelp = `Stellar connects the containers of several machines. The commands of daily use:
+const rootHelp = `Stellar connects the containers of several machines. A container of ctr, nerdctl or Docker
+with the label stellar.io/network=true gets an address and a name. The commands of daily use:
 
-  stellar service ls              # list the services of all machines
+  stellar ps -A                   # list the containers of all machines
   stellar node ls                 # list the machines
-  stellar docker connect NETWORK  # add a Docker network; nothing restarts
-  stellar compose up -d SERVICE   # run a service on this machine
-  stellar port add PORT NAME      # forward a public port to a container
+  stellar raft peers              # show the leader and the voters
   stellar status                  # show the health of this machine
   stellar check --all-nodes       # find problems and their fixes
   stellar trace FROM TO           # find out why a container is unreachable
+
+With Docker and compose:
+
+  stellar service ls              # list the services of all machines
+  stellar docker connect NETWORK  # add a Docker network; nothing restarts
+  stellar compose up -d SERVICE   # run a service on this machine
+  stellar port add PORT NAME      # forward a public port to a container
 
 To take a machine out again, type these commands and then remove the package:
 
   stellar docker revert           # restore Docker's networks (may restart)
   stellar cluster leave           # leave the cluster`
 
-const rootExample = `  # Connect a rented server and a machine at home
+const rootExample = `  # Connect machines on a LAN, and start a container with an address
+  stellar cluster init --network auto            # on the first machine
+  stellar cluster join --ssh admin@192.168.1.11  # on the others
+  ctr run -d --label stellar.io/network=true docker.io/library/nginx:alpine web
+
+  # Connect a rented server and a machine at home
   stellar cluster init --network auto         # on the server
   stellar cluster join --ssh admin@192.0.2.1  # at home`
 
