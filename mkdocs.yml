@@ -13,6 +13,7 @@ plugins:
 nav:
   - Start: index.md
   - Guides:
+      - Three machines with containerd: guides/containerd.md
       - Add Stellar to a Docker host: guides/existing-host.md
       - Publish your apps: proxy.md
       - Reach private apps from a laptop or a phone: guides/laptop.md
@@ -61,6 +62,7 @@ nav:
           - Troubleshooting: troubleshooting.md
           - Commands: cli.md
           - Configuration: config.md
+          - Programming: programming.md
   - Internals:
       - Design:
           - Architecture: architecture.md
@@ -83,6 +85,7 @@ nav:
           - Timers: internals/timers.md
           - Benchmarks: internals/benchmarks.md
           - Tests of promises: internals/promise-tests.md
+      - Upgrades from earlier commits: internals/upgrades.md
       - Decisions:
           - Overview: adr/index.md
           - Why not …: adr/why-not.md

@@ -33,8 +33,8 @@ func (u *terminal) update(images []testx.Image, program string) {
 	}
 }
 
-// tutorial holds the steps of Getting started, without the steps that install Stellar and join its group. The tests of
-// packaging cover those two steps.
+// tutorial holds the steps of Getting started, and the steps of the first guide that join the machines. The tests of
+// packaging cover the installation of Stellar.
 type tutorial struct {
 	installDocker, startBlog tutorialStep
 	join, publish            []tutorialStep // publish connects the network and forwards port 80
@@ -45,14 +45,14 @@ type tutorial struct {
 func readTutorial(t *testing.T) tutorial {
 	t.Helper()
 	section := func(title string) []tutorialStep { return readSection(t, "getting-started.md", title) }
-	install, forward := section("1. Install"), section("5. Forward")
+	publish := section("3. Publish")
 	tut := tutorial{
-		installDocker: install[0], startBlog: section("2. Start")[0],
-		join: section("3. Join"), publish: append(section("4. Connect"), forward[0]),
-		visit: forward[1], addHTTPS: section("6. Add HTTPS"), undo: section("Undo it"),
+		installDocker: section("1. Install")[0], startBlog: section("2. Start")[0],
+		join: readSection(t, existingHostGuide, "2. Join"), publish: publish[:2],
+		visit: publish[2], addHTTPS: section("4. Add HTTPS"), undo: section("Undo it"),
 	}
-	const others = 3 // the visit, and the two steps that the tests of packaging cover
-	known := len(tut.untilVisit()) + len(tut.addHTTPS) + len(tut.undo) + others
+	const visits = 1
+	known := len(tut.untilVisit()) - len(tut.join) + visits + len(tut.addHTTPS) + len(tut.undo)
 	if all := readGuide(t, "getting-started.md"); known != len(all) {
 		t.Fatalf("the tests know %d steps of the tutorial, which has these: %+v", known, all)
 	}
@@ -60,7 +60,7 @@ func readTutorial(t *testing.T) tutorial {
 }
 
 func (tut tutorial) untilVisit() []tutorialStep {
-	return slices.Concat([]tutorialStep{tut.installDocker, tut.startBlog}, tut.join, tut.publish)
+	return slices.Concat([]tutorialStep{tut.installDocker}, tut.join, []tutorialStep{tut.startBlog}, tut.publish)
 }
 
 // typeTwice is typeSteps for a user who repeats each step, from the same directory. The repetition must leave

@@ -10,6 +10,7 @@ import (
 const (
 	existingHostGuide = "guides/existing-host.md"
 	proxyGuide        = "proxy.md"
+	gitGuide          = "guides/git.md"
 	newProxyGuide     = "guides/new-proxy.md"
 )
 
@@ -90,8 +91,8 @@ func (h *guideHomelab) followTraefikGuide(save func(settings string)) {
 
 // splitByProfiles types the guide for git. Afterwards the app must see Traefik under an address that begins with via.
 func (h *guideHomelab) splitByProfiles(via string) {
-	steps := readGuide(h.t, "guides/git.md")
-	steps = steps[:len(steps)-len(readSection(h.t, "guides/git.md", "Move another service"))] // TestBroken types those steps.
+	untilMove, _, _ := strings.Cut(readPage(h.t, gitGuide), "\n## Move another service") // TestGitGuideMovesVolume types the rest.
+	steps := parseSteps(h.t, untilMove)
 	h.home.addToProject("notes", steps[0].script)
 	deploy := steps[len(steps)-1]
 	h.follow(steps[1 : len(steps)-1]...)

@@ -55,11 +55,16 @@ func newTerminal(m *dockerBed, home, path string) *terminal {
 	return &terminal{dockerBed: m, firewalls: f, home: home, dir: checkout, path: own + ":" + path}
 }
 
-func (u *terminal) enter(step tutorialStep) {
-	u.t.Helper()
+// try types a step, and returns how it has ended.
+func (u *terminal) try(step tutorialStep) composeResult {
 	cmd := u.command(u.dir, "bash", "-e", "-o", "pipefail", "-c", step.script+"pwd >~/.dir")
 	cmd.Env = append(cmd.Env, "HOME="+u.home, "PATH="+u.path, "SUDO_UID=") // the tests may run under sudo
-	r := u.output(cmd)
+	return u.output(cmd)
+}
+
+func (u *terminal) enter(step tutorialStep) {
+	u.t.Helper()
+	r := u.try(step)
 	u.t.Logf("%s$ %s%v", u.name, step.script, r)
 	if r.code != 0 {
 		u.t.Fatalf("the step failed\n%s", u.tail())

@@ -201,7 +201,7 @@ func procedures() []procedure {
 		name: "no command", do: applying(),
 		sections: []string{"Tokens", "Certificates", "Mixed versions", "If it goes wrong", "What a recovery brings back", "If the CA's key was stolen"},
 	}, {
-		name: "save and load", sections: []string{"Back up the cluster", "Save a snapshot", "Save the data directory"},
+		name: "save and load", sections: []string{"Back up the cluster", "Save the data directory"},
 		do: func(t *testing.T, h history) *State { return restoredFrom(t, h.now) },
 	}, {
 		name: "restore", sections: []string{"Restore a snapshot"},
@@ -261,7 +261,7 @@ func procedures() []procedure {
 		name: "move or promote", sections: []string{"Changing a machine's address", "Roles"},
 		do: applying(RegisterNode{Node: nodeID(2), Name: "nodec", MachineID: "machinec", Address: "192.0.2.99:9640", Mode: ModeBridge, Role: RoleServer}),
 	}, {
-		name: "demote", sections: []string{"Voters"}, do: applying(SetVoters{Target: 5}), want: outcome{"settings": "+voters=5"},
+		name: "demote", sections: []string{"Voters", "Raft commands"}, do: applying(SetVoters{Target: 5}), want: outcome{"settings": "+voters=5"},
 	}, {
 		name: "change the mode", sections: []string{"Changing the mode"}, do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
 		want: outcome{"nodes": "-d +d routed"},

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +22,7 @@ func readmeCommands(t testing.TB) []string {
 		t.Fatal(err)
 	}
 	var commands []string
-	for _, start := range []string{"build the package in a clone", "\n## With ctr and a label\n"} {
+	for _, start := range []string{"build the package in a clone", "start a container with the label"} {
 		_, section, _ := strings.Cut(string(text), start)
 		_, rest, _ := strings.Cut(section, "\n```\n")
 		block, _, found := strings.Cut(rest, "\n```\n")
@@ -31,7 +30,9 @@ func readmeCommands(t testing.TB) []string {
 			t.Fatalf("README.md has no commands after %q", start)
 		}
 		for line := range strings.Lines(block) {
-			commands = append(commands, strings.TrimSpace(regexp.MustCompile(`\s+# .*`).ReplaceAllString(line, "")))
+			if !strings.HasPrefix(line, "#") {
+				commands = append(commands, strings.TrimSpace(line))
+			}
 		}
 	}
 	if len(commands) != 5 {

@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -60,11 +61,30 @@ var internalTerm = regexp.MustCompile(`(?i)\b(managed|convert(s|ed|ing)?|convers
 // foreignSettings deletes the settings of Traefik and WireGuard that are spelled like an internal term.
 var foreignSettings = strings.NewReplacer("providers.docker.endpoint", "", "`Endpoint`", "")
 
-// TestGuidesAvoidInternalTerms checks the text, the commands and the quoted output of the README and the guides. The
-// target of a link may contain such a term.
+// containerdGuide is for operators who administer Raft, and so uses Raft's terms.
+const containerdGuide = "docs/guides/containerd.md"
+
+// readmeSection returns the part of the README below the second-level heading that begins with title.
+func readmeSection(t *testing.T, title string) document {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, found := strings.Cut(string(text), "\n## "+title)
+	if !found {
+		t.Fatalf("README.md has no section %q", title)
+	}
+	section, _, _ := strings.Cut(rest, "\n## ")
+	return parseDocument(t, "README.md", section)
+}
+
+// TestGuidesAvoidInternalTerms checks the text, the commands and the quoted output of the README's homelab and of the
+// guides for it. The target of a link may contain such a term.
 func TestGuidesAvoidInternalTerms(t *testing.T) {
 	t.Parallel()
-	for _, page := range append(guides(t), readDocument(t, "README.md")) {
+	homelab := slices.DeleteFunc(guides(t), func(d document) bool { return d.path == containerdGuide })
+	for _, page := range append(homelab, readmeSection(t, "From your homelab")) {
 		for _, line := range slices.Concat(page.lines, page.fenced) {
 			visible := foreignSettings.Replace(mdLink.ReplaceAllString(line, "]"))
 			if term := internalTerm.FindString(visible); term != "" {
@@ -96,19 +116,20 @@ func TestGuidesFormOnePath(t *testing.T) {
 	}
 }
 
-// TestReadmeQuotesGuides checks that each command of the README's example is also in the first two guides, which leave
-// out sudo. The integration tests run the README's example and the guides, except for the installation.
+// TestReadmeQuotesGuides checks that each command of the README's examples is also in their guides. The homelab's guides
+// leave out sudo. The integration tests run the examples and the guides, except for the installation.
 func TestReadmeQuotesGuides(t *testing.T) {
 	t.Parallel()
-	readme := readDocument(t, "README.md").fenced
-	visit := slices.IndexFunc(readme, func(line string) bool { return strings.HasPrefix(line, "curl --resolve ") })
-	if visit < 0 {
-		t.Fatal("the README's example never visits the site")
-	}
-	typed := slices.Concat(readDocument(t, "docs/guides/existing-host.md").fenced, readDocument(t, "docs/proxy.md").fenced)
-	for _, command := range readme[:visit+1] {
-		if !slices.Contains(typed, strings.Replace(command, "sudo stellar ", "stellar ", 1)) {
+	homelab := slices.Concat(readDocument(t, "docs/guides/existing-host.md").fenced, readDocument(t, "docs/proxy.md").fenced)
+	for _, command := range readmeSection(t, "From your homelab").fenced {
+		if !slices.Contains(homelab, strings.Replace(command, "sudo stellar ", "stellar ", 1)) {
 			t.Errorf("neither guide has the README's %q", command)
+		}
+	}
+	lan := readDocument(t, containerdGuide).fenced
+	for _, command := range readmeSection(t, "Three machines on a LAN").fenced {
+		if !slices.Contains(lan, strings.Replace(command, "client wget -qO- http://web", "client wget -qO- http://api", 1)) {
+			t.Errorf("%s lacks the README's %q", containerdGuide, command)
 		}
 	}
 }
@@ -117,7 +138,7 @@ func TestReadmeQuotesGuides(t *testing.T) {
 func TestFirstCommands(t *testing.T) {
 	t.Parallel()
 	const install = "curl -fsSL ADDRESS/install.sh | sudo sh"
-	for _, path := range []string{"README.md", "docs/guides/existing-host.md", "docs/getting-started.md", "docs/installation.md"} {
+	for _, path := range []string{"README.md", "docs/guides/existing-host.md", containerdGuide, "docs/installation.md"} {
 		if !slices.Contains(readDocument(t, path).fenced, install) {
 			t.Errorf("%s lacks the command %q", path, install)
 		}

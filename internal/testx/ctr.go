@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// CtrPath returns the ctr of the same version. For the distribution's containerd, that is a name to look up in PATH.
+func (c *Containerd) CtrPath() string { return c.binary("ctr") }
+
 // Ctr runs the ctr of the same version and returns its standard output. The
 // error holds what it wrote on standard error.
 func (c *Containerd) Ctr(args ...string) (string, error) {
