@@ -95,9 +95,8 @@ func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 		}
 	}
 	errs = append(errs, ls.repairEntries(c, right), ls.harden(soft))
-	ipv6Err := ls.repairIPv6(c, rightLinks)
-	if ls.ensured.Load() { // An IPv6 error must not keep the node from starting. The audit reports it.
-		errs = append(errs, ipv6Err)
+	if err := ls.repairIPv6(c, rightLinks); ls.ensured.Load() { // An IPv6 error must not keep the node from starting. The audit reports it.
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }

@@ -150,8 +150,7 @@ func (r Line) Global() (args []string) {
 		if !f.IsGlobal() {
 			continue
 		}
-		arg := "--" + f.Name
-		if f.Value == "" && slices.Contains(switches, f.Name) {
+		if arg := "--" + f.Name; f.Value == "" && slices.Contains(switches, f.Name) {
 			args = append(args, arg)
 		} else {
 			args = append(args, arg+"="+f.Value)
