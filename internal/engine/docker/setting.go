@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"go4.org/netipx"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -19,33 +21,16 @@ import (
 // label and a command line.
 type setting struct {
 	name   string // such as "the variable TRUSTED_PROXIES of the service app"
-	ranges []addressRange
+	ranges []netipx.IPRange
 	// container is the name of the container that has the setting. It is "" for a setting of the project's compose files.
 	container string
-}
-
-// addressRange is an inclusive range of IPv4 addresses.
-type addressRange struct{ first, last uint32 }
-
-func (r addressRange) contains(other addressRange) bool {
-	return r.first <= other.first && other.last <= r.last
-}
-
-func (r addressRange) overlaps(other addressRange) bool {
-	return r.first <= other.last && other.first <= r.last
-}
-
-// rangeOf returns the address range of p, which must be a valid IPv4 prefix.
-func rangeOf(p netip.Prefix) addressRange {
-	first := binary.BigEndian.Uint32(p.Masked().Addr().AsSlice())
-	return addressRange{first, first | ^uint32(0)>>p.Bits()}
 }
 
 // addressPattern matches an IPv4 address, optionally followed by "/NETMASK", "/LENGTH" or "-LAST_ADDRESS". It also
 // accepts a JSON-escaped slash. The pattern is unanchored, so it finds the addresses in a list with any separator.
 var addressPattern = regexp.MustCompile(`(\d+\.\d+\.\d+\.\d+)(?:\\?/(255\.\d+\.\d+\.\d+)|\\?/(\d{1,2})\b|-(\d+\.\d+\.\d+\.\d+))?`)
 
-func rangesIn(text string) (ranges []addressRange) {
+func rangesIn(text string) (ranges []netipx.IPRange) {
 	for _, match := range addressPattern.FindAllStringSubmatch(text, -1) {
 		addr, err := netip.ParseAddr(match[1])
 		if err != nil {
@@ -58,9 +43,9 @@ func rangesIn(text string) (ranges []addressRange) {
 		if n, err := strconv.Atoi(match[3]); err == nil {
 			length = min(n, length)
 		}
-		r := rangeOf(netip.PrefixFrom(addr, length))
+		r := netipx.RangeOfPrefix(netip.PrefixFrom(addr, length))
 		if last, err := netip.ParseAddr(match[4]); err == nil {
-			r.last = binary.BigEndian.Uint32(last.AsSlice())
+			r = netipx.IPRangeFrom(r.From(), last)
 		}
 		ranges = append(ranges, r)
 	}
@@ -69,15 +54,16 @@ func rangesIn(text string) (ranges []addressRange) {
 
 // covers reports whether one of the setting's ranges contains the whole subnet. It returns false for an invalid subnet.
 func (s setting) covers(subnet netip.Prefix) bool {
-	if !subnet.Addr().Is4() {
-		return false
-	}
-	return slices.ContainsFunc(s.ranges, func(r addressRange) bool { return r.contains(rangeOf(subnet)) })
+	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return isSubrange(netipx.RangeOfPrefix(subnet), r) })
 }
 
 // hasRangeWithin reports whether any of the setting's addresses or ranges lies entirely inside the subnet.
 func (s setting) hasRangeWithin(subnet netip.Prefix) bool {
-	return subnet.Addr().Is4() && slices.ContainsFunc(s.ranges, rangeOf(subnet).contains)
+	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return isSubrange(r, netipx.RangeOfPrefix(subnet)) })
+}
+
+func isSubrange(inner, outer netipx.IPRange) bool {
+	return outer.Contains(inner.From()) && outer.Contains(inner.To())
 }
 
 // appliesTo reports whether the addresses of the network n can matter to the setting. A container that the compose files
@@ -100,7 +86,7 @@ func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	//     network, and will stop matching.
 	//   - For a network that does not exist yet, OldRange is Docker's whole address pool. An address from the pool
 	//     belongs to some other network, so the setting is not affected.
-	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, rangeOf(n.OldRange).overlaps)
+	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, netipx.RangeOfPrefix(n.OldRange).Overlaps)
 }
 
 // settingsOf returns the variables, labels and command that contain IPv4 addresses. owner is the service or container
