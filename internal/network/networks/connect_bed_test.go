@@ -127,7 +127,9 @@ func (b *connectBed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	answers["/networks"] = networks
 	for _, c := range b.containers {
-		all, answers["/containers/"+c.name()+"/json"] = append(all, c.describe()), c.describe()
+		inspected := c.describe()
+		inspected["State"] = map[string]any{"Running": inspected["State"] == "running"} // Only the listing has the state as a word.
+		all, answers["/containers/"+c.name()+"/json"] = append(all, c.describe()), inspected
 	}
 	answers["/containers/json"] = all
 	if err := json.NewEncoder(w).Encode(answers[r.URL.Path]); err != nil || r.Method != http.MethodGet {
