@@ -49,7 +49,7 @@ func TestManualPages(t *testing.T) {
 	if agent := read("stellar-agent.1"); !strings.Contains(agent, `\fB\-\-data\-dir\fP \fIstring\fP`) || !strings.Contains(agent, `\fBstellar agent cleanup\fP`) {
 		t.Errorf("stellar-agent.1 lacks its flags or its code:\n%s", agent)
 	}
-	if top := read("stellar.1"); !strings.Contains(top, ".SS Troubleshooting\n") || !strings.Contains(top, ".SH EXAMPLES\n.nf\n  # Connect a rented server and a machine at home\n  stellar cluster init") {
+	if top := read("stellar.1"); !strings.Contains(top, ".SS Troubleshooting\n") || !strings.Contains(top, ".SH EXAMPLES\n.nf\n  # Connect machines on a LAN, and start a container with an address\n  stellar cluster init") {
 		t.Errorf("stellar.1 lacks its groups or its examples:\n%s", top)
 	}
 	if file := read(configPage); !strings.Contains(file, `commit\-wait = "500ms"`) {
