@@ -27,22 +27,22 @@ func byHandTunnels(measure string) []baseline {
 // headlineRows has four rows for labelled containers on a LAN, and then four for a homelab with Docker.
 var headlineRows = []headlineRow{
 	{figure: figure{label: "containers whose network is ready at their first instruction, started 50 at a time", source: readyInBursts, share: true,
-		beside: []baseline{{"if the agent does not pause them", readyInBursts + ", without the hold"}}}},
+		beside: []baseline{{"without Stellar's pause at the start", readyInBursts + ", without the hold"}}}},
 	{figure: figure{label: "time to give a container its address and its interface", source: "Attach: own part + lease, mode bridge",
 		beside: []baseline{{"CNI's bridge and host-local, including their start", "Attach: CNI bridge + host-local v1.9.1, ADD (exec), mode bridge"}}}},
-	{figure: figure{label: "traffic between labelled containers of two machines, where the CPU is the limit"},
+	{figure: figure{label: "speed of traffic between labelled containers of two machines, where the CPU is the limit"},
 		ratios: againstPlugins(twoNodes, " and VXLAN"), against: "CNI over VXLAN"},
 	{figure: figure{label: "addresses leased through Raft, by 256 callers in a cluster of three", source: "Leases: leases by 256 callers on a follower of three",
 		beside: []baseline{{"etcd 3.4", "Leases: etcd 3.4, create if absent, 256 callers on a follower of three"}}}},
 
 	{figure: figure{label: "a visitor's download through a forwarded port, on a home's line of 100 Mbit/s",
 		source: visitorDownload + "a forwarded port", beside: byHandTunnels(visitorDownload)}},
-	{figure: figure{label: "traffic of Docker's containers outside Stellar's networks, where the CPU is the limit"},
+	{figure: figure{label: "speed of traffic outside Stellar's networks, where the CPU is the limit"},
 		ratios: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "a host without Stellar"},
 	{figure: figure{label: "idle CPU with 50 Docker containers, of one core", source: idleDocker,
-		beside: []baseline{{"dockerd and containerd", idleDocker + dockerDaemons}}}},
-	{figure: figure{label: "memory of the agent and its DNS server with 50 Docker containers", source: idleDockerMemory,
-		beside: []baseline{{"dockerd and containerd", idleDockerMemory + dockerDaemons}}}},
+		beside: []baseline{{"on top of dockerd and containerd", idleDocker + dockerDaemons}}}},
+	{figure: figure{label: "memory of agent and DNS server with those containers", source: idleDockerMemory,
+		beside: []baseline{{"on top of dockerd and containerd", idleDockerMemory + dockerDaemons}}}},
 }
 
 // headlineSources returns the names of all rows that the README's table shows.
