@@ -52,6 +52,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	t, err := b.traceTo(ctx, p, d, s, port)
 	t, err = d.withUnroutedApp(b.node.UnroutedApps(), s, t, err)
 	t, err = b.followResolver(ctx, p, d, resolved, port, t, err)
+	t, err = d.withStoppedDestination(s, t, err)
 	return t, p.explainOutsider(d, err, s.From, s.To)
 }
 

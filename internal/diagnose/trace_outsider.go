@@ -39,10 +39,31 @@ func (d directory) withUnroutedApp(apps []catalog.UnroutedApp, s api.TraceSpec, 
 	}
 	app := apps[i]
 	if err != nil {
-		t.From = api.TraceEnd{Kind: api.TraceContainer, Node: d.nodeName(source.node), Namespace: source.ref.Namespace, Container: source.ref.Container, Address: source.address}
+		t.From = d.containerEnd(source)
 		t.To = api.TraceEnd{Kind: api.TraceContainer, Node: app.Node, Container: app.Name}
 	}
 	return trace.WithUnroutedApp(t, app.Network, app.Problem(), app.Fix), nil
+}
+
+// withStoppedDestination replaces the error of a trace to a stopped Docker container of a Stellar network. Such a container
+// has no endpoint, and a container that keeps crashing is stopped most of the time. It returns any other result unchanged.
+func (d directory) withStoppedDestination(s api.TraceSpec, t api.Trace, err error) (api.Trace, error) {
+	if !isNotFound(err) {
+		return t, err
+	}
+	source, sourceErr := d.findWithServices(s.From)
+	if sourceErr != nil || source.ref == (api.EndpointRef{}) {
+		return t, err
+	}
+	named := d.containersNamed(s.To)
+	if len(named) != 1 || named[0].Running || len(named[0].Networks) == 0 {
+		return t, err
+	}
+	return trace.ToStoppedContainer(d.containerEnd(source), named[0]), nil
+}
+
+func (d directory) containerEnd(at place) api.TraceEnd {
+	return api.TraceEnd{Kind: api.TraceContainer, Node: d.nodeName(at.node), Namespace: at.ref.Namespace, Container: at.ref.Container, Address: at.address}
 }
 
 // isOtherThanNotFound reports whether a trace failed for a reason other than an unknown name.

@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/plainnet"
 	"stellar.io/stellar/internal/service/catalog"
 )
 
@@ -23,6 +24,28 @@ func TestNoLocalContainerIsDenied(t *testing.T) {
 		_, err := d.findWithServices(typed)
 		if err = d.explainOutsider(inContainerd, err, "gate", typed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: the error is %v, want %q", typed, err, want)
+		}
+	}
+}
+
+// TestTraceToStoppedContainer checks the moments in which a crashing Docker container has no endpoint.
+func TestTraceToStoppedContainer(t *testing.T) {
+	t.Parallel()
+	edge := []string{"edge"}
+	crashing := plainnet.Container{Node: "home", Name: "crashing", Namespace: "moby", Container: "c1", Networks: edge}
+	outside := plainnet.Container{Node: "home", Name: "outside", Namespace: "moby", Container: "c2"}
+	starting := plainnet.Container{Node: "home", Name: "starting", Namespace: "moby", Container: "c3", Networks: edge, Running: true}
+	d := dockerDirectory(dockerService("edge", "traefik", "server", edge, nil))
+	d.containers = func() plainnet.Containers { return plainnet.Containers{crashing, outside, starting} }
+	for spec, want := range map[api.TraceSpec]bool{
+		{From: "traefik", To: "crashing"}: true, {From: "traefik", To: "outside"}: false, {From: "traefik", To: "starting"}: false,
+		{From: "traefik", To: "nobody"}: false, {From: "nobody", To: "crashing"}: false,
+	} {
+		_, missing := d.findWithServices("nobody")
+		got, err := d.withStoppedDestination(spec, api.Trace{}, missing)
+		isNamed := err == nil && got.Cause != nil && got.Cause.Node == "home" && got.Cause.Mend == cause.FixDockerStopped("crashing")
+		if isNamed != want {
+			t.Errorf("%+v: the cause is %+v, and the error %v", spec, got.Cause, err)
 		}
 	}
 }

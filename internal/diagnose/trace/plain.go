@@ -29,6 +29,12 @@ func InPlainNetwork(from, to plainnet.Container) api.Trace {
 	return withHop(t, v.hop(to.Node, whatDockerNetwork, network))
 }
 
+// ToStoppedContainer builds the trace to a Docker container that has no endpoint because it does not run.
+func ToStoppedContainer(from api.TraceEnd, to plainnet.Container) api.Trace {
+	v := broken(cause.Endpoint, cause.FixDockerStopped(to.Name), "%s does not run", to.Name)
+	return withHop(api.Trace{From: from, To: containerEnd(to)}, v.hop(to.Node, whatEndpoint, to.Name))
+}
+
 func containerEnd(c plainnet.Container) api.TraceEnd {
 	return api.TraceEnd{Kind: api.TraceContainer, Node: c.Node, Namespace: c.Namespace, Container: c.Container}
 }
