@@ -23,7 +23,7 @@ volumes: {index: {}}
 `
 
 // TestGitGuideMovesVolume types the guide's steps that move a service and copy its volume. The service's user must then
-// read its private file on the server, and compose must accept the volume as its own.
+// read its private file on the server, and compose must accept the volume as its own. A second copy must change nothing.
 func TestGitGuideMovesVolume(t *testing.T) {
 	t.Parallel()
 	h := &guideHomelab{t: t, repository: filepath.Join(t.TempDir(), "notes.git")}
@@ -57,10 +57,17 @@ docker compose up -d
 	move := readSection(t, gitGuide, "Move another service")
 	stop, start := move[0], move[1]
 	h.follow(stop)
-	h.follow(readSection(t, gitGuide, "Copy a volume")...)
+	copyVolume := readSection(t, gitGuide, "Copy a volume")
+	h.follow(copyVolume...)
 	start.script = "{\n" + start.script + "} 2>&1 | tee ~/log\nif grep -i 'volume.*already exists' ~/log; then exit 1; fi\n"
 	h.follow(start)
 
 	h.home.repeatUntilShown(tutorialStep{script: "docker compose exec -T db wget -qO- http://search:8080\n", output: "indexed\n"})
 	h.server.cli("check", "--all-nodes")
+
+	h.server.docker("exec", "notes-search-1", "sh", "-c", "echo newer >/index/index.html")
+	h.follow(copyVolume...)
+	if page := h.server.docker("exec", "notes-search-1", "cat", "/index/index.html"); page != "newer" {
+		t.Errorf("a second copy has replaced the server's data with %q", page)
+	}
 }
