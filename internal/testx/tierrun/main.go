@@ -37,7 +37,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "tierrun: give -tier, -shard or both; -at-once must be 1 or more")
 		os.Exit(2)
 	}
-	if err := run(tiers.Tier(*tier), *shard, options{atOnce: *atOnce, race: *race}, *list); err != nil {
+	if err := run(tiers.Tier(*tier), *shard, options{atOnce: *atOnce, race: *race, report: os.Getenv(envReport)}, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "tierrun:", err)
 		os.Exit(1)
 	}

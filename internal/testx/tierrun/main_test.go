@@ -103,7 +103,7 @@ package p
 import "testing"
 
 FUNC TestFaultA(t *testing.T) { t.Log("a") }
-FUNC TestFaultB(t *testing.T) { t.Fatal("b") }
+FUNC TestFaultB(t *testing.T) { t.Fatal("b\nlong dump") }
 FUNC TestFaultC(t *testing.T) { t.Log("c") }
 `,
 	} {
@@ -118,13 +118,17 @@ FUNC TestFaultC(t *testing.T) { t.Log("c") }
 	}
 	l := &ledger{t.TempDir()}
 	var out strings.Builder
-	if err := runAll(short(tests), l, options{atOnce: 2}, &out); err == nil || !strings.Contains(err.Error(), "1 tests failed") {
+	report := filepath.Join(t.TempDir(), "summary")
+	if err := runAll(short(tests), l, options{atOnce: 2, report: report}, &out); err == nil || !strings.Contains(err.Error(), "1 tests failed") {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 	text := out.String()[strings.LastIndex(out.String(), "TEST "):]
 	a, b, c := strings.Index(text, "TestFaultA"), strings.Index(text, "TestFaultB"), strings.Index(text, "TestFaultC")
 	if a < 0 || b < a || c < b || strings.Count(text, "FAILED") != 1 {
 		t.Errorf("table:\n%s", text)
+	}
+	if got, err := os.ReadFile(report); string(got) != "=== FAIL: ./p TestFaultB\n    p_test.go:8: b\n" {
+		t.Errorf("the summary has %q (%v), want the first line of the failure", got, err)
 	}
 	out.Reset()
 	_ = runAll(short(tests), l, options{atOnce: 2}, &out)

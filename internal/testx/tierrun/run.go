@@ -51,7 +51,8 @@ var said = regexp.MustCompile(`^ +[a-z0-9_]+_test\.go:\d+: (.*)`)
 // options say how units run.
 type options struct {
 	atOnce int
-	race   bool // The race detector is used for each package that is not in withoutRace.
+	race   bool   // The race detector is used for each package that is not in withoutRace.
+	report string // the file to which a summary of each failure is appended; "" for none
 }
 
 // runAll runs units, opts.atOnce of them at a time: most of their time they wait. Each has
@@ -62,7 +63,7 @@ func runAll(units []unit, l *ledger, opts options, out io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	s := suite{units: units, ledger: l, race: opts.race, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
+	s := suite{units: units, ledger: l, race: opts.race, report: opts.report, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
 	if slices.ContainsFunc(units, func(u unit) bool { return u.pkg == "./integration" }) {
 		if err := sharePrograms(dir); err != nil {
 			return err
@@ -109,6 +110,7 @@ type suite struct {
 	units  []unit
 	ledger *ledger
 	race   bool
+	report string // as options.report
 	dir    string // of the test binaries
 	began  time.Time
 
@@ -177,6 +179,7 @@ func (s *suite) finish(o outcome, log string) {
 	if o.failed {
 		s.failed++
 		fmt.Fprintln(s.out, log)
+		s.err = errors.Join(s.err, appendReport(s.report, describeFailure(u, log)))
 		if !strings.Contains(log, faults.ReplayMark) { // who draws a seed says which
 			fmt.Fprintln(s.out, faults.Replay(u.name, u.pkg, max(1, u.seed), u.long))
 		}
