@@ -140,6 +140,8 @@ type node struct {
 	resolvConf string // the file that its agents see as /etc/resolv.conf; "": this machine's
 	mayLog     string // an error that the test brings about; "": none
 
+	awaitsElections bool // see withLeader
+
 	agent *exec.Cmd
 	ended chan error
 	log   string
@@ -159,6 +161,8 @@ type nodeOptions struct {
 	userns       bool          // a machine's containerd, dockerd and agent run in a user namespace that owns its network
 	noContainerd bool          // it is started by the test
 	noAgent      bool
+
+	awaitsElections bool // see node.withLeader
 }
 
 // startNode makes a host with a way out and starts both daemons on it.
@@ -189,6 +193,7 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	n := &node{
 		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: o.flags,
 		log: filepath.Join(dir, "agent.log"), mode: cmp.Or(o.mode, suiteMode(host)), build: o.build,
+		awaitsElections: o.awaitsElections,
 	}
 	testx.NeedContainerd(t, o.version)
 	img, err := image()
@@ -318,7 +323,15 @@ func (n *node) stopAgent(sig syscall.Signal) error {
 }
 
 // run calls the CLI; the error has its exit code and what it wrote to stderr.
-func (n *node) run(args ...string) (string, error) {
+func (n *node) run(args ...string) (out string, err error) {
+	err = n.withLeader(func() (err error) {
+		out, err = n.runOnce(args...)
+		return err
+	})
+	return out, err
+}
+
+func (n *node) runOnce(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout) // longer than any --timeout
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, args...)...)

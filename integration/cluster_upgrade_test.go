@@ -168,7 +168,8 @@ func useLevel4(t *testing.T, nodes []*node) (check func()) {
 	a, b := nodes[0], nodes[1]
 	b.upProject(projectOf("blog", false, api.ProjectNetwork{Name: "blog-default"}))
 	services := []string{"app", "db"}
-	if err := b.client().ChangePlacement(t.Context(), api.PlacementChange{Project: "blog", Add: services}); err != nil {
+	change := api.PlacementChange{Project: "blog", Add: services}
+	if err := b.withLeader(func() error { return b.client().ChangePlacement(t.Context(), change) }); err != nil {
 		t.Fatal(err)
 	}
 	isPlacement := func(p api.Placement) bool {
@@ -298,7 +299,7 @@ func upgradeFrom(t *testing.T, releases []release) {
 const nextVersion = "v9.9.9-next"
 
 func testRollingUpgrade(t *testing.T, from release, next string) {
-	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t)})
+	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t), awaitsElections: true})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {

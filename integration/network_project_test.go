@@ -15,16 +15,24 @@ import (
 // upProject brings up a project's networks, and returns those that were added to the node.
 func (n *node) upProject(s api.ProjectSpec) []string {
 	n.t.Helper()
-	up, err := n.client().UpProject(n.t.Context(), s)
+	up, err := n.tryUpProject(s)
 	if err != nil {
 		n.t.Fatalf("project %s on %s: %v\n%s", s.Name, n.name, err, n.tail())
 	}
 	return up.Added
 }
 
+func (n *node) tryUpProject(s api.ProjectSpec) (up api.ProjectUp, err error) {
+	err = n.withLeader(func() (err error) {
+		up, err = n.client().UpProject(n.t.Context(), s)
+		return err
+	})
+	return up, err
+}
+
 func (n *node) refusesProject(code api.Code, want string, s api.ProjectSpec) {
 	n.t.Helper()
-	if _, err := n.client().UpProject(n.t.Context(), s); err == nil || api.CodeOf(err) != code || !strings.Contains(err.Error(), want) {
+	if _, err := n.tryUpProject(s); err == nil || api.CodeOf(err) != code || !strings.Contains(err.Error(), want) {
 		n.t.Errorf("project %s on %s: %v; want %s and %q", s.Name, n.name, err, code, want)
 	}
 }
